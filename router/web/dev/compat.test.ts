@@ -17,7 +17,7 @@ const OPTIONAL: Record<string, string[]> = {
   'api.MediaSource': ['src/net/replay.ts'],
   'api.Navigator.share': ['src/ui/kit/share.tsx'],
   'api.Navigator.vibrate': ['src/ui/room/feedback.ts'],
-  'api.Notification': ['src/net/push.ts', 'src/ui/platform.ts', 'src/ui/watch.tsx'],
+  'api.Notification': ['src/net/push.ts', 'src/ui/platform.ts'],
   'api.Push': ['src/net/push.ts'],
   'api.ServiceWorkerRegistration.pushManager': ['src/net/push.ts'],
   // The build adds the prefixed property.

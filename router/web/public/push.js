@@ -9,16 +9,20 @@ const MINOR_DIGITS = {
   4: 'CLF UYW',
 };
 
-function describe({ kind, auction, title, price, currency }) {
+function formatAmount(price, currency) {
+  if (currency === 'KRW' && words.get('locale').startsWith('ko')) return `${price.toLocaleString('ko-KR')}원`;
   const digits = Number(Object.entries(MINOR_DIGITS).find(([, codes]) => codes.split(' ').includes(currency))?.[0] ?? 2);
   const money = new Intl.NumberFormat(words.get('locale'), {
     style: 'currency', currency, currencyDisplay: 'narrowSymbol', minimumFractionDigits: digits, maximumFractionDigits: digits,
   });
-  const amount = money.format(price / 10 ** digits);
-  const blanks = { title, amount };
+  return money.format(price / 10 ** digits);
+}
+
+function describe({ kind, auction, show, title, seller, price, currency }) {
+  const blanks = { title, seller, amount: show ? '' : formatAmount(price, currency) };
   // What this worker was given no words for has a name at least.
   const body = (words.get(kind) ?? '{title}').replace(/\{(\w+)\}/g, (_, name) => blanks[name]);
-  return { body, tag: auction, data: auction };
+  return { body, tag: show ?? auction, data: show ? { show } : auction };
 }
 
 // Every push must show a notification, even while a page is visible: Safari cancels the subscription after three silent ones.
@@ -32,9 +36,9 @@ async function tell(data) {
   await self.registration.showNotification('Rushroom', { ...content, icon: '/icon-192.png' });
 }
 
-async function open(auction) {
+async function open(target) {
   const [page] = await self.clients.matchAll({ type: 'window' });
-  const to = auction ? `/a/${auction}` : '/';
+  const to = target?.show ? `/s/${target.show}` : target ? `/a/${target}` : '/';
   if (!page) return self.clients.openWindow(to);
   await page.focus();
   return page.navigate(to);

@@ -7,14 +7,14 @@
 import { Component, type ComponentChildren, type ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { href, parseRoute, type Route } from './core/routes';
-import { lang, setLang, t } from './i18n';
+import { lang, t } from './i18n';
 import { arrived, reloadWhenBack } from './net/reload';
-import { oversees } from './net/session';
-import { isImmersive } from './state/chrome';
+import { isImmersive, useImmersive } from './state/chrome';
 import { go, navigate, path } from './state/navigation';
 import { Toasts } from './ui/kit/toast';
 import { SignInDialog } from './ui/signin';
-import { Brand } from './ui/icons';
+import { Footer } from './ui/shell/footer';
+import { Header } from './ui/shell/header';
 import { Announcer } from './ui/announce';
 
 export { go, path };
@@ -58,16 +58,16 @@ function onClick(event: MouseEvent): void {
 
 type Page = ComponentType<{ id?: string }>;
 const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
-  list: () => import('./pages/list'),
+  list: () => import('./pages/home'),
   room: () => import('./pages/room') as Promise<{ default: Page }>,
   show: () => import('./pages/show') as Promise<{ default: Page }>,
 
-  search: () => import('./pages/list'),
-  purchases: () => import('./pages/me'),
-  sales: () => import('./pages/me'),
-  checkout: () => import('./pages/me'),
-  order: () => import('./pages/me'),
-  seller: () => import('./pages/list'),
+  search: () => import('./pages/search'),
+  purchases: () => import('./pages/purchases'),
+  sales: () => import('./pages/sales'),
+  checkout: () => import('./pages/checkout'),
+  order: () => import('./pages/order'),
+  seller: () => import('./pages/profile'),
 
   studio: () => import('./pages/studio'),
   studioShow: () => import('./pages/studio'),
@@ -106,13 +106,19 @@ function Outlet({ route }: { route: Route }) {
     };
   }, [route.page, known]);
   useEffect(() => {
-    if (known) document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true });
+    if (known && !document.activeElement?.closest('[role=search]')) document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true });
   }, [href(route), known]);
   if (failed) return <Sorry />;
-  if (!known) return <p class="loading" role="status">…</p>;
+  if (!known) return <Loading route={route} />;
   const PageView = known;
   const id = 'id' in route ? route.id : undefined;
   return <PageView key={href(route)} {...(id !== undefined && { id })} />;
+}
+
+/** Rooms fill the viewport, so the header does not flash while their chunk loads. */
+function Loading({ route }: { route: Route }) {
+  useImmersive(route.page === 'room' || route.page === 'show');
+  return <p class="loading" role="status" aria-label={t('ui.loading')}><span class="spinner" /></p>;
 }
 
 function Sorry() {
@@ -136,28 +142,6 @@ class Guard extends Component<{ children: ComponentChildren }, { broken: boolean
   override render() {
     return this.state.broken ? <Sorry /> : this.props.children;
   }
-}
-
-function Header({ route }: { route: Route }) {
-  const here = (page: Route['page'][]) => (page.includes(route.page) ? ('page' as const) : undefined);
-  return (
-    <header class="top">
-      <a class="skip" href="#main">{t('app.skip')}</a>
-      <div class="top-in">
-        <a class="brand" href="/" aria-label={t('app.name')}><Brand /><span>Rushroom</span></a>
-        <nav aria-label={t('nav.main')}>
-          <a href="/" aria-current={here(['list', 'room'])}>{t('nav.auctions')}</a>
-          <a href="/studio" aria-current={here(['studio'])}>{t('nav.sell')}</a>
-          <a href="/cluster" aria-current={here(['cluster'])}>{t('nav.cluster')}</a>
-          {oversees.value && <a href="/staff" aria-current={here(['staff'])}>{t('nav.staff')}</a>}
-        </nav>
-        <div class="langs" role="group" aria-label={t('lang.switch')}>
-          <button type="button" lang="ko" aria-pressed={lang.value === 'ko'} onClick={() => setLang('ko')}>한국어</button>
-          <button type="button" lang="en" aria-pressed={lang.value === 'en'} onClick={() => setLang('en')}>EN</button>
-        </div>
-      </div>
-    </header>
-  );
 }
 
 /** Word of one's own auctions: nothing that a page waits for. */
@@ -184,7 +168,7 @@ export function App() {
       <main id="main" class={`${isImmersive.value ? 'page-full' : 'page'} page-${route.page}`}>
         <Guard key={href(route)}><Outlet route={route} /></Guard>
       </main>
-      {!isImmersive.value && <footer class="foot"><span>Rushroom</span><span>{t('app.tagline')}</span><a href="/developers">{t('api.title')}</a></footer>}
+      {!isImmersive.value && <Footer />}
       <SignInDialog />
       <Toasts />
       <Announcer />

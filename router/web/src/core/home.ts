@@ -3,7 +3,7 @@ import type { Auction, AuctionCard } from './types';
 
 /** The part of an auction that its card shows. `cover` is `null` if there is none, and absent if that is not known. */
 export type Listed = Pick<Auction, 'id' | 'title' | 'seller' | 'phase' | 'outcome' | 'currency' | 'start_price' | 'price' | 'bids' | 'start_at_ms' | 'ends_at' | 'now'>
-  & { stream?: unknown; cover?: string | null };
+  & { stream?: unknown; cover?: string | null; viewers?: number | null };
 
 /** An auction as it was heard of, at a moment of this page's own clock. */
 export interface Seen { auction: Listed; at: number }
@@ -22,4 +22,13 @@ export function seenOf(cards: readonly AuctionCard[], at: number, before: readon
     const ends_at = left !== null && drift > 0 && drift < MAX_AGE_MS ? left - drift : left;
     return { auction: { ...card, cover: card.cover ?? null, stream: card.has_video, ends_at, now: 0 }, at };
   });
+}
+
+export interface ShowCard { id: string; title: string; seller: string; seller_name?: string | null; cover?: string | null; phase: 'upcoming' | 'live' | 'ended'; start_at_ms?: number | null; viewers: number; lots: number; current_title?: string | null }
+
+/** Time left in whole seconds, rounded up: `0:45`, `12:05` or `1:02:03`. */
+export function formatClock(ms: number): string {
+  const total = Math.ceil(ms / 1_000);
+  const [hours, minutes, seconds] = [Math.floor(total / 3_600), Math.floor(total / 60) % 60, String(total % 60).padStart(2, '0')];
+  return hours > 0 ? `${hours}:${String(minutes).padStart(2, '0')}:${seconds}` : `${minutes}:${seconds}`;
 }

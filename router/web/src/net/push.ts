@@ -37,7 +37,7 @@ const encode = (bytes: ArrayBuffer | null) => btoa(String.fromCharCode(...new Ui
 
 /** The worker's address, with all that it may have to say. */
 function worker(): string {
-  const words = { locale: locale.peek(), outbid: t('notice.outbid'), soon: t('notice.soon'), begun: t('notice.begun'), won: t('notice.won'), offered: t('notice.offered') };
+  const words = { locale: locale.peek(), outbid: t('notice.outbid'), soon: t('notice.soon'), begun: t('notice.begun'), won: t('notice.won'), offered: t('notice.offered'), live: t('notice.live') };
   return `/push.js?${new URLSearchParams(words)}`;
 }
 
@@ -71,6 +71,11 @@ export async function speakUp(): Promise<void> {
   if (told() === OFF) remember(undefined);
   // Where no push service is to be had the pages still say it.
   await listen().catch(() => (speaksUp.value = undefined));
+}
+
+/** Asks for permission to notify, unless the user has already answered. Browsers require a click for this. */
+export function offerPush(): void {
+  if (canPush() && Notification.permission === 'default') void speakUp();
 }
 
 /** No longer. */

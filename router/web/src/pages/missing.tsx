@@ -1,7 +1,9 @@
 /** An address that leads nowhere. */
 import { t } from '../i18n';
+import { useTitle } from '../state/chrome';
 
 export default function Missing() {
+  useTitle(t('missing.title'));
   return (
     <section class="sorry">
       <p class="sorry-code" aria-hidden="true">404</p>

@@ -1,5 +1,6 @@
 /** Tracks a request that a button or form starts. */
 import { useState } from 'preact/hooks';
+import type { Problem } from '../core/types';
 import { reason } from '../i18n';
 import { problemOf } from '../net/api';
 
@@ -7,18 +8,25 @@ export interface Action {
   isBusy: boolean;
   /** Why the last request failed, in the user's language. */
   error: string | undefined;
+  problem: Problem | undefined;
   run: (request: () => Promise<unknown>) => void;
 }
 
 export function useAction(): Action {
   const [pending, setPending] = useState(0);
-  const [error, setError] = useState<string | undefined>(undefined);
+  const [problem, setProblem] = useState<Problem | undefined>(undefined);
   const run = (request: () => Promise<unknown>) => {
     setPending((count) => count + 1);
-    setError(undefined);
+    setProblem(undefined);
     request()
-      .catch((caught: unknown) => setError(reason(problemOf(caught).code, problemOf(caught))))
+      .catch((caught: unknown) => setProblem(problemOf(caught)))
       .finally(() => setPending((count) => count - 1));
   };
-  return { isBusy: pending > 0, error, run };
+  return { isBusy: pending > 0, error: problem && reason(problem.code, problem), problem, run };
+}
+
+/** As `useAction`, but ignores `run` while a request is in flight. Its button can stay enabled, and so keeps the focus. */
+export function useSingleAction(): Action {
+  const action = useAction();
+  return { ...action, run: (request) => void (action.isBusy || action.run(request)) };
 }

@@ -1,37 +1,45 @@
-/** What a page shows and nobody tells it of: looked at now and then, for as long as it is shown. */
-import { useEffect, useState } from 'preact/hooks';
+/** Polls a value that the server does not push, for as long as the component is mounted. */
+import { useEffect, useRef, useState } from 'preact/hooks';
 
 /**
- * What `look` gave last, a way to say what is known sooner, and whether the last look failed; looked at anew when `about` changes.
- * `undefined`: not known yet.
+ * Returns the latest value (`undefined` until it has loaded), a setter, whether the last poll failed, and a function that polls
+ * now. Setting the value discards a poll in flight, whose response may be older. A change of `about` starts over.
  */
-export function useLooks<T>(everyMs: number, look: ((signal: AbortSignal) => Promise<T>) | undefined, about: unknown[]): [T | undefined, (now: T) => void, boolean] {
+export function useLooks<T>(everyMs: number, look: ((signal: AbortSignal) => Promise<T>) | undefined, about: unknown[]): [T | undefined, (now: T) => void, boolean, () => void] {
   const [seen, setSeen] = useState<T | undefined>(undefined);
   const [failed, setFailed] = useState(false);
+  const schedule = useRef<((delayMs: number) => void) | undefined>(undefined);
   useEffect(() => {
     setSeen(undefined);
     setFailed(false);
-    if (!look) return;
-    const abort = new AbortController();
+    if (!look) return undefined;
+    let abort = new AbortController();
     let timer = 0;
-    const loop = async () => {
-      try {
-        const now = await look(abort.signal);
-        if (!abort.signal.aborted) {
-          setSeen(now);
-          setFailed(false);
-        }
-      } catch {
-        // The next look may be answered.
-        if (!abort.signal.aborted) setFailed(true);
-      }
-      if (!abort.signal.aborted) timer = window.setTimeout(loop, everyMs);
-    };
-    void loop();
-    return () => {
+    const stop = () => {
       abort.abort();
       window.clearTimeout(timer);
     };
+    const poll = async () => {
+      const { signal } = (abort = new AbortController());
+      const result = await look(signal).then((value) => ({ value }), () => undefined);
+      if (signal.aborted) return;
+      if (result) setSeen(result.value);
+      setFailed(!result);
+      timer = window.setTimeout(poll, everyMs);
+    };
+    schedule.current = (delayMs) => {
+      stop();
+      timer = window.setTimeout(poll, delayMs);
+    };
+    void poll();
+    return () => {
+      schedule.current = undefined;
+      stop();
+    };
   }, about);
-  return [seen, setSeen, failed];
+  const set = (now: T) => {
+    setSeen(now);
+    schedule.current?.(everyMs);
+  };
+  return [seen, set, failed, () => schedule.current?.(0)];
 }

@@ -1,77 +1,120 @@
-/** Auctions as cards: picture, price, and the time that is left by our own clock. */
-import { useRef } from 'preact/hooks';
-import { formatLeft } from '../core/countdown';
-import type { Listed, Seen } from '../core/home';
-import { formatMoney } from '../core/money';
+/** Portrait cards for auctions and shows, and the titled grid that holds them. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { formatClock, type Listed, type Seen, type ShowCard } from '../core/home';
 import { href } from '../core/routes';
-import { locale, t, tn, when } from '../i18n';
+import { compact, money, t, tn, when } from '../i18n';
 import { Cover } from './cover';
-import { useFrames } from './frame';
-import { Camera } from './icons';
-import { sellerName } from './log';
+import { Calendar, Clock, Eye, Forward } from './icons';
+import { Avatar } from './kit/avatar';
+import { userName } from './kit/names';
 import '../styles/list.css';
 
-export type { Seen };
+const URGENT_MS = 10_000;
+const DAY_MS = 86_400_000;
 
-export function Group({ title, items, live = false }: { title: string; items: Seen[]; live?: boolean }) {
-  if (items.length === 0) return null;
+/** Renders nothing without cards. `all` links to the complete list. */
+export function CardSection({ title, all, children }: { title: string; all?: { href: string; testId: string } | false; children: VNode[] }): VNode | null {
+  if (children.length === 0) return null;
   return (
     <section class="group">
-      <h2>{live && <span class="live-dot" aria-hidden="true" />}{title} <span class="count">{items.length}</span></h2>
-      <ul class="cards">
-        {items.map((item) => <li key={item.auction.id}><Card {...item} /></li>)}
-      </ul>
+      <div class="group-head">
+        <h2>{title}</h2>
+        {all && <a class="back" href={all.href} data-testid={all.testId}>{t('home.seeAll')}<span class="quiet">: {title}</span><Forward /></a>}
+      </div>
+      <ul class="cards">{children}</ul>
     </section>
   );
 }
 
-function Card({ auction, at }: Seen) {
-  const money = (n: number) => formatMoney(n, auction.currency, locale.value);
-  const sold = auction.outcome === 'sold';
-  const label = auction.phase === 'closed' ? (sold ? t('card.final') : t(`outcome.${auction.outcome ?? 'unsold'}`))
-    : auction.bids > 0 ? t('card.price') : t('card.startPrice');
+export const auctionCards = (items: Seen[]): VNode[] => items.map((item) => <AuctionTile key={item.auction.id} {...item} />);
+export const showCards = (shows: ShowCard[]): VNode[] => shows.map((show) => <ShowTile key={show.id} show={show} />);
+
+export function SkeletonCards(): VNode {
   return (
-    <article class={`card card-${auction.phase}`}>
-      <div class="card-picture">
-        <Cover id={auction.id} draft={auction.phase === 'draft'} known={auction.cover} />
-        <div class="badges">
-          <Phase auction={auction} />
-          {Boolean(auction.stream) && auction.phase !== 'closed' && <span class="badge dark"><Camera />{t('card.video')}</span>}
-        </div>
-        {auction.phase === 'live' && <Left auction={auction} at={at} />}
-      </div>
-      <div class="card-body">
-        <h3><a href={href({ page: 'room', id: auction.id })} aria-label={t('card.enter', { title: auction.title })}>{auction.title}</a></h3>
-        <p class="card-seller">{sellerName(auction.seller)}</p>
-        <dl class="card-price">
-          <dt>{label}</dt>
-          <dd class="money">{money(auction.bids > 0 ? auction.price : auction.start_price)}</dd>
-          <dd class="card-bids">{auction.phase === 'scheduled' && auction.start_at_ms ? t('card.startsAt', { when: when(auction.start_at_ms) }) : tn('card.bids', auction.bids)}</dd>
-        </dl>
-      </div>
-    </article>
+    <div class="cards group" role="status" aria-label={t('ui.loading')}>
+      {Array.from({ length: 10 }, (_, index) => <div key={index} class="skeleton card-picture" />)}
+    </div>
   );
 }
 
-function Phase({ auction }: { auction: Listed }) {
-  if (auction.phase === 'live') return <span class="badge live"><span class="live-dot" aria-hidden="true" />{t('video.live')}</span>;
-  const tone = auction.outcome === 'sold' ? 'good' : 'plain';
-  return <span class={`badge ${tone}`}>{auction.phase === 'closed' ? t(`outcome.${auction.outcome ?? 'unsold'}`) : t(`phase.${auction.phase}`)}</span>;
+export function LiveBadge({ viewers }: { viewers?: number | null | undefined }): VNode {
+  return (
+    <>
+      <span class="badge live"><span class="live-dot" aria-hidden="true" />LIVE</span>
+      {viewers != null && viewers > 0 && <span class="badge dark" data-testid="card-viewers"><Eye /><span class="quiet">{t('card.viewers')} </span>{compact(viewers)}</span>}
+    </>
+  );
 }
 
-function Left({ auction, at }: Seen) {
-  const ref = useRef<HTMLSpanElement>(null);
-  useFrames(() => {
-    const span = ref.current;
-    if (!span) return;
-    if (auction.ends_at == null || auction.now == null) {
-      span.textContent = '';
-      return;
-    }
-    const left = Math.max(0, auction.ends_at - auction.now - (performance.now() - at));
-    const text = left === 0 ? t('phase.closing') : formatLeft(left);
-    if (span.textContent !== text) span.textContent = text;
-    span.classList.toggle('urgent', left < 10_000);
-  }, true, [auction, at]);
-  return <span class="card-left" role="timer" aria-live="off" aria-label={t('card.left')} ref={ref} />;
+interface TileProps { url: string; title: string; seller: string; sellerName?: string | null | undefined; picture: ComponentChildren; children: ComponentChildren }
+
+function Tile({ url, title, seller, sellerName, picture, children }: TileProps): VNode {
+  const name = userName(seller, sellerName);
+  return (
+    <li class="card">
+      <div class="card-picture">{picture}</div>
+      <p class="card-seller"><Avatar id={seller} name={name} size={22} /><span class="truncate">{name}</span></p>
+      <h3 class="clamp"><a href={url}>{title}</a></h3>
+      {children}
+    </li>
+  );
+}
+
+const StartBadge = ({ at }: { at: number }): VNode => <span class="badge dark"><Calendar />{when(at)}</span>;
+
+function ShowTile({ show }: { show: ShowCard }): VNode {
+  const picture = (
+    <>
+      <Cover id={show.id} known={show.cover ?? null} />
+      <div class="badges">
+        {show.phase === 'live' && <LiveBadge viewers={show.viewers} />}
+        {show.phase === 'upcoming' && (show.start_at_ms ? <StartBadge at={show.start_at_ms} /> : <span class="badge dark">{t('card.upcoming')}</span>)}
+        {show.phase === 'ended' && <span class="badge dark">{t('card.ended')}</span>}
+      </div>
+    </>
+  );
+  return (
+    <Tile url={href({ page: 'show', id: show.id })} title={show.title} seller={show.seller} sellerName={show.seller_name} picture={picture}>
+      <p class="card-note truncate">{show.current_title ? t('card.nowSelling', { title: show.current_title }) : tn('card.lots', show.lots)}</p>
+    </Tile>
+  );
+}
+
+function AuctionTile({ auction, at }: Seen): VNode {
+  const hasBids = auction.bids > 0;
+  const picture = (
+    <>
+      <Cover id={auction.id} draft={auction.phase === 'draft'} known={auction.cover} />
+      <div class="badges"><PhaseBadge auction={auction} /></div>
+      {auction.phase === 'live' && auction.ends_at != null && auction.now != null && <TimeLeft deadline={at + auction.ends_at - auction.now} />}
+    </>
+  );
+  return (
+    <Tile url={href({ page: 'room', id: auction.id })} title={auction.title} seller={auction.seller} picture={picture}>
+      <p class="card-price">
+        <strong class="money">{money(hasBids ? auction.price : auction.start_price, auction.currency)}</strong>
+        <span class="card-note">{hasBids ? tn('card.bids', auction.bids) : t('card.startPrice')}</span>
+      </p>
+    </Tile>
+  );
+}
+
+function PhaseBadge({ auction }: { auction: Listed }): VNode | null {
+  if (auction.phase === 'live') return auction.stream ? <LiveBadge viewers={auction.viewers} /> : null;
+  if (auction.phase === 'scheduled' && auction.start_at_ms) return <StartBadge at={auction.start_at_ms} />;
+  return <span class="badge dark">{auction.phase === 'closed' ? t(`outcome.${auction.outcome ?? 'unsold'}`) : t(`phase.${auction.phase}`)}</span>;
+}
+
+/** `deadline` is on the `performance.now()` clock. Renders once per displayed second. */
+function TimeLeft({ deadline }: { deadline: number }): VNode {
+  const [, tick] = useState(0);
+  const left = Math.max(0, deadline - performance.now());
+  useEffect(() => {
+    if (left === 0) return undefined;
+    const timer = setTimeout(() => tick((n) => n + 1), left % 1_000);
+    return () => clearTimeout(timer);
+  });
+  const text = left >= 2 * DAY_MS ? t('card.days', { n: Math.floor(left / DAY_MS) }) : formatClock(left);
+  return <span class={`badge digits card-left ${left < URGENT_MS ? 'live' : 'dark'}`} role="timer" aria-label={t('card.left')}><Clock />{left === 0 ? t('phase.closing') : text}</span>;
 }

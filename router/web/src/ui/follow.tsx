@@ -1,30 +1,43 @@
 /** The button that follows or unfollows a seller. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { isMember } from '../core/names';
 import { reason, t } from '../i18n';
 import { problemOf } from '../net/api';
+import { offerPush } from '../net/push';
 import { hasAccount, users } from '../net/session';
-import { isFollowing, setFollowing } from '../net/social';
+import { getSeller, setFollowing } from '../net/social';
 import { openSignIn } from '../state/chrome';
 import { toast } from './kit/toast';
 
+interface FollowProps {
+  seller: string;
+  small?: boolean;
+  /** The initial state, if the caller has it. Otherwise it is fetched. */
+  known?: boolean;
+  onChange?: () => void;
+}
+
 /** Renders nothing for the user's own profile or for a guest seller, who cannot be followed. */
-export function FollowButton({ seller, small = false }: { seller: string; small?: boolean }): VNode | null {
-  const [following, setShown] = useState(false);
+export function FollowButton({ seller, small = false, known, onChange }: FollowProps): VNode | null {
+  const [following, setShown] = useState(known ?? false);
+  /** Requests are chained, so that quick taps reach the server in order. */
+  const requests = useRef<Promise<unknown> | undefined>(undefined);
   const me = hasAccount.value ? users.bidder.value?.id : undefined;
   const canFollow = isMember(seller) && seller !== me;
   useEffect(() => {
-    if (me && canFollow) isFollowing(seller).then(setShown, () => undefined);
-  }, [me, seller, canFollow]);
+    if (me && canFollow && known === undefined) getSeller(seller).then((found) => requests.current ?? setShown(found.following), () => undefined);
+  }, [me, seller]);
   if (!canFollow) return null;
   const toggle = () => {
     if (!me) return openSignIn({ accountOnly: true, text: t('follow.signIn') });
     setShown(!following);
-    setFollowing(seller, !following).catch((caught: unknown) => {
+    if (!following) offerPush();
+    requests.current = Promise.resolve(requests.current).then(() => setFollowing(seller, !following)).then(onChange, (caught: unknown) => {
       setShown(following);
       toast(reason(problemOf(caught).code, problemOf(caught)));
     });
   };
-  return <button type="button" class={`button${following ? ' soft' : ''}${small ? ' small' : ''}`} data-testid="follow" onClick={toggle}>{t(following ? 'follow.following' : 'follow.action')}</button>;
+  const isOn = following && me !== undefined;
+  return <button type="button" class={`button${isOn ? ' soft' : ''}${small ? ' small' : ''}`} data-testid="follow" data-following={isOn} onClick={toggle}>{t(isOn ? 'follow.following' : 'follow.action')}</button>;
 }

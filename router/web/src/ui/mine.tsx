@@ -1,67 +1,57 @@
-/** One's own auctions on one's own page: bids, watched ones, what was bought, sales. */
+/** A member's auctions: recent bids, the watchlist, and the history of ended auctions that they bid in. */
+import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { formatMoney } from '../core/money';
 import { hasLost, type Told } from '../core/order';
 import { href } from '../core/routes';
-import type { Auction, Mine } from '../core/types';
-import { locale, t } from '../i18n';
-import { getOrder, listHistory, listMine, problemOf, type Which } from '../net/api';
-import { users } from '../net/session';
+import type { Auction } from '../core/types';
+import { money, t, tn } from '../i18n';
+import { getOrder, listHistory, listMine, problemOf } from '../net/api';
 import { useLooks } from '../state/looks';
-import { OrderCard } from './order';
+import { Cover } from './cover';
+import { Bookmark, Forward, Gavel } from './icons';
+import { EmptyState, SkeletonRows } from './kit/states';
 
-/** `history`: however long ago, but only what is over. */
-const LISTS: (Which | 'history')[] = ['bids', 'watching', 'bought', 'sales', 'history'];
+const POLL_MS = 10_000;
 
-async function list(which: Which | 'history', signal: AbortSignal): Promise<Mine[]> {
-  if (which !== 'history') return listMine(which, signal);
-  return (await listHistory(signal)).map(({ auction }) => ({ auction, watching: false, bid: true, sells: false }));
-}
-
-const LOOK_MS = 10_000;
-
-export function MyAuctions() {
-  const [which, setWhich] = useState<(typeof LISTS)[number]>('bids');
-  const [items, , failed] = useLooks(LOOK_MS, (signal) => list(which, signal), [which]);
+export function MyAuctions({ which, me }: { which: 'bids' | 'watching' | 'history'; me: string }): VNode {
+  const [items, , failed] = useLooks<{ auction: Auction }[]>(POLL_MS, (signal) => (which === 'history' ? listHistory(signal) : listMine(which, signal)), []);
   return (
-    <section class="panel" aria-labelledby="mine-lists" data-testid="mine" data-which={which}>
-      <h2 id="mine-lists">{t('mine.title')}</h2>
-      <div class="segments" role="group" aria-labelledby="mine-lists">
-        {LISTS.map((one) => <button key={one} type="button" aria-pressed={one === which} data-list={one} onClick={() => setWhich(one)}>{t(`mine.${one}`)}</button>)}
-      </div>
-      {failed && which === 'history' && <p class="banner warn" role="status">{t('search.away')}</p>}
-      {items?.length === 0 && <p class="empty small">{t('mine.empty')}</p>}
-      <ul class="plain-list">{items?.map((mine) => <Row key={mine.auction.id} mine={mine} />)}</ul>
-    </section>
+    <div data-testid="mine" data-which={which}>
+      {failed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : !items && <SkeletonRows />}
+      {items?.length === 0 && (
+        <EmptyState icon={which === 'watching' ? <Bookmark /> : <Gavel />} title={t(`purchases.empty.${which}`)}><a class="button" href="/">{t('purchases.browse')}</a></EmptyState>
+      )}
+      <ul class="rows">
+        {items?.map(({ auction }) => (
+          <li key={auction.id} class="item-row" data-auction={auction.id}>
+            <span class="thumb"><Cover id={auction.id} /></span>
+            <div class="item-text">
+              <p class="item-meta"><Standing auction={auction} me={me} hasBid={which !== 'watching'} /></p>
+              <a class="item-link truncate" href={href({ page: 'room', id: auction.id })}>{auction.title}</a>
+              <p class="item-meta"><strong class="money">{money(auction.bids > 0 ? auction.price : auction.start_price, auction.currency)}</strong>{tn('card.bids', auction.bids)}</p>
+            </div>
+            <Forward />
+          </li>
+        ))}
+      </ul>
+    </div>
   );
 }
 
-function Row({ mine: { auction, order, sells } }: { mine: Mine }) {
-  // Whoever has it now may pay less than the winner would have.
-  const [ordered, setOrdered] = useState(order?.amount);
-  const amount = ordered ?? auction.price;
-  const page = sells ? ({ page: 'studio', id: auction.id } as const) : ({ page: 'room', id: auction.id } as const);
-  return (
-    <li class="mine-row" data-auction={auction.id}>
-      <p><a href={href(page)}>{auction.title}</a> <span class="money">{formatMoney(amount, auction.currency, locale.value)}</span></p>
-      {order ? <OrderCard auction={auction.id} hat="bidder" first={order} onChange={(now) => now && setOrdered(now.amount)} /> : <p class="faint"><How auction={auction} me={users.bidder.value?.id} /></p>}
-    </li>
-  );
-}
-
-/** Where it stands, for `me`. */
-function How({ auction, me }: { auction: Auction; me: string | undefined }) {
-  const leads = auction.leader != null && auction.leader === me;
+function Standing({ auction, me, hasBid }: { auction: Auction; me: string; hasBid: boolean }): VNode {
+  const leads = auction.leader === me;
   if (leads && auction.outcome === 'sold') return <Won id={auction.id} me={me} />;
-  if (auction.phase === 'closed') return <>{t(`outcome.${auction.outcome ?? 'unsold'}`)}</>;
-  return <>{t(leads ? 'room.leader.you' : `phase.${auction.phase}`)}</>;
+  if (auction.phase === 'closed') return <span class="badge">{t(hasBid && auction.outcome === 'sold' ? 'standing.lost' : `outcome.${auction.outcome ?? 'unsold'}`)}</span>;
+  if (leads) return <span class="badge good">{t('standing.leading')}</span>;
+  return hasBid ? <span class="badge bad">{t('standing.outbid')}</span> : <span class="badge">{t(`phase.${auction.phase}`)}</span>;
 }
 
-/** Whoever won may have let it go since, or not paid. As long as nobody says so, all that is sure is that it was sold. */
-function Won({ id, me }: { id: string; me: string }) {
+/** The winner's order may have been canceled since. Until it has loaded, only the sale is certain. */
+function Won({ id, me }: { id: string; me: string }): VNode {
   const [order, setOrder] = useState<Told>(undefined);
   useEffect(() => {
-    void getOrder(id, 'bidder').then(setOrder, (caught) => problemOf(caught).code === 'not_sold' && setOrder(null));
+    getOrder(id, 'bidder').then(setOrder, (caught: unknown) => problemOf(caught).code === 'not_sold' && setOrder(null));
   }, [id]);
-  return <>{t(order === undefined ? 'outcome.sold' : hasLost(order, me) ? 'room.lost' : 'room.won')}</>;
+  if (order === undefined) return <span class="badge">{t('outcome.sold')}</span>;
+  return hasLost(order, me) ? <span class="badge">{t('standing.canceled')}</span> : <span class="badge good">{t('standing.won')}</span>;
 }

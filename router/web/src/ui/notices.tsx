@@ -4,19 +4,21 @@
  */
 import { effect, signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { path } from '../app';
-import { formatMoney } from '../core/money';
 import { type Notice, offers, ofEvent, soon } from '../core/notices';
 import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
 import type { Auction, AuctionEvent, ServerMessage } from '../core/types';
-import { locale, t } from '../i18n';
-import { listMine } from '../net/api';
+import { money, t } from '../i18n';
+import { listMine, problemOf } from '../net/api';
+import { claimGuest } from '../net/orders';
 import { keepListening } from '../net/push';
 import { hasAccount, users } from '../net/session';
 import { connect, type Subscriber } from '../net/socket';
+import { listNotifications } from '../net/social';
 import { watch } from '../net/watch';
 import { changes } from '../state/mine';
+import { path } from '../state/navigation';
+import { Bell, Bolt, Camera, Close, Tag, Trophy, Up } from './icons';
 import { notify } from './platform';
 
 /** How often start times are compared with the clock, and how often nodes that push no changes are polled. */
@@ -32,7 +34,14 @@ const FOLLOWED_MAX = 30;
 const TOLD = 'rushroom.told';
 const TOLD_MAX = 200;
 
-const shown = signal<Notice[]>([]);
+/** A show that went live longer ago than this is no longer announced. */
+const LIVE_NEWS_MS = 30 * 60_000;
+const ICONS = { outbid: Up, soon: Bell, begun: Bolt, won: Trophy, offered: Tag, live: Camera };
+
+/** A notice as it is displayed. `url` is the page of the auction or show. */
+interface Shown { key: string; kind: keyof typeof ICONS; url: string; text: string }
+
+const shown = signal<Shown[]>([]);
 
 /** Whether it is news in this browser. */
 function isNews(key: string): boolean {
@@ -46,24 +55,39 @@ function isNews(key: string): boolean {
   return true;
 }
 
-const words = (notice: Notice) => t(`notice.${notice.kind}`, { title: notice.title, amount: formatMoney(notice.price, notice.currency, locale.peek()) });
 const drop = (key: string) => {
   shown.value = shown.peek().filter((notice) => notice.key !== key);
 };
 
-const isHere = (notice: Notice) => path.value === href({ page: 'room', id: notice.auction });
+const isHere = (notice: Shown) => path.value === notice.url;
 
-function tell(notice: Notice): void {
+function display(notice: Shown): void {
   // Whoever is in the room sees it there.
   if (isHere(notice) || !isNews(notice.key)) return;
   // The newest word of an auction stands for what was said before.
-  shown.value = [...shown.peek().filter((old) => old.auction !== notice.auction), notice].slice(-SHOWN_MAX);
+  shown.value = [...shown.peek().filter((old) => old.url !== notice.url), notice].slice(-SHOWN_MAX);
   window.setTimeout(() => drop(notice.key), SHOWN_MS);
   if (document.hidden) {
-    notify(words(notice), notice.auction, () => {
+    // The tag is the id, as in the service worker, so that this notification and the pushed one replace each other.
+    notify(notice.text, notice.url.split('/').at(-1) ?? '', () => {
       window.focus();
-      location.assign(href({ page: 'room', id: notice.auction }));
+      location.assign(notice.url);
     });
+  }
+}
+
+function tell({ key, kind, auction, title, price, currency }: Notice): void {
+  display({ key, kind, url: href({ page: 'room', id: auction }), text: t(`notice.${kind}`, { title, amount: money(price, currency) }) });
+}
+
+/** Announces the followed sellers who have just gone live. */
+async function announceShows(stopped: AbortSignal): Promise<void> {
+  const all = await listNotifications(stopped).catch((caught: unknown) => (problemOf(caught).status === 404 ? [] : Promise.reject(caught)));
+  for (const { show, seller_name: seller, title } of all.filter(({ at_ms }) => Date.now() - at_ms < LIVE_NEWS_MS).slice(0, SHOWN_MAX)) {
+    const notice = { key: `live/${show}`, kind: 'live', url: href({ page: 'show', id: show }), text: t('notice.live', { seller, title }) } as const;
+    // A viewer who is already there is not told on leaving.
+    if (isHere(notice)) isNews(notice.key);
+    else if (!stopped.aborted) display(notice);
   }
 }
 
@@ -124,10 +148,11 @@ function follow(me: string): () => void {
       if (!sales.includes(a) && orders.delete(a)) unwatch();
     }
   });
+  const shows = refetcher(announceShows);
   // The edge invalidates a new watch at once, which is the first fetch.
   let isLoaded = false;
   const unwatchMe = watch('bidder', { what: 'me' }, LOOK_MS, (change) => {
-    if (change.t !== 'reconnected') window.setTimeout(fetcher.run, isLoaded ? Math.random() * SPREAD_MS : 0);
+    if (change.t !== 'reconnected') window.setTimeout(() => [fetcher, shows].forEach((one) => one.run()), isLoaded ? Math.random() * SPREAD_MS : 0);
     isLoaded = true;
   });
   // What was not announced inside a room is announced on leaving it.
@@ -137,6 +162,7 @@ function follow(me: string): () => void {
     stop();
     window.clearInterval(timer);
     fetcher.stop();
+    shows.stop();
     for (const unwatch of [unwatchMe, ...orders.values()]) unwatch();
     connection.release(subscriber);
   };
@@ -145,15 +171,20 @@ function follow(me: string): () => void {
 export function Notices() {
   const me = hasAccount.value ? users.bidder.value?.id : undefined;
   useEffect(() => (me === undefined ? undefined : follow(me)), [me]);
+  useEffect(() => void claimGuest(), [me]);
   useEffect(keepListening, []);
   return (
     <div class="notices" role="status" aria-live="polite" data-testid="notices">
-      {shown.value.filter((notice) => !isHere(notice)).map((notice) => (
-        <p key={notice.key} class={`notice notice-${notice.kind}`}>
-          <a href={href({ page: 'room', id: notice.auction })} onClick={() => drop(notice.key)}>{words(notice)}</a>
-          <button type="button" class="link" aria-label={t('notice.close')} onClick={() => drop(notice.key)}>×</button>
-        </p>
-      ))}
+      {shown.value.filter((notice) => !isHere(notice)).map(({ key, kind, url, text }) => {
+        const Icon = ICONS[kind];
+        return (
+          <p key={key} class={`notice notice-${kind}`}>
+            <span class="notice-icon"><Icon /></span>
+            <a href={url} onClick={() => drop(key)}>{text}</a>
+            <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={() => drop(key)}><Close /></button>
+          </p>
+        );
+      })}
     </div>
   );
 }

@@ -1,45 +1,60 @@
-/** Who somebody is: by a provider that vouches for them, or by a name that a guest gives. */
+/** Signing in with an identity provider or as a named guest, and signing out. */
+import { signal } from '@preact/signals';
+import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { isValidName } from '../core/names';
-import { isKey, type Key, reason, t } from '../i18n';
+import { isKey, reason, t } from '../i18n';
 import { listWays, problemOf, signInGuest, type Way } from '../net/api';
 import { origin } from '../net/origins';
 import { arriving, failed, hasAccount, type Hat, signOut, users } from '../net/session';
-import { signInRequest } from '../state/chrome';
+import { signInRequest, type SignInRequest } from '../state/chrome';
 import { path } from '../state/navigation';
-import { Dialog } from './kit/dialog';
+import { Confirm, Dialog } from './kit/dialog';
 
-/** The providers that there are; none until they are known. */
-export function useWays(): Way[] {
-  const [ways, setWays] = useState<Way[]>([]);
+const providers = signal<Way[] | undefined>(undefined);
+
+/** The configured identity providers, or `undefined` while they load. */
+export function useWays(): Way[] | undefined {
   useEffect(() => {
-    let here = true;
-    // Without them a guest's name will do.
-    listWays().then((found) => here && setWays(found)).catch(() => undefined);
-    return () => {
-      here = false;
-    };
+    // After a failure the guest form still works, and the next caller tries again.
+    if (!providers.value) listWays().then((found) => (providers.value = found), () => undefined);
   }, []);
-  return ways;
+  return providers.value;
 }
 
-/** Why the last try to sign in by a provider came to nothing. */
-export function Failed() {
-  const why = failed.value && (isKey(`signin.failed.${failed.value}`) ? failed.value : 'provider');
-  return why ? <p class="field-error" role="alert">{t(`signin.failed.${why}` as Key)}</p> : null;
+/** A provider's label, translated if it is a well-known name. */
+export function providerName(label: string): string {
+  const key = `provider.${label.toLowerCase()}`;
+  return isKey(key) ? t(key) : label;
 }
 
-/** Links to providers. */
-export function Ways() {
+/** Returns a function that names an identity's issuer: by its provider's label, or by its host if it is no longer configured. */
+export function useIssuerName(): (issuer: string) => string {
+  const ways = useWays();
+  return (issuer) => {
+    const provider = ways?.find((way) => (way as { issuer?: string }).issuer === issuer);
+    return provider ? providerName(provider.label) : issuer.replace(/^https?:\/\/([^/]+).*/, '$1');
+  };
+}
+
+/** Why the last sign-in with a provider failed. */
+export function Failed(): VNode | null {
+  const key = `signin.failed.${failed.value}`;
+  return failed.value ? <p class="field-error" role="alert">{t(isKey(key) ? key : 'signin.failed.provider')}</p> : null;
+}
+
+/** One button per identity provider. `required`: say so if there is none, because a guest cannot continue. */
+export function Ways({ required = false }: { required?: boolean }): VNode {
   const ways = useWays();
   return (
     <>
       {arriving.value && <p class="hint" role="status"><span class="spinner" aria-hidden="true" />{t('signin.arriving')}</p>}
       <Failed />
-      {ways.length > 0 && (
+      {required && ways?.length === 0 && <p class="banner">{t('signin.noProviders')}</p>}
+      {ways && ways.length > 0 && (
         <div class="ways">
           {ways.map(({ id, label }) => (
-            <a key={id} class="button soft" href={`${origin()}/auth/${id}?back=${encodeURIComponent(path.value)}`} data-testid={`way-${id}`}>{t('signin.by', { label })}</a>
+            <a key={id} class="button ink" href={`${origin()}/auth/${id}?back=${encodeURIComponent(path.value)}`} data-testid={`way-${id}`}>{t('signin.by', { label: providerName(label) })}</a>
           ))}
         </div>
       )}
@@ -47,18 +62,14 @@ export function Ways() {
   );
 }
 
-export function SignIn({ hat, label, onDone }: { hat: Hat; label: string; onDone?: () => void }) {
+export function SignIn({ hat, label, onDone, id: field = `signin-${hat}` }: { hat: Hat; label: string; onDone?: () => void; id?: string }): VNode {
   const [name, setName] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState('');
-  const field = `signin-${hat}`;
   const submit = async (event: Event) => {
     event.preventDefault();
     const trimmed = name.trim();
-    if (!isValidName(trimmed)) {
-      setError(t('signin.invalid'));
-      return;
-    }
+    if (!isValidName(trimmed)) return setError(t('signin.invalid'));
     setBusy(true);
     setError('');
     try {
@@ -66,45 +77,75 @@ export function SignIn({ hat, label, onDone }: { hat: Hat; label: string; onDone
       onDone?.();
     } catch (caught) {
       const problem = problemOf(caught);
-      setError(problem.status === 403 ? t('signin.bidsOnly') : reason(problem.code, problem));
+      setError(problem.status === 403 && hat === 'seller' ? t('signin.bidsOnly') : reason(problem.code, problem));
     }
     setBusy(false);
   };
   return (
     <form class="signin" onSubmit={submit} noValidate>
-      <label for={field}>{label}</label>
-      <div class="row">
-        <input id={field} name="name" autocomplete="nickname" maxLength={24} placeholder={t('signin.namePlaceholder')} value={name}
-          aria-invalid={error !== ''} aria-describedby={error ? `${field}-error` : undefined}
-          onInput={(e) => setName(e.currentTarget.value)} />
-        <button type="submit" class="button" disabled={busy}>{t('signin.go')}</button>
-      </div>
-      {error && <p class="field-error" id={`${field}-error`} role="alert">{error}</p>}
       <Ways />
+      {Boolean(providers.value?.length) && <p class="signin-or">{t('signin.or')}</p>}
+      <label for={field}>{label}</label>
+      <input id={field} name="name" autocomplete="nickname" placeholder={t('signin.namePlaceholder')} value={name}
+        aria-invalid={error !== ''} aria-describedby={error ? `${field}-error` : undefined} onInput={(e) => setName(e.currentTarget.value)} />
+      {error && <p class="field-error" id={`${field}-error`} role="alert">{error}</p>}
+      <button type="submit" class={providers.value?.length ? 'button soft' : 'button'} disabled={busy}>{t('signin.go')}</button>
     </form>
   );
 }
 
-export function WhoAmI({ hat }: { hat: Hat }) {
-  const user = users[hat].value;
-  if (!user) return null;
+/** Signs out. A guest is warned first, because a guest cannot sign back in. Without `hat`, both guest identities end. */
+export function SignOutButton({ hat, class: style, children }: { hat?: Hat; class: string; children?: ComponentChildren }): VNode {
+  const [isAsking, setAsking] = useState(false);
+  const leave = () => {
+    setAsking(false);
+    const hats: Hat[] = hat || hasAccount.value ? [hat ?? 'bidder'] : ['bidder', 'seller'];
+    for (const one of hats) void signOut(one);
+  };
   return (
-    <p class="whoami" data-testid="whoami" data-user={user.id}>
-      <span>{t('signin.as', { name: user.name })}</span>
-      {hasAccount.value && <a href="/me">{t('me.title')}</a>}
-      <button type="button" class="link" onClick={() => void signOut(hat)}>{t('signin.out')}</button>
-    </p>
+    <>
+      <button type="button" class={style} data-testid="sign-out" onClick={() => (hasAccount.value ? leave() : setAsking(true))}>{children}{t('signin.out')}</button>
+      {isAsking && (
+        <Confirm title={t('signout.title')} text={t('signout.text')} yes={t('signin.out')} danger onYes={leave} onNo={() => setAsking(false)}>
+          {hat !== 'seller' && <Ways />}
+        </Confirm>
+      )}
+    </>
   );
 }
 
-/** The dialog that `openSignIn` shows. */
-export function SignInDialog() {
-  const request = signInRequest.value;
-  if (!request) return null;
-  const close = () => (signInRequest.value = undefined);
+export function WhoAmI({ hat }: { hat: Hat }): VNode | null {
+  const user = users[hat].value;
+  if (!user) return null;
   return (
-    <Dialog title={t('signin.title')} onClose={close}>
-      {request.accountOnly ? <Ways /> : <SignIn hat={request.hat ?? 'bidder'} label={request.text ?? t('signin.name')} onDone={() => { close(); request.onDone?.(); }} />}
+    <div class="whoami" data-testid="whoami" data-user={user.id}>
+      <span>{t('signin.as', { name: user.name })}</span>
+      {hasAccount.value && <a class="link" href="/me">{t('nav.account')}</a>}
+      <SignOutButton hat={hat} class="link" />
+    </div>
+  );
+}
+
+/** The dialog that `openSignIn` shows. It also opens when the user returns from a provider that did not sign them in. */
+export function SignInDialog(): VNode | null {
+  useEffect(() => {
+    // The account page shows the failure itself.
+    if (failed.value && path.value !== '/me') signInRequest.value = {};
+  }, []);
+  const request: SignInRequest | undefined = signInRequest.value;
+  if (!request) return null;
+  const hat = request.hat ?? 'bidder';
+  const close = () => {
+    signInRequest.value = undefined;
+  };
+  const finish = () => {
+    close();
+    request.onDone?.();
+  };
+  return (
+    <Dialog title={t('signin.title')} onClose={close} testId="sign-in-dialog">
+      <p class="muted">{request.text ?? t('signin.intro')}</p>
+      {request.accountOnly ? <Ways required /> : <SignIn hat={hat} label={t('signin.name')} onDone={finish} />}
     </Dialog>
   );
 }

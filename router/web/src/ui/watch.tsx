@@ -1,12 +1,14 @@
-/** The star of a room: to hear when it begins, and to find it again. For whoever has an account. */
+/** Adds an auction to a member's watchlist, which notifies them when it starts. */
+import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { t } from '../i18n';
 import { listMine, watchAuction } from '../net/api';
-import { speakUp } from '../net/push';
+import { offerPush } from '../net/push';
 import { hasAccount } from '../net/session';
 import { changes } from '../state/mine';
+import { Bookmark, Check } from './icons';
 
-export function WatchStar({ id }: { id: string }) {
+export function WatchStar({ id }: { id: string }): VNode | null {
   const [on, setOn] = useState<boolean | undefined>(undefined);
   const known = hasAccount.value;
   useEffect(() => {
@@ -16,9 +18,8 @@ export function WatchStar({ id }: { id: string }) {
   if (!known || on === undefined) return null;
   const turn = () => {
     setOn(!on);
-    // A click is leave enough to ask whether the browser may speak up.
-    if (!on && 'Notification' in window && Notification.permission === 'default') void speakUp();
+    if (!on) offerPush();
     watchAuction(id, !on).then(() => (changes.value += 1), () => setOn(on));
   };
-  return <button type="button" class="link watch" aria-pressed={on} data-testid="watch" onClick={turn}>{on ? '★' : '☆'} {t(on ? 'watch.on' : 'watch.off')}</button>;
+  return <button type="button" class="chip watch" aria-pressed={on} data-testid="watch" onClick={turn}>{on ? <Check /> : <Bookmark />}{t('watch.save')}</button>;
 }

@@ -18,8 +18,8 @@ describe('the two languages', () => {
 
 // No payment provider moves money, so the seller must not be told that an order is paid.
 it('tells the seller to confirm a payment that the buyer only reported', () => {
-  expect(en['order.seller.held']).toMatch(/buyer reports.*confirm that you received/);
-  expect(ko['order.seller.held']).toMatch(/구매자가.*알렸습니다.*입금을 직접 확인/);
+  expect(en['order.seller.payment_reported']).toMatch(/buyer reports.*confirm that you received/);
+  expect(ko['order.seller.payment_reported']).toMatch(/구매자가.*알렸어요.*입금을 직접 확인/);
 });
 
 it.each([

@@ -10,7 +10,7 @@ async function push(payload: string | null): Promise<NotificationOptions[]> {
   const listeners = new Map<string, (event: FakePushEvent) => void>();
   const showNotification = vi.fn<(title: string, options: NotificationOptions) => void>();
   new Function('self', source)({
-    location: { href: `https://node.test/push.js?${new URLSearchParams({ locale: 'en-US', outbid: '{title}: {amount}' })}` },
+    location: { href: `https://node.test/push.js?${new URLSearchParams({ locale: 'en-US', outbid: '{title}: {amount}', live: '{seller} is live: {title}' })}` },
     clients: { matchAll: async () => [{ visibilityState: 'visible' }] },
     registration: { showNotification },
     addEventListener: listeners.set.bind(listeners),
@@ -23,6 +23,11 @@ const outbid = (price: number, currency: string): string => JSON.stringify({ kin
 
 it('shows a notification while a page is visible', async () => {
   expect(await push(outbid(12_000, 'KRW'))).toMatchObject([{ body: 'Lamp: ₩12,000', tag: 'lamp', data: 'lamp' }]);
+});
+
+it('announces a show, which has no price', async () => {
+  const live = JSON.stringify({ kind: 'live', show: 'show-1', title: 'Teaware', seller: 'Sora' });
+  expect(await push(live)).toMatchObject([{ body: 'Sora is live: Teaware', tag: 'show-1', data: { show: 'show-1' } }]);
 });
 
 it('formats every currency as the pages do', async () => {

@@ -1,0 +1,25 @@
+/** Converts the search page's URL parameters to the search API's query. */
+import { parseMoney } from './money';
+
+const PAGE_SIZE = 30;
+const DAY_MS = 86_400_000;
+
+export interface SearchQuery { limit: number; q?: string; state?: string; currency?: string; min?: number; max?: number; from_ms?: number }
+export type ParsedSearch = { ok: true; query: SearchQuery } | { ok: false; field: 'min' | 'max'; why: 'format' | 'range' };
+
+/** `min` and `max` are prices as the user typed them. A price that cannot be read is an error, not an absent filter. */
+export function parseSearch(params: URLSearchParams, defaultCurrency: string, nowMs: number): ParsedSearch {
+  const text = (name: string) => params.get(name)?.trim() ?? '';
+  const query: SearchQuery = { limit: PAGE_SIZE, ...(text('q') && { q: text('q') }), ...(text('state') && { state: text('state') }) };
+  for (const field of ['min', 'max'] as const) {
+    if (!text(field)) continue;
+    query.currency = text('currency') || defaultCurrency;
+    const price = parseMoney(text(field), query.currency);
+    if (!price.ok) return { ok: false, field, why: 'format' };
+    query[field] = price.minor;
+  }
+  if ((query.min ?? 0) > (query.max ?? Infinity)) return { ok: false, field: 'max', why: 'range' };
+  const days = Number(text('days'));
+  if (days > 0) query.from_ms = Math.max(0, Math.round(nowMs - days * DAY_MS));
+  return { ok: true, query };
+}

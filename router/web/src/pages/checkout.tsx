@@ -1,0 +1,121 @@
+/** Checkout: the winner enters a shipping address, sees the fee, and may combine the lots won in one show. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { type AddressField, addressFields, cleanAddress, missingFields } from '../core/address';
+import type { Quote, ShippingAddress } from '../core/order';
+import { href } from '../core/routes';
+import { money, t } from '../i18n';
+import { problemOf } from '../net/api';
+import { actOnOrder, checkOut, getOrderPage, getQuote, listOrders } from '../net/orders';
+import { arriving, users } from '../net/session';
+import { useSingleAction } from '../state/action';
+import { useTitle } from '../state/chrome';
+import { navigate, query } from '../state/navigation';
+import { ErrorLine, SkeletonRows } from '../ui/kit/states';
+import { AddressForm, AddressView } from '../ui/orders/address';
+import { GuestWarning, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
+
+const HOME_COUNTRY: Record<string, string> = { KRW: 'KR', JPY: 'JP', GBP: 'GB' };
+
+interface Start { quote: Quote; address: ShippingAddress }
+
+const showOrder = (id: string): void => navigate(href({ page: 'order', id }), { replace: true });
+
+/** Prefills the address from this order or the buyer's latest one. */
+async function startingAddress(quote: Quote): Promise<ShippingAddress> {
+  const earlier = quote.address ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
+  return earlier ?? { name: '', phone: '', line1: '', country: HOME_COUNTRY[quote.currency] ?? /-([A-Z]{2})$/.exec(navigator.language)?.[1] ?? 'US' };
+}
+
+export default function Checkout({ id = '' }: { id?: string }): VNode {
+  useTitle(t('checkout.title'));
+  const me = users.bidder.value?.id;
+  return (
+    <div class="order-page">
+      <h1 tabIndex={-1}>{t('checkout.title')}</h1>
+      {me ? <Loader key={me} id={id} /> : arriving.value ? <SkeletonRows /> : <SignInFirst hat="bidder" text={t('checkout.signIn')} />}
+    </div>
+  );
+}
+
+function Loader({ id }: { id: string }): VNode {
+  const [start, setStart] = useState<Start | 'done' | undefined>(undefined);
+  const { problem, run } = useSingleAction();
+  const load = () => run(async () => {
+    const order = await getOrderPage(id, 'bidder');
+    const isEditing = new URLSearchParams(query.value).has('edit');
+    if (!order.actions.includes('checkout') || (order.status !== 'awaiting_checkout' && !isEditing)) return setStart('done');
+    const quote = await getQuote(id, true);
+    setStart({ quote, address: await startingAddress(quote) });
+  });
+  useEffect(load, []);
+  useEffect(() => (start === 'done' ? showOrder(id) : undefined), [start]);
+  if (problem?.status === 404) return <OrderNotFound />;
+  if (problem) return <div class="page-end"><ErrorLine problem={problem} /><button type="button" class="button soft" onClick={load}>{t('ui.retry')}</button></div>;
+  return typeof start === 'object' ? <CheckoutForm id={id} start={start} /> : <SkeletonRows />;
+}
+
+function CheckoutForm({ id, start }: { id: string; start: Start }): VNode {
+  const [{ quote, combine }, setChoice] = useState({ quote: start.quote, combine: true });
+  const [address, setAddress] = useState(start.address);
+  const [invalid, setInvalid] = useState<AddressField[]>([]);
+  const { isBusy, problem, run } = useSingleAction();
+  const requote = async (next: boolean) => setChoice({ quote: await getQuote(id, next), combine: next });
+  const locked = quote.address_locked ? quote.address : undefined;
+  const reject = (fields: AddressField[]) => {
+    setInvalid(fields);
+    document.getElementById(`address-${fields[0]}`)?.focus();
+  };
+  const place = async () => {
+    try {
+      await checkOut(id, { address: locked ?? cleanAddress(address), lots: quote.lots.map((lot) => lot.auction), total: quote.total });
+    } catch (caught) {
+      const { code, detail } = problemOf(caught);
+      const field = addressFields(address.country).find((name) => detail?.startsWith(`address.${name}:`));
+      if (field) return reject([field]);
+      if (code === 'stale') await requote(combine);
+      throw caught;
+    }
+    if (quote.payment_mode === 'provider') await actOnOrder(id, 'bidder', { action: 'pay' });
+    showOrder(id);
+  };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    const missing = locked ? [] : missingFields(address);
+    reject(missing);
+    if (missing.length === 0) run(place);
+  };
+  const edit = (next: ShippingAddress) => {
+    setInvalid(invalid.filter((field) => next[field] === address[field]));
+    setAddress(next);
+  };
+  return (
+    <>
+      <GuestWarning />
+      <form class="checkout" data-testid="checkout" onSubmit={submit} noValidate>
+        <section class="panel stack checkout-items">
+          <h2>{t('order.items')}</h2>
+          <LotList lots={quote.lots} currency={quote.currency} />
+          {start.quote.lots.length > 1 && (
+            <label class="choice">
+              <input type="checkbox" id="combine" checked={combine} onChange={() => run(() => requote(!combine))} />
+              <span>{t('checkout.combine', { n: start.quote.lots.length })}</span>
+            </label>
+          )}
+        </section>
+        <section class="panel stack checkout-address">
+          <h2>{t('address.title')}</h2>
+          {locked ? <><AddressView address={locked} /><p class="hint">{t('checkout.locked')}</p></> : <AddressForm address={address} invalid={invalid} onChange={edit} />}
+        </section>
+        <section class="panel stack checkout-total">
+          <h2>{t('checkout.summary')}</h2>
+          <Totals subtotal={quote.subtotal} shipping={quote.shipping_fee} currency={quote.currency} />
+          {problem?.code === 'stale' ? <p class="field-error" role="alert">{t('checkout.stale')}</p> : <ErrorLine problem={problem} />}
+          <button type="submit" class="button big" aria-disabled={isBusy}>{quote.payment_mode === 'direct' ? t('checkout.place') : t('order.action.pay', { amount: money(quote.total, quote.currency) })}</button>
+          {quote.payment_mode === 'direct' && <p class="hint">{t('checkout.direct')}</p>}
+          <a class="link" href={href({ page: 'order', id })}>{t('checkout.details')}</a>
+        </section>
+      </form>
+    </>
+  );
+}

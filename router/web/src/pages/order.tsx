@@ -1,0 +1,153 @@
+/** An order as its buyer, its seller or an operator sees it: status, timeline, next step, address and items. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { isMember } from '../core/names';
+import { isUnpaid, milestones, type OrderPage } from '../core/order';
+import { href } from '../core/routes';
+import type { Order } from '../core/types';
+import { money, t, when } from '../i18n';
+import { getOrder, problemOf } from '../net/api';
+import { getOrderPage, getSellerSettings } from '../net/orders';
+import { arriving, hasAccount, type Hat, users } from '../net/session';
+import { useTitle } from '../state/chrome';
+import { useLooks } from '../state/looks';
+import { query } from '../state/navigation';
+import { Back, Check, Close, Truck } from '../ui/icons';
+import { Avatar } from '../ui/kit/avatar';
+import { userName } from '../ui/kit/names';
+import { SkeletonRows } from '../ui/kit/states';
+import { CopyButton, OrderActions } from '../ui/orders/actions';
+import { addressText, AddressView } from '../ui/orders/address';
+import { SellerFollowUp } from '../ui/orders/followup';
+import { GuestWarning, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
+import { ReportDialog } from '../ui/report';
+
+/** Checkout, payment reports and shipping are not pushed to the other party. */
+const POLL_MS = 4_000;
+const SETTINGS_POLL_MS = 60_000;
+const LISTS = { buyer: ['/purchases', 'nav.purchases'], seller: ['/sales', 'nav.sales'], operator: ['/staff?tab=orders', 'nav.staff'] } as const;
+
+/** `sale` is the auction's side of the order, which the seller needs for deadlines and second-chance offers. */
+interface Loaded { order: OrderPage; hat: Hat; sale?: Order | undefined }
+
+/** A guest has separate buyer and seller identities, so both are tried. `null`: the order is not the user's. */
+async function loadOrder(id: string, signal: AbortSignal): Promise<Loaded | null> {
+  const preferred: Hat[] = new URLSearchParams(query.value).get('as') === 'seller' ? ['seller', 'bidder'] : ['bidder', 'seller'];
+  for (const hat of hasAccount.value ? preferred.slice(0, 1) : preferred.filter((one) => users[one].value)) {
+    const order = await getOrderPage(id, hat, signal).catch((caught: unknown) => (problemOf(caught).status === 404 ? undefined : Promise.reject(caught)));
+    if (!order) continue;
+    const needsSale = order.role === 'seller' && (isUnpaid(order.status) || order.status === 'canceled');
+    return { order, hat, sale: needsSale ? await getOrder(id, hat) : undefined };
+  }
+  return null;
+}
+
+export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
+  useTitle(t('order.title'));
+  const me = users.bidder.value?.id ?? users.seller.value?.id;
+  const [loaded, setLoaded, failed, reload] = useLooks(POLL_MS, me ? (signal) => loadOrder(id, signal) : undefined, [me]);
+  const [listUrl, listName] = LISTS[loaded?.order.role ?? 'buyer'];
+  return (
+    <div class="order-page">
+      <div>
+        {loaded && <a class="back" href={listUrl}><Back />{t(listName)}</a>}
+        <h1 tabIndex={-1}>{t('order.title')}</h1>
+        {loaded && <p class="faint small"><span class="digits" data-testid="order-number">{t('order.number', { number: loaded.order.number })}</span> · {when(loaded.order.created_ms)}</p>}
+      </div>
+      {failed && <p class="banner warn" role="status">{t('order.loadFailed')}</p>}
+      {!me && !arriving.value ? <SignInFirst hat="bidder" text={t('order.signIn')} /> : loaded === undefined && <SkeletonRows />}
+      {loaded === null && <OrderNotFound />}
+      {loaded?.order.role === 'buyer' && <GuestWarning />}
+      {loaded && <OrderBody {...loaded} onChange={(order) => setLoaded({ order, hat: loaded.hat })} reload={reload} />}
+    </div>
+  );
+}
+
+function OrderBody({ order, hat, sale, onChange, reload }: Loaded & { onChange: (order: OrderPage) => void; reload: () => void }): VNode {
+  const side = order.role === 'buyer' ? 'buyer' : 'seller';
+  const amount = money(order.amount_due, order.currency);
+  const sum = (field: 'amount' | 'shipping_fee') => order.lots.reduce((total, lot) => total + lot[field], 0);
+  const change = (next: OrderPage) => {
+    onChange(next);
+    reload();
+  };
+  return (
+    <div class="order-columns" data-testid="order-page" data-status={order.status} data-role={order.role}>
+      <section class="panel stack order-status">
+        <div role="status">
+          <h2>{t(`order.${side}.${order.status}.title`, { amount })}</h2>
+          <p class="muted">{t(`order.${side}.${order.status}`, { amount })}{order.due_ms != null && isUnpaid(order.status) && ` ${t('order.due', { when: when(order.due_ms) })}`}</p>
+        </div>
+        <Timeline order={order} />
+        {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.status) && <InstructionsReminder />}
+        {order.payment_note && isUnpaid(order.status) && <dl class="facts pay-box"><dt>{t('order.note')}</dt><dd data-testid="payment-note">{order.payment_note}</dd></dl>}
+        {order.carrier && <Tracking carrier={order.carrier} number={order.tracking_number} />}
+        <OrderActions order={order} hat={hat} onChange={change} />
+        {sale && <div class="order-buttons"><SellerFollowUp order={sale} hat={hat} onChange={reload} /></div>}
+      </section>
+      <div class="stack">
+        <section class="panel stack">
+          <h2>{t('order.items')}</h2>
+          <LotList lots={order.lots} currency={order.currency} />
+          <Totals subtotal={sum('amount')} shipping={order.status === 'awaiting_checkout' ? undefined : sum('shipping_fee')} currency={order.currency} />
+        </section>
+        {order.address && (
+          <section class="panel stack">
+            <div class="panel-head">
+              <h2>{t('address.title')}</h2>
+              {order.actions.includes('checkout') && <a class="link" href={`${href({ page: 'checkout', id: order.auction })}?edit`}>{t('address.change')}</a>}
+              {side === 'seller' && <CopyButton text={addressText(order.address)} label={t('address.title')} />}
+            </div>
+            <AddressView address={order.address} />
+          </section>
+        )}
+        {order.role !== 'seller' && <Party role="seller" user={order.seller} />}
+        {order.role !== 'buyer' && <Party role="buyer" user={order.buyer} />}
+      </div>
+    </div>
+  );
+}
+
+function Timeline({ order }: { order: OrderPage }): VNode {
+  return (
+    <ol class="timeline" aria-label={t('order.progress')}>
+      {milestones(order).map(({ name, isDone, atMs }) => (
+        <li key={name} class={isDone ? 'done' : undefined} data-milestone={name}>
+          <span class="timeline-dot">{isDone && (name === 'canceled' ? <Close /> : <Check />)}</span>
+          <span>{t(`order.step.${name}`)}{!isDone && <span class="quiet"> {t('order.step.pending')}</span>}</span>
+          {isDone && atMs !== undefined && <span class="hint">{when(atMs)}</span>}
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+function Tracking({ carrier, number }: { carrier: string; number: string | null | undefined }): VNode {
+  return (
+    <div class="pay-box tracking" data-testid="tracking">
+      <Truck />
+      <p><span class="muted small">{carrier}</span><strong class="digits">{number}</strong></p>
+      {number && <CopyButton text={number} label={t('order.tracking')} />}
+    </div>
+  );
+}
+
+/** With direct payments the buyer cannot pay until the seller has said how. */
+function InstructionsReminder(): VNode | null {
+  const [settings] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
+  if (!settings || settings.payment_instructions) return null;
+  return <p class="banner warn banner-action"><span>{t('sales.needInstructions')}</span><a class="button ink small" href="/sales?tab=settings">{t('sales.setUp')}</a></p>;
+}
+
+function Party({ role, user }: { role: 'buyer' | 'seller'; user: OrderPage['buyer'] }): VNode {
+  const [isReporting, setReporting] = useState(false);
+  const name = userName(user.id, user.name);
+  return (
+    <div class="panel party">
+      <Avatar id={user.id} name={name} size={40} />
+      <p><span class="hint">{t(`order.party.${role}`)}</span>{isMember(user.id) ? <a href={href({ page: 'seller', id: user.id })}>{name}</a> : <strong>{name}</strong>}</p>
+      <button type="button" class="button ghost small" onClick={() => setReporting(true)}>{t('report.action')}</button>
+      {isReporting && <ReportDialog target={{ kind: 'user', id: user.id }} name={name} onClose={() => setReporting(false)} />}
+    </div>
+  );
+}

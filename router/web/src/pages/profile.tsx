@@ -1,0 +1,82 @@
+/** A seller's public profile, with their shows and auctions. The id is an account id, a guest id or a handle. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { hue, isMember } from '../core/names';
+import { href } from '../core/routes';
+import { locale, t, tn } from '../i18n';
+import { problemOf } from '../net/api';
+import { users } from '../net/session';
+import { getSeller, listSellerShows, type Seller } from '../net/social';
+import { useTitle } from '../state/chrome';
+import { fetchListing, type Listing } from '../state/home';
+import { useLooks } from '../state/looks';
+import { SkeletonCards } from '../ui/cards';
+import { FollowButton } from '../ui/follow';
+import { Flag, Tag } from '../ui/icons';
+import { Avatar } from '../ui/kit/avatar';
+import { userName } from '../ui/kit/names';
+import { ShareButton } from '../ui/kit/share';
+import { EmptyState } from '../ui/kit/states';
+import { isEmpty, ListingSections } from '../ui/listing';
+import { ReportDialog } from '../ui/report';
+import Missing from './missing';
+
+const PROFILE_POLL_MS = 30_000;
+const LISTING_POLL_MS = 5_000;
+
+async function loadListing(seller: string, signal: AbortSignal): Promise<Listing> {
+  const [listing, shows] = await Promise.all([fetchListing(signal, seller), listSellerShows(seller, signal)]);
+  const lots = new Set(shows.flatMap((show) => show.lots.map((lot) => (lot as { auction: string }).auction)));
+  return {
+    ...listing,
+    open: listing.open.filter(({ auction }) => !lots.has(auction.id)),
+    shows: shows.filter((show) => show.lots.length > 0 || show.phase === 'live' || show.start_at_ms).map((show) => ({ ...show, viewers: 0, lots: show.lots.length })),
+  };
+}
+
+export default function Profile({ id = '' }: { id?: string }): VNode {
+  const me = users.bidder.value?.id;
+  const load = (signal: AbortSignal) => getSeller(id, signal).catch((caught: unknown) => (problemOf(caught).status === 404 ? null : Promise.reject(caught)));
+  const [seller, , failed, reload] = useLooks(PROFILE_POLL_MS, load, [me]);
+  const [listing, , listingFailed] = useLooks(LISTING_POLL_MS, seller ? (signal) => loadListing(seller.id, signal) : undefined, [seller?.id]);
+  useTitle(seller ? userName(seller.id, seller.name) : undefined);
+  if (seller === null) return <Missing />;
+  const isLive = listing?.shows.some((show) => show.phase === 'live') ?? false;
+  return (
+    <>
+      <section class="profile">
+        <div class="profile-banner" style={{ '--hue': hue(seller?.id ?? id) }} />
+        {seller && <ProfileHeader seller={seller} isMine={seller.id === me} isLive={isLive} onFollow={reload} />}
+      </section>
+      {failed || listingFailed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : !listing && <SkeletonCards />}
+      {listing && <ListingSections listing={listing} />}
+      {listing && isEmpty(listing) && <EmptyState icon={<Tag />} title={t('profile.empty')} />}
+    </>
+  );
+}
+
+function ProfileHeader({ seller, isMine, isLive, onFollow }: { seller: Seller; isMine: boolean; isLive: boolean; onFollow: () => void }): VNode {
+  const [isReporting, setReporting] = useState(false);
+  const name = userName(seller.id, seller.name);
+  return (
+    <div class="profile-row">
+      <Avatar id={seller.id} name={name} size={96} live={isLive} />
+      <div class="profile-name">
+        <h1 tabIndex={-1}>{name}</h1>
+        <p class="profile-stats">
+          {seller.handle && <span>@{seller.handle}</span>}
+          {isMember(seller.id) ? <strong data-testid="followers">{tn('profile.followers', seller.followers)}</strong> : <span>{t('user.guest')}</span>}
+          {seller.since_ms != null && <span>{t('profile.joined', { when: new Date(seller.since_ms).toLocaleDateString(locale.value, { year: 'numeric', month: 'long' }) })}</span>}
+        </p>
+        {seller.bio && <p class="profile-bio" data-testid="bio">{seller.bio}</p>}
+      </div>
+      <div class="lever-row">
+        {isMine && isMember(seller.id) && <a class="button soft" href="/me">{t('profile.edit')}</a>}
+        <FollowButton seller={seller.id} known={seller.following} onChange={onFollow} />
+        <ShareButton title={name} path={href({ page: 'seller', id: seller.handle ?? seller.id })} class="icon-button soft" />
+        {!isMine && <button type="button" class="icon-button soft" aria-label={t('report.action')} data-testid="report-user" onClick={() => setReporting(true)}><Flag /></button>}
+      </div>
+      {isReporting && <ReportDialog target={{ kind: 'user', id: seller.id }} name={name} onClose={() => setReporting(false)} />}
+    </div>
+  );
+}

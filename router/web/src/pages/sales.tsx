@@ -1,0 +1,46 @@
+/** The seller's orders, their CSV export, and the shipping and payment settings. */
+import type { VNode } from 'preact';
+import { t } from '../i18n';
+import { exportSales, getSellerSettings } from '../net/orders';
+import { arriving, users } from '../net/session';
+import { useSingleAction } from '../state/action';
+import { useTitle } from '../state/chrome';
+import { useLooks } from '../state/looks';
+import { Download } from '../ui/icons';
+import { saveFile } from '../ui/kit/forms';
+import { ErrorLine, SkeletonRows } from '../ui/kit/states';
+import { currentTab, Tabs } from '../ui/kit/tabs';
+import { OrderList } from '../ui/orders/list';
+import { SignInFirst } from '../ui/orders/parts';
+import { SellerSettingsForm } from '../ui/orders/settings';
+
+const TABS = ['orders', 'settings'] as const;
+const SETTINGS_POLL_MS = 15_000;
+
+export default function Sales(): VNode {
+  useTitle(t('nav.sales'));
+  const me = users.seller.value?.id;
+  const { isBusy, problem, run } = useSingleAction();
+  return (
+    <div class="list-page">
+      <div class="panel-head">
+        <h1 tabIndex={-1}>{t('nav.sales')}</h1>
+        {me && (
+          <button type="button" class="button soft small" data-testid="export-sales" aria-disabled={isBusy} onClick={() => run(async () => saveFile('rushroom-sales.csv', await exportSales()))}>
+            <Download />{t('sales.export')}
+          </button>
+        )}
+      </div>
+      <ErrorLine problem={problem} />
+      {me && <Tabs tabs={TABS} label={t('nav.sales')} name={(tab) => t(`sales.tab.${tab}`)} />}
+      {me && (currentTab(TABS) === 'orders' ? <OrderList key={me} side="sales" /> : <Settings key={me} />)}
+      {!me && !arriving.value && <SignInFirst hat="seller" text={t('sales.signIn')} />}
+    </div>
+  );
+}
+
+function Settings(): VNode {
+  const [settings, setSettings, failed] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
+  if (settings) return <SellerSettingsForm settings={settings} onSaved={setSettings} />;
+  return failed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : <SkeletonRows />;
+}

@@ -1,0 +1,130 @@
+/** Search results and their filters. The whole search is in the URL, so it can be shared. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { Seen } from '../core/home';
+import { type ParsedSearch, parseSearch, type SearchQuery } from '../core/search';
+import { lang, t } from '../i18n';
+import { findAuctions, listNames } from '../net/api';
+import { useTitle } from '../state/chrome';
+import { findNames } from '../state/names';
+import { navigate, query } from '../state/navigation';
+import { type PagedState, usePaged } from '../state/paged';
+import { auctionCards, SkeletonCards } from '../ui/cards';
+import { Search as SearchIcon, Sliders } from '../ui/icons';
+import { Dialog } from '../ui/kit/dialog';
+import { submitted } from '../ui/kit/forms';
+import { EmptyState, PageEnd } from '../ui/kit/states';
+
+const STATES = ['', 'live', 'scheduled', 'closed'] as const;
+const CURRENCIES = ['KRW', 'USD', 'EUR', 'GBP', 'JPY'];
+const PERIOD_DAYS = [7, 30, 365] as const;
+const NO_FILTERS = { min: '', max: '', currency: '', days: '' };
+
+/** The last results, which Back returns to. */
+let lastResults: { search: string; state: PagedState<Seen> } | undefined;
+
+const defaultCurrency = (): string => (lang.value === 'ko' ? 'KRW' : 'USD');
+const parse = (params: URLSearchParams): ParsedSearch => parseSearch(params, defaultCurrency(), Date.now());
+
+function changed(changes: Record<string, string>): URLSearchParams {
+  const all = { ...Object.fromEntries(new URLSearchParams(query.value)), ...changes };
+  return new URLSearchParams(Object.entries(all).filter(([, value]) => value !== ''));
+}
+
+const urlOf = (params: URLSearchParams): string => `/search?${params}`.replace(/\?$/, '');
+
+export default function Search(): VNode {
+  const params = new URLSearchParams(query.value);
+  const [isFiltering, setFiltering] = useState(false);
+  const text = params.get('q');
+  const title = text ? t('search.resultsFor', { text }) : t('search.browse');
+  useTitle(title);
+  const parsed = parse(params);
+  const filters = Number(params.has('min') || params.has('max')) + Number(params.has('days'));
+  return (
+    <>
+      <div class="page-head"><h1 tabIndex={-1}>{title}</h1></div>
+      <div class="chips">
+        <button type="button" class="chip" data-testid="filters" aria-haspopup="dialog" onClick={() => setFiltering(true)}>
+          <Sliders />{t('search.filters')}{filters > 0 && <span class="badge accent">{filters}</span>}
+        </button>
+        {STATES.map((state) => (
+          <a key={state} class="chip" data-state={state} href={urlOf(changed({ state }))} aria-current={(params.get('state') ?? '') === state ? 'true' : undefined}>{t(`search.state.${state || 'all'}`)}</a>
+        ))}
+      </div>
+      {parsed.ok ? <Results key={query.value} search={query.value} request={parsed.query} /> : <p class="banner bad group" role="alert">{t(`search.price.${parsed.why}`)}</p>}
+      {isFiltering && <FilterDialog params={params} onClose={() => setFiltering(false)} />}
+    </>
+  );
+}
+
+function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: () => void }): VNode {
+  const [error, setError] = useState<Extract<ParsedSearch, { ok: false }> | undefined>(undefined);
+  const apply = (next: URLSearchParams) => {
+    const parsed = parse(next);
+    if (!parsed.ok) return setError(parsed);
+    onClose();
+    navigate(urlOf(next));
+  };
+  const submit = (event: Event) => {
+    const value = submitted(event);
+    apply(changed({ min: value('min'), max: value('max'), currency: value('min') || value('max') ? value('currency') : '', days: value('days') }));
+  };
+  const [currency, setCurrency] = useState(params.get('currency') ?? defaultCurrency());
+  const [days, setDays] = useState(params.get('days') ?? '');
+  return (
+    <Dialog title={t('search.filters')} onClose={onClose}>
+      <form class="stack" onSubmit={submit} noValidate>
+        <div class="field-pair">
+          {(['min', 'max'] as const).map((name) => (
+            <label key={name} class="field">{t(`search.${name}`)}
+              <input name={name} inputMode="decimal" autocomplete="off" maxLength={20} defaultValue={params.get(name) ?? ''} aria-invalid={error?.field === name} />
+            </label>
+          ))}
+        </div>
+        {error && <p class="field-error" role="alert">{t(`search.price.${error.why}`)}</p>}
+        <div class="field-pair">
+          <label class="field">{t('search.currency')}
+            <select name="currency" value={currency} onChange={(e) => setCurrency(e.currentTarget.value)}>{CURRENCIES.map((code) => <option key={code}>{code}</option>)}</select>
+          </label>
+          <label class="field">{t('search.period')}
+            <select name="days" value={days} onChange={(e) => setDays(e.currentTarget.value)}>
+              <option value="">{t('search.anyTime')}</option>
+              {PERIOD_DAYS.map((count) => <option key={count} value={count}>{t(`search.days${count}`)}</option>)}
+            </select>
+          </label>
+        </div>
+        <div class="dialog-actions">
+          <button type="button" class="button soft" data-testid="reset" onClick={() => apply(changed(NO_FILTERS))}>{t('search.reset')}</button>
+          <button type="submit" class="button">{t('search.apply')}</button>
+        </div>
+      </form>
+    </Dialog>
+  );
+}
+
+function Results({ search, request }: { search: string; request: SearchQuery }): VNode {
+  const [isPartial, setPartial] = useState(false);
+  // Only an entry that the user navigated away from has a history state.
+  const restored = history.state && lastResults?.search === search ? lastResults.state : undefined;
+  const list = usePaged<Seen>(async (cursor, signal) => {
+    const page = await findAuctions({ ...request, ...(cursor && { cursor }) }, signal);
+    if (page.missing?.length) setPartial(true);
+    void findNames(page.items.map(({ auction }) => auction.seller), listNames);
+    return { items: page.items.map(({ auction }) => ({ auction, at: performance.now() })), next: page.next };
+  }, restored);
+  useEffect(() => {
+    if (!list.isLoading && !list.problem) lastResults = { search, state: list };
+  });
+  if (!list.items && list.isLoading) return <SkeletonCards />;
+  return (
+    <section class="group" data-testid="found" data-count={list.items?.length}>
+      <h2 class="quiet">{t('search.results')}</h2>
+      {isPartial && <p class="banner warn" role="status">{t('home.partial')}</p>}
+      {!list.items && <p class="banner warn" role="status">{t('search.unavailable')}</p>}
+      <ul class="cards">{auctionCards(list.items ?? [])}</ul>
+      {list.items?.length === 0 && list.next === undefined && <div role="status"><EmptyState icon={<SearchIcon />} title={t('search.none')} text={t('search.noneText')} /></div>}
+      <PageEnd list={list} />
+    </section>
+  );
+}

@@ -1,0 +1,16 @@
+/** Helpers for uncontrolled forms and file downloads. */
+
+/** Cancels a form's submission and returns a reader of its trimmed text fields. */
+export function submitted(event: Event): (name: string) => string {
+  event.preventDefault();
+  const data = new FormData(event.currentTarget as HTMLFormElement);
+  return (name) => String(data.get(name) ?? '').trim();
+}
+
+export function saveFile(name: string, content: Blob): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(content);
+  link.download = name;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}

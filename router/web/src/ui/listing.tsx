@@ -1,0 +1,25 @@
+/** The sections of the home page and of a seller's profile: live shows, live auctions, upcoming and ended. */
+import type { VNode } from 'preact';
+import { t } from '../i18n';
+import type { Listing } from '../state/home';
+import { auctionCards, CardSection, showCards } from './cards';
+
+export const isEmpty = ({ shows, open, ended }: Listing): boolean => shows.length + open.length + ended.length === 0;
+
+/** `linked`: the auction sections link to the search for all of their kind. */
+export function ListingSections({ listing, linked = false }: { listing: Listing; linked?: boolean }): VNode {
+  const shows = (phase: string) => showCards(listing.shows.filter((show) => show.phase === phase));
+  const scheduled = listing.open.filter(({ auction }) => auction.phase === 'scheduled');
+  scheduled.sort((a, b) => (a.auction.start_at_ms ?? 0) - (b.auction.start_at_ms ?? 0));
+  const all = (state: string, testId: string) => linked && { href: `/search?state=${state}`, testId };
+  return (
+    <>
+      {listing.isPartial && <p class="banner warn" role="status">{t('home.partial')}</p>}
+      <CardSection title={t('home.liveShows')}>{shows('live')}</CardSection>
+      <CardSection title={t('home.liveAuctions')} all={all('live', 'all-live')}>{auctionCards(listing.open.filter(({ auction }) => auction.phase !== 'scheduled'))}</CardSection>
+      <CardSection title={t('home.upcoming')} all={scheduled.length > 0 && all('scheduled', 'all-scheduled')}>{[...shows('upcoming'), ...auctionCards(scheduled)]}</CardSection>
+      {listing.isArchiveDown && <p class="banner warn" role="status">{t('home.archiveDown')}</p>}
+      <CardSection title={t('home.ended')} all={all('closed', 'all-ended')}>{[...shows('ended'), ...auctionCards(listing.ended)]}</CardSection>
+    </>
+  );
+}

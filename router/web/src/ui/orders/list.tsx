@@ -1,0 +1,69 @@
+/** The user's purchases or sales, newest first, with a filter by status. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { type OrderDetails, type OrderStatus, STATUS_GROUPS } from '../../core/order';
+import { href } from '../../core/routes';
+import { type Key, money, t, when } from '../../i18n';
+import { listOrders } from '../../net/orders';
+import { usePaged } from '../../state/paged';
+import { Cover } from '../cover';
+import { Bag, Box, Forward } from '../icons';
+import { userName } from '../kit/names';
+import { EmptyState, PageEnd } from '../kit/states';
+import { StatusBadge } from './parts';
+
+type Side = 'purchases' | 'sales';
+type Filter = 'all' | keyof typeof STATUS_GROUPS;
+
+const FILTERS = ['all', ...Object.keys(STATUS_GROUPS)] as Filter[];
+/** The statuses in which an order is waiting for this side. */
+const NEXT_STEP: Record<Side, Partial<Record<OrderStatus, Key>>> = {
+  purchases: { awaiting_checkout: 'order.action.checkout', awaiting_payment: 'order.next.pay' },
+  sales: { payment_reported: 'order.action.confirm_payment', paid: 'order.next.ship' },
+};
+
+export function OrderList({ side }: { side: Side }): VNode {
+  const list = usePaged((cursor, signal) => listOrders(side, cursor, signal));
+  const [filter, setFilter] = useState<Filter>('all');
+  const matching = (one: Filter) => (list.items ?? []).filter((order) => one === 'all' || (STATUS_GROUPS[one] as OrderStatus[]).includes(order.status));
+  if (list.items?.length === 0 && list.next === undefined) {
+    return (
+      <EmptyState icon={side === 'sales' ? <Box /> : <Bag />} title={t(`${side}.empty`)} text={t(`${side}.emptyText`)}>
+        <a class="button" href={side === 'sales' ? '/studio' : '/'}>{t(side === 'sales' ? 'home.sell' : 'purchases.browse')}</a>
+      </EmptyState>
+    );
+  }
+  return (
+    <div class="stack" data-testid="orders">
+      {list.items && (
+        <div class="chips" role="group" aria-label={t('order.filter')}>
+          {FILTERS.map((one) => (
+            <button key={one} type="button" class="chip" aria-pressed={one === filter} data-filter={one} onClick={() => setFilter(one)}>
+              {t(`order.filter.${one}`)}{list.next === undefined && matching(one).length > 0 && <span class="digits">{matching(one).length}</span>}
+            </button>
+          ))}
+        </div>
+      )}
+      <ul class="rows">{matching(filter).map((order) => <OrderRow key={order.auction} order={order} side={side} />)}</ul>
+      {list.items && matching(filter).length === 0 && <p class="empty">{t('order.filter.none')}</p>}
+      <PageEnd list={list} />
+    </div>
+  );
+}
+
+function OrderRow({ order, side }: { order: OrderDetails; side: Side }): VNode {
+  const other = side === 'sales' ? order.buyer : order.seller;
+  const next = NEXT_STEP[side][order.status];
+  const page = next && order.status === 'awaiting_checkout' ? 'checkout' : 'order';
+  return (
+    <li class="item-row" data-order={order.auction} data-status={order.status}>
+      <span class="thumb"><Cover id={order.auction} /></span>
+      <div class="item-text">
+        <p class="item-meta"><StatusBadge status={order.status} /><span>{when(order.created_ms)}</span></p>
+        <a class="item-link truncate" href={href({ page, id: order.auction }) + (side === 'sales' ? '?as=seller' : '')}>{order.title}</a>
+        <p class="item-meta"><strong class="money">{money(order.total, order.currency)}</strong><span class="truncate">{userName(other.id, other.name)}</span><span class="digits item-number">{order.number}</span></p>
+      </div>
+      {next ? <span class="button small item-next">{t(next)}</span> : <Forward />}
+    </li>
+  );
+}

@@ -1,0 +1,69 @@
+/** Pieces shared by the checkout page, the order page and the order lists. */
+import type { VNode } from 'preact';
+import type { OrderLot, OrderStatus } from '../../core/order';
+import { href } from '../../core/routes';
+import { money, t } from '../../i18n';
+import { hasAccount, type Hat, users } from '../../net/session';
+import { openSignIn } from '../../state/chrome';
+import { Cover } from '../cover';
+import { Bag } from '../icons';
+import { EmptyState } from '../kit/states';
+import { useWays } from '../signin';
+import '../../styles/orders.css';
+
+const TONES: Record<OrderStatus, string> = { awaiting_checkout: 'warn', awaiting_payment: 'warn', payment_reported: 'warn', paid: 'accent', shipped: 'accent', delivered: 'good', canceled: '' };
+
+export const StatusBadge = ({ status }: { status: OrderStatus }): VNode => <span class={`badge ${TONES[status]}`}>{t(`order.status.${status}`)}</span>;
+
+export function LotList({ lots, currency }: { lots: OrderLot[]; currency: string }): VNode {
+  return (
+    <ul class="order-lots" data-testid="lots">
+      {lots.map((lot) => (
+        <li key={lot.auction} data-lot={lot.auction}>
+          <span class="thumb"><Cover id={lot.auction} /></span>
+          <div>
+            <a class="clamp" href={href({ page: 'room', id: lot.auction })}>{lot.title}</a>
+            {lots.some(({ status }) => (status === 'paid') !== (lot.status === 'paid')) && <StatusBadge status={lot.status} />}
+          </div>
+          <span class="money">{money(lot.amount, currency)}</span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** `shipping` is `undefined` before checkout. */
+export function Totals({ subtotal, shipping, currency }: { subtotal: number; shipping: number | undefined; currency: string }): VNode {
+  const total = subtotal + (shipping ?? 0);
+  return (
+    <dl class="totals money">
+      <div><dt>{t('order.subtotal')}</dt><dd>{money(subtotal, currency)}</dd></div>
+      <div><dt>{t('order.shipping')}</dt><dd data-testid="shipping-fee">{shipping === undefined ? t('order.shippingLater') : shipping === 0 ? t('order.free') : money(shipping, currency)}</dd></div>
+      <div class="total"><dt>{t('order.total')}</dt><dd data-testid="total" data-minor={total}>{money(total, currency)}</dd></div>
+    </dl>
+  );
+}
+
+/** Tells a guest that their orders exist only in this browser. */
+export function GuestWarning(): VNode | null {
+  const ways = useWays();
+  if (hasAccount.value || !users.bidder.value) return null;
+  return (
+    <p class="banner banner-action" data-testid="guest-warning">
+      <span>{t(ways?.length ? 'guest.keepOrders' : 'guest.browserOnly')}</span>
+      {Boolean(ways?.length) && <button type="button" class="button small" onClick={() => openSignIn({ accountOnly: true, text: t('guest.moves') })}>{t('signin.title')}</button>}
+    </p>
+  );
+}
+
+export function SignInFirst({ hat, text }: { hat: Hat; text: string }): VNode {
+  return (
+    <EmptyState icon={<Bag />} title={t('signin.needed')} text={text}>
+      <button type="button" class="button" onClick={() => openSignIn({ hat })}>{t('signin.title')}</button>
+    </EmptyState>
+  );
+}
+
+export function OrderNotFound(): VNode {
+  return <EmptyState icon={<Bag />} title={t('order.notFound')} text={t('order.notFoundText')}><a class="button soft" href="/purchases">{t('nav.purchases')}</a></EmptyState>;
+}

@@ -1,0 +1,86 @@
+/** The seller's shipping fees and payment instructions. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { parseMoney, plainMoney } from '../../core/money';
+import type { SellerSettings } from '../../core/order';
+import { lang, t } from '../../i18n';
+import { saveSellerSettings } from '../../net/orders';
+import { useSingleAction } from '../../state/action';
+import { Plus, Trash } from '../icons';
+import { ErrorLine } from '../kit/states';
+import { toast } from '../kit/toast';
+
+const CURRENCIES = ['KRW', 'USD', 'EUR', 'GBP', 'JPY'];
+const FEES = ['fee', 'additional_fee'] as const;
+
+/** A shipping rate as it is typed. */
+interface RateDraft { currency: string; fee: string; additional_fee: string }
+
+/** A blank fee is free. `undefined`: the text is not an amount. */
+function parseFee(text: string, currency: string): number | undefined {
+  const parsed = parseMoney(text.trim() || '0', currency);
+  return parsed.ok ? parsed.minor : undefined;
+}
+
+function toDrafts({ shipping }: SellerSettings): RateDraft[] {
+  if (shipping.length === 0) return [{ currency: lang.value === 'ko' ? 'KRW' : 'USD', fee: '', additional_fee: '' }];
+  return shipping.map(({ currency, fee, additional_fee }) => ({ currency, fee: plainMoney(fee, currency), additional_fee: plainMoney(additional_fee, currency) }));
+}
+
+export function SellerSettingsForm({ settings, onSaved }: { settings: SellerSettings; onSaved: (settings: SellerSettings) => void }): VNode {
+  const [rates, setRates] = useState(() => toDrafts(settings));
+  const [instructions, setInstructions] = useState(settings.payment_instructions);
+  const [wasSubmitted, setSubmitted] = useState(false);
+  const { isBusy, problem, run } = useSingleAction();
+  const unused = CURRENCIES.filter((code) => !rates.some((rate) => rate.currency === code));
+  const isValid = rates.every((rate) => FEES.every((name) => parseFee(rate[name], rate.currency) !== undefined));
+  const submit = (event: Event) => {
+    event.preventDefault();
+    setSubmitted(true);
+    if (!isValid) return;
+    const shipping = rates.map(({ currency, fee, additional_fee }) => ({ currency, fee: parseFee(fee, currency) ?? 0, additional_fee: parseFee(additional_fee, currency) ?? 0 }));
+    run(async () => {
+      onSaved(await saveSellerSettings({ shipping, payment_instructions: instructions.trim() }));
+      toast(t('ui.saved'));
+    });
+  };
+  return (
+    <form class="stack" data-testid="seller-settings" onSubmit={submit} noValidate>
+      <section class="panel stack">
+        <div><h2>{t('settings.shipping')}</h2><p class="muted small">{t('settings.shippingText')}</p></div>
+        {rates.map((rate, index) => (
+          <RateRow key={index} rate={rate} currencies={[rate.currency, ...unused]} showErrors={wasSubmitted}
+            onChange={(next) => setRates(rates.flatMap((old) => (old === rate ? (next ?? []) : old)))} />
+        ))}
+        {wasSubmitted && !isValid && <p class="field-error" role="alert">{t('settings.feeInvalid')}</p>}
+        {unused[0] && (
+          <p><button type="button" class="button soft small" onClick={() => setRates([...rates, { currency: unused[0] ?? '', fee: '', additional_fee: '' }])}><Plus />{t('settings.addCurrency')}</button></p>
+        )}
+      </section>
+      <section class="panel stack">
+        <div><h2 id="instructions-title">{t('order.instructions')}</h2><p class="muted small">{t('settings.instructionsText')}</p></div>
+        <textarea id="payment-instructions" aria-labelledby="instructions-title" rows={4} maxLength={1000} placeholder={t('settings.instructionsExample')} value={instructions} onInput={(e) => setInstructions(e.currentTarget.value)} />
+      </section>
+      <ErrorLine problem={problem} />
+      <div class="order-buttons"><button type="submit" class="button" aria-disabled={isBusy}>{t('settings.save')}</button></div>
+    </form>
+  );
+}
+
+/** `onChange(undefined)` removes the rate. */
+function RateRow({ rate, currencies, showErrors, onChange }: { rate: RateDraft; currencies: string[]; showErrors: boolean; onChange: (rate: RateDraft | undefined) => void }): VNode {
+  return (
+    <div class="rate-row">
+      <label class="field">{t('search.currency')}
+        <select name="currency" value={rate.currency} onChange={(e) => onChange({ ...rate, currency: e.currentTarget.value })}>{currencies.map((code) => <option key={code}>{code}</option>)}</select>
+      </label>
+      {FEES.map((name) => (
+        <label key={name} class="field">{t(`settings.${name}`)}
+          <input name={name} inputMode="decimal" autocomplete="off" placeholder="0" value={rate[name]} aria-invalid={showErrors && parseFee(rate[name], rate.currency) === undefined}
+            onInput={(e) => onChange({ ...rate, [name]: e.currentTarget.value })} />
+        </label>
+      ))}
+      <button type="button" class="icon-button" aria-label={t('settings.remove', { currency: rate.currency })} onClick={() => onChange(undefined)}><Trash /></button>
+    </div>
+  );
+}

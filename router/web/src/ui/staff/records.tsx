@@ -1,0 +1,74 @@
+/** The staff's tables of all orders and of the audit log, newest first. */
+import type { VNode } from 'preact';
+import { isMember } from '../../core/names';
+import { href } from '../../core/routes';
+import { money, t, when } from '../../i18n';
+import { listDeeds, listNames } from '../../net/api';
+import { isOperator } from '../../net/session';
+import { listAllOrders } from '../../net/social';
+import { findNames } from '../../state/names';
+import { usePaged } from '../../state/paged';
+import { Box, List } from '../icons';
+import { userName } from '../kit/names';
+import { EmptyState, PageEnd } from '../kit/states';
+import { StatusBadge } from '../orders/parts';
+
+function UserLink({ id, name }: { id: string; name?: string }): VNode {
+  return isMember(id) ? <a href={`/staff?tab=users&q=${id}`}>{userName(id, name)}</a> : <span>{userName(id, name)}</span>;
+}
+
+export function Orders(): VNode {
+  const list = usePaged(listAllOrders);
+  const columns = ['order', 'seller', 'buyer', 'total', 'status', ...(isOperator.value ? (['actions'] as const) : [])] as const;
+  return (
+    <section data-testid="sales">
+      <h2 class="quiet" id="staff-orders">{t('staff.tab.orders')}</h2>
+      {list.items?.length === 0 && <EmptyState icon={<Box />} title={t('sales.empty')} />}
+      {Boolean(list.items?.length) && (
+        <div class="table-scroll" role="region" aria-labelledby="staff-orders" tabIndex={0}>
+          <table class="table staff-table">
+            <thead><tr>{columns.map((name) => <th key={name} scope="col">{t(`staff.column.${name}`)}</th>)}</tr></thead>
+            <tbody>
+              {list.items?.map((order) => (
+                <tr key={order.auction} data-sold={order.auction} data-status={order.status}>
+                  <td class="staff-wide"><a class="clamp" href={href({ page: 'room', id: order.auction })}>{order.title}</a><span class="hint digits">{order.number} · {when(order.created_ms)}</span></td>
+                  <td><UserLink {...order.seller} /></td>
+                  <td><UserLink {...order.buyer} /></td>
+                  <td class="money">{money(order.total, order.currency)}</td>
+                  <td><StatusBadge status={order.status} /></td>
+                  {isOperator.value && <td><a class="button soft small" data-verb="manage" href={href({ page: 'order', id: order.auction })}>{t('staff.manage')}</a></td>}
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+      <PageEnd list={list} />
+    </section>
+  );
+}
+
+export function AuditLog(): VNode {
+  const list = usePaged(async (cursor) => {
+    const page = await listDeeds(cursor);
+    void findNames(page.items.map((entry) => entry.who), listNames);
+    return page;
+  });
+  return (
+    <section data-testid="deeds">
+      <h2 class="quiet">{t('staff.tab.audit')}</h2>
+      {list.items?.length === 0 && <EmptyState icon={<List />} title={t('staff.noAudit')} />}
+      <ul>
+        {list.items?.map((entry, index) => (
+          <li key={index} class="staff-row">
+            <div class="staff-row-text">
+              <p><span lang="en">{entry.what}</span>{entry.why && <span class="muted"> ({entry.why})</span>}</p>
+              <p class="hint">{userName(entry.who)} · {when(entry.at_ms)}</p>
+            </div>
+          </li>
+        ))}
+      </ul>
+      <PageEnd list={list} />
+    </section>
+  );
+}

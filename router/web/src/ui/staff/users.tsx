@@ -1,0 +1,110 @@
+/** Finds accounts by name, e-mail address, handle or id, and manages their roles and bans. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { isMember } from '../../core/names';
+import { href } from '../../core/routes';
+import type { Account } from '../../core/types';
+import { t, when } from '../../i18n';
+import { findHandle, judge, lookUp, problemOf } from '../../net/api';
+import { isOperator } from '../../net/session';
+import { searchUsers, type UserMatch } from '../../net/social';
+import { useSingleAction } from '../../state/action';
+import { query } from '../../state/navigation';
+import { Avatar } from '../kit/avatar';
+import { submitted } from '../kit/forms';
+import { ErrorLine } from '../kit/states';
+import { toast } from '../kit/toast';
+import { useIssuerName } from '../signin';
+
+const ROLES = ['bidder', 'seller', 'moderator', 'auditor', 'operator'] as const;
+
+/** An id or `@handle` is looked up directly, which also finds accounts that the search has not indexed yet. */
+async function find(text: string): Promise<UserMatch[]> {
+  if (!isMember(text) && !text.startsWith('@')) return searchUsers(text);
+  try {
+    return [await (isMember(text) ? lookUp(text) : findHandle(text.slice(1).toLowerCase()))];
+  } catch (caught) {
+    if (problemOf(caught).status !== 404) throw caught;
+    return isMember(text) ? [] : searchUsers(text);
+  }
+}
+
+export function Users(): VNode {
+  const [matches, setMatches] = useState<UserMatch[] | undefined>(undefined);
+  const [account, setAccount] = useState<Account | undefined>(undefined);
+  const { problem, run } = useSingleAction();
+  const search = (text: string) => run(async () => {
+    setAccount(undefined);
+    const found = await find(text);
+    const only = found.length === 1 && found[0] ? await lookUp(found[0].id) : undefined;
+    setMatches(found);
+    setAccount(only);
+  });
+  const linked = new URLSearchParams(query.value).get('q') ?? '';
+  useEffect(() => (linked ? search(linked) : undefined), []);
+  return (
+    <section class="stack">
+      <h2 class="quiet">{t('staff.tab.users')}</h2>
+      <form class="row" onSubmit={(event) => search(submitted(event)('who'))}>
+        <input id="staff-who" name="who" type="search" required minLength={2} maxLength={100} autocomplete="off" autocapitalize="none" spellcheck={false} defaultValue={linked} aria-label={t('staff.who')} placeholder={t('staff.who')} />
+        <button type="submit" class="button ink">{t('search.label')}</button>
+      </form>
+      <ErrorLine problem={problem} />
+      {matches?.length === 0 && <p class="empty" role="status" data-testid="no-users">{t('staff.nobody')}</p>}
+      <div class="staff-split">
+        <ul class="plain-list">
+          {matches?.map(({ id, name, email, handle }) => (
+            <li key={id}>
+              <button type="button" class="user-match" data-match={id} aria-pressed={id === account?.id} onClick={() => run(async () => setAccount(await lookUp(id)))}>
+                <Avatar id={id} name={name} />
+                <span><strong class="truncate">{name}</strong><span class="hint truncate">{[handle && `@${handle}`, email].filter(Boolean).join(' · ')}</span></span>
+              </button>
+            </li>
+          ))}
+        </ul>
+        {account && <AccountPanel key={account.id} account={account} onChange={setAccount} />}
+      </div>
+    </section>
+  );
+}
+
+function AccountPanel({ account, onChange }: { account: Account; onChange: (account: Account) => void }): VNode {
+  const issuerName = useIssuerName();
+  const { problem, run } = useSingleAction();
+  const change = (body: Parameters<typeof judge>[1]) => run(async () => {
+    onChange(await judge(account.id, body));
+    toast(t('ui.saved'));
+  });
+  const saveRoles = (event: Event) => {
+    const isChecked = submitted(event);
+    change({ roles: ROLES.filter((role) => isChecked(role)) });
+  };
+  const isBanned = account.blocked != null;
+  return (
+    <div class="panel stack" data-testid="person" data-person={account.id} data-roles={account.roles.join(' ')} data-blocked={isBanned}>
+      <div class="panel-head"><h3 class="case-title">{account.name}</h3><a class="link" href={href({ page: 'seller', id: account.id })}>{t('me.viewProfile')}</a></div>
+      <dl class="facts">
+        <dt>{t('me.id')}</dt><dd><code>{account.id}</code></dd>
+        <dt>{t('staff.provider')}</dt><dd>{issuerName(account.issuer)}</dd>
+        <dt>{t('staff.joined')}</dt><dd>{when(account.since_ms)}</dd>
+      </dl>
+      <form class="stack" onSubmit={saveRoles}>
+        <fieldset disabled={!isOperator.value}>
+          <legend>{t('staff.roles')}</legend>
+          {ROLES.map((role) => (
+            <label key={role} class="check"><input type="checkbox" name={role} value={role} defaultChecked={account.roles.includes(role)} />{t(`staff.role.${role}`)}</label>
+          ))}
+        </fieldset>
+        {isOperator.value && <p><button type="submit" class="button soft">{t('staff.saveRoles')}</button></p>}
+      </form>
+      {isBanned && <p class="banner bad" role="status">{t('staff.banned', { why: account.blocked ?? '' })}</p>}
+      {isOperator.value && (isBanned ? <p><button type="button" class="button soft" data-verb="unban" onClick={() => change({ blocked: '' })}>{t('staff.unban')}</button></p> : (
+        <form class="row" onSubmit={(event) => change({ blocked: submitted(event)('why') || '-' })}>
+          <input name="why" required maxLength={200} aria-label={t('staff.banReason')} placeholder={t('staff.banReason')} />
+          <button type="submit" class="button danger">{t('staff.ban')}</button>
+        </form>
+      ))}
+      <ErrorLine problem={problem} />
+    </div>
+  );
+}

@@ -1,0 +1,27 @@
+// Drives the checkout and order pages.
+import { at } from './browser.mjs';
+
+export const ADDRESS = { name: '김민지', phone: '010-1234-5678', postal_code: '04524', line1: '서울특별시 중구 세종대로 110', line2: '3층' };
+
+export const awaitStatus = (page, status) => page.waitForSelector(`${at('order-page')}[data-status=${status}]`);
+
+/** Fills in the checkout page with a Korean address and places the order. */
+export async function checkOut(page, address = ADDRESS) {
+  await page.selectOption('#address-country', 'KR');
+  for (const [field, value] of Object.entries(address)) await page.fill(`#address-${field}`, value);
+  await page.click(`${at('checkout')} button[type=submit]`);
+  await page.waitForSelector(at('order-page'));
+}
+
+const RESULTS = { report_payment: 'payment_reported', reject_payment: 'awaiting_payment', confirm_payment: 'paid', ship: 'shipped', confirm_delivery: 'delivered', cancel: 'canceled' };
+
+/** Takes an action on the order page, and waits for the status that it leads to. */
+export async function step(page, action) {
+  if (action === 'ship') {
+    await page.fill('input[name=carrier]', 'CJ대한통운');
+    await page.fill('input[name=tracking]', '6889-1234-5678');
+  }
+  await page.click(`[data-action=${action}]`);
+  if (['confirm_payment', 'confirm_delivery', 'cancel'].includes(action)) await page.click(at('yes'));
+  await awaitStatus(page, RESULTS[action]);
+}
