@@ -37,6 +37,7 @@ export const actOnOrder = (id: string, hat: Hat, body: OrderActionRequest): Prom
 export const markPaid = (id: string, body: { reference?: string; amount: number }): Promise<OrderPage> => json(`/api/v1/admin/orders/${id}/mark-paid`, { method: 'POST', body, hat: 'bidder' });
 export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?: AbortSignal): Promise<Page<OrderDetails>> =>
   json(`/api/v1/me/${side}?limit=50${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`, { hat: side === 'sales' ? 'seller' : 'bidder', signal });
+export const listAllOrders = (cursor?: string): Promise<Page<OrderDetails>> => json(`/api/v1/admin/orders?limit=50${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`, { hat: 'bidder' });
 export const exportSales = async (): Promise<Blob> => (await call('/api/v1/me/sales.csv', { hat: 'seller', headers: { Accept: 'text/csv' }, ms: EXPORT_TIMEOUT_MS })).blob();
 export const getSellerSettings = (): Promise<SellerSettings> => json('/api/v1/me/seller-settings', { hat: 'seller' });
 export const saveSellerSettings = (body: SellerSettings): Promise<SellerSettings> => json('/api/v1/me/seller-settings', { method: 'PUT', body, hat: 'seller' });

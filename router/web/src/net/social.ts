@@ -16,7 +16,6 @@ export interface ReportCase {
   resolution?: { outcome: 'actioned' | 'dismissed'; by: string; note: string; at_ms: number } | null;
 }
 export interface SellerShow { id: string; title: string; seller: string; seller_name?: string | null; cover?: string | null; phase: 'upcoming' | 'live' | 'ended'; start_at_ms?: number | null; lots: unknown[] }
-export interface StaffOrder { auction: string; number: string; title: string; amount: number; currency: string; status: import('../core/order').OrderStatus; seller: { id: string; name: string }; buyer: { id: string; name: string }; created_ms: number; total: number }
 
 const json = async <T>(path: string, options: Parameters<typeof call>[1] = {}): Promise<T> => (await (await call(path, options)).json()) as T;
 const after = (cursor: string | undefined): string => (cursor ? `&cursor=${encodeURIComponent(cursor)}` : '');
@@ -32,4 +31,3 @@ export const sendReport = (target: ReportTarget, reason: ReportReason, note: str
 export const listReports = (status: 'open' | 'closed', cursor?: string): Promise<Page<ReportCase>> => json(`/api/v1/admin/reports?status=${status}${after(cursor)}`, { hat: 'bidder' });
 export const resolveReport = (id: string, outcome: 'actioned' | 'dismissed', note: string): Promise<unknown> => call(`/api/v1/admin/reports/${encodeURIComponent(id)}/resolve`, { method: 'POST', body: { outcome, note }, hat: 'bidder' });
 export const searchUsers = async (text: string): Promise<UserMatch[]> => (await json<Page<UserMatch>>(`/api/v1/admin/users?q=${encodeURIComponent(text)}`, { hat: 'bidder' })).items;
-export const listAllOrders = (cursor?: string): Promise<Page<StaffOrder>> => json(`/api/v1/admin/orders?limit=50${after(cursor)}`, { hat: 'bidder' });

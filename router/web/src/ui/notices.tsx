@@ -102,7 +102,8 @@ function follow(me: string): () => void {
   const onEvent = (auction: Auction, event: AuctionEvent) => {
     const worth = ofEvent(auction, leaders.get(auction.id), event, me);
     leaders.set(auction.id, event.leader ?? undefined);
-    if (worth) tell(worth);
+    // A show's viewer sees this in the room, whose path is not the lot's.
+    if (worth && !connection.isHeld(`room/${auction.id}`)) tell(worth);
     if (event.ty === 'open') auctions.set(auction.id, { ...auction, phase: 'live' });
     if (event.ty === 'close') auctions.set(auction.id, { ...auction, phase: 'closed' });
     if (event.outcome === 'sold' && auction.seller !== me) watchOrder(auction.id);

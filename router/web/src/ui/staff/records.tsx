@@ -1,24 +1,41 @@
 /** The staff's tables of all orders and of the audit log, newest first. */
 import type { VNode } from 'preact';
 import { isMember } from '../../core/names';
+import type { OrderDetails } from '../../core/order';
 import { href } from '../../core/routes';
 import { money, t, when } from '../../i18n';
-import { listDeeds, listNames } from '../../net/api';
+import { listDeeds, listNames, listSales } from '../../net/api';
+import { listAllOrders } from '../../net/orders';
 import { isOperator } from '../../net/session';
-import { listAllOrders } from '../../net/social';
 import { findNames } from '../../state/names';
-import { usePaged } from '../../state/paged';
+import { type Page, usePaged } from '../../state/paged';
 import { Box, List } from '../icons';
 import { userName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
 import { StatusBadge } from '../orders/parts';
+
+type OrderRow = Pick<OrderDetails, 'auction' | 'title' | 'currency' | 'total' | 'status' | 'seller' | 'buyer' | 'created_ms'> & { number?: string };
+
+/** The closest status to each stage of a sale. */
+const STAGE_STATUS = { open: 'awaiting_payment', held: 'paid', settled: 'delivered', free: 'canceled' } as const;
+
+/** Full orders hold addresses, so auditors get the archive's list of sales instead. */
+async function loadOrders(cursor: string | undefined): Promise<Page<OrderRow>> {
+  if (isOperator.value) return listAllOrders(cursor);
+  const { items, next } = await listSales(cursor);
+  const ids = items.flatMap((sale) => [sale.seller, sale.to]);
+  void findNames(ids, listNames);
+  const rows = items.map(({ auction, title, currency, amount, stage, seller, to, changed_ms }) => (
+    { auction, title, currency, total: amount, status: STAGE_STATUS[stage], seller: { id: seller, name: '' }, buyer: { id: to, name: '' }, created_ms: changed_ms }));
+  return { items: rows, next };
+}
 
 function UserLink({ id, name }: { id: string; name?: string }): VNode {
   return isMember(id) ? <a href={`/staff?tab=users&q=${id}`}>{userName(id, name)}</a> : <span>{userName(id, name)}</span>;
 }
 
 export function Orders(): VNode {
-  const list = usePaged(listAllOrders);
+  const list = usePaged(loadOrders);
   const columns = ['order', 'seller', 'buyer', 'total', 'status', ...(isOperator.value ? (['actions'] as const) : [])] as const;
   return (
     <section data-testid="sales">
@@ -31,7 +48,7 @@ export function Orders(): VNode {
             <tbody>
               {list.items?.map((order) => (
                 <tr key={order.auction} data-sold={order.auction} data-status={order.status}>
-                  <td class="staff-wide"><a class="clamp" href={href({ page: 'room', id: order.auction })}>{order.title}</a><span class="hint digits">{order.number} · {when(order.created_ms)}</span></td>
+                  <td class="staff-wide"><a class="clamp" href={href({ page: 'room', id: order.auction })}>{order.title}</a><span class="hint digits">{order.number && `${order.number} · `}{when(order.created_ms)}</span></td>
                   <td><UserLink {...order.seller} /></td>
                   <td><UserLink {...order.buyer} /></td>
                   <td class="money">{money(order.total, order.currency)}</td>
