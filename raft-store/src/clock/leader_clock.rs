@@ -66,7 +66,7 @@ pub struct ClockOptions {
     pub slow_tick_ms: u64,
     /// Commit latency above which `slow_tick_ms` applies.
     pub slow_commit_ms: u64,
-    /// The proposer's poll interval while it has commands or timers.
+    /// The proposer's poll interval while commands are queued or entries are in flight.
     pub poll_ms: u64,
     /// Accumulated stall time above which a stall is logged.
     pub stall_threshold_ms: u64,

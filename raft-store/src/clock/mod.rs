@@ -24,8 +24,8 @@
 //! | Stall time accumulates, is logged above 50 ms, and is the last event at its timestamp | `clock/leader_clock.rs` | `small_stalls_accumulate_until_the_threshold`, `stall_is_ordered_last_among_events_at_its_time` |
 //! | A stall counts only while a timer is pending or a command is in flight | `proposer/leader_state.rs` | `idle_time_is_not_a_stall` |
 //! | Leadership moves if the clock stalls for more than 5 % of 10 s | `liveness/ticker.rs` | `high_stall_ratio_is_reported_until_it_recovers`, `leader_with_frequent_clock_stalls_transfers_the_shard` |
-//! | While a timer is pending the leader proposes tick entries, and one at once when a timer is due | `proposer/leader_state.rs` | `live_auction_ticks_ten_times_a_second`, `bid_gets_a_verdict_and_auction_closes_on_its_timer` |
-//! | Ticks are twice as frequent while commits take over 60 ms, and bypass a full window | `proposer/leader_state.rs` | `slow_commits_shorten_the_tick_interval`, `tick_entries_bypass_a_full_window` |
+//! | While a timer is pending the leader proposes tick entries, and one at once when a timer is due | `proposer/leader_state/ticks.rs` | `live_auction_ticks_ten_times_a_second`, `bid_gets_a_verdict_and_auction_closes_on_its_timer` |
+//! | Ticks are twice as frequent while commits take over 60 ms, and bypass a full window | `proposer/leader_state/ticks.rs` | `slow_commits_shorten_the_tick_interval`, `tick_entries_bypass_a_full_window` |
 //! | A shard without timers or commands commits nothing | `proposer/leader_state.rs` | `a_shard_without_timers_and_work_proposes_nothing` |
 //! | Queues with a due timer go first, earliest deadline first, then round robin | `proposer/fair_queue.rs` | `due_queues_go_first_then_round_robin` |
 //! | A queue's capacity is the unused part of what the shard commits in 40 ms | `proposer/fair_queue.rs` | `hot_queues_share_the_budget_and_leave_capacity_for_a_new_one`, `hot_auction_is_shed_and_a_quiet_one_is_not` |

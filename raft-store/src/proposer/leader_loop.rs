@@ -225,7 +225,8 @@ impl<'a> LeaderLoop<'a> {
     fn tick(&mut self) -> Option<Instant> {
         let Self { shared, .. } = *self;
         let wall = (shared.wall)();
-        let mono = shared.mono();
+        let (now, mono_us) = (Instant::now(), shared.time.mono_us());
+        let mono = mono_us / 1_000;
         let mut ready = Vec::new();
         let next = {
             let state = shared.log.state().read();
@@ -249,7 +250,8 @@ impl<'a> LeaderLoop<'a> {
         for (entry, traces) in ready {
             self.propose(entry, traces);
         }
-        next.map(|at| Instant::now() + Duration::from_millis(at.saturating_sub(mono)))
+        // Exact to the microsecond, so that shards with the same next poll share a timer wake-up.
+        next.map(|at| now + Duration::from_micros((at * 1_000).saturating_sub(mono_us)))
     }
 
     fn propose(&mut self, entry: ShardEntry, traces: Traces) {

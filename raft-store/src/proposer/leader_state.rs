@@ -8,7 +8,7 @@
 //! ```text
 //!   sockets --submit--> admit, timestamp, queue ---.
 //!                                                  |  next_entry --> Batch --> ReplicatedLog::propose
-//!   runtime --poll every few ms ------------------>|
+//!   runtime --poll at `next_poll` ---------------->|
 //!                                                  |  complete   <-- applied | void | not logged | unknown
 //!   waiters <--(W, Reply)--------------------------'  end_epoch  <-- leadership lost, or a proposal failed
 //! ```
@@ -45,6 +45,7 @@ use std::collections::{HashMap, VecDeque};
 mod sim;
 #[cfg(test)]
 mod tests;
+mod ticks;
 
 /// Limits of the clock and the queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -430,19 +431,6 @@ impl<W> LeaderState<W> {
         }
     }
 
-    /// Whether a tick entry is needed: at once for a due timer that no entry covers, and periodically while any timer
-    /// is pending. A stalled clock (no quorum) produces no periodic ticks.
-    fn is_tick_due(&self, mono: u64, at: ShardTime, shard: &Shard) -> bool {
-        if self.in_grace_period || !shard.has_timers() || self.is_paused(mono) {
-            return false;
-        }
-        if shard.has_timer_within(self.covered, at) {
-            return true;
-        }
-        mono.saturating_sub(self.last_entry) >= self.tick_interval_ms()
-            && self.covered.is_none_or(|covered| at > covered)
-    }
-
     /// Auctions with a backlog and a due timer, earliest first.
     fn due_auctions(&self, at: ShardTime, shard: &Shard) -> Vec<AuctionId> {
         #[cfg(test)]
@@ -505,25 +493,6 @@ impl<W> LeaderState<W> {
             entry,
             tickets,
             late_ms,
-        }
-    }
-
-    /// How far this entry missed the tick interval, if the previous entry left a timer pending.
-    fn tick_lateness(&mut self, mono: u64, shard: &Shard) -> Option<u64> {
-        let tick_expected = std::mem::replace(&mut self.tick_expected, !self.in_grace_period && shard.has_timers());
-        // The interval no longer applies if the timers are gone: idle time is not a late tick.
-        (tick_expected && shard.has_timers()).then(|| {
-            mono.saturating_sub(self.last_entry)
-                .saturating_sub(self.tick_interval_ms())
-        })
-    }
-
-    fn tick_interval_ms(&self) -> u64 {
-        let options = self.options.clock;
-        if self.commit_latency_ms() > options.slow_commit_ms {
-            options.slow_tick_ms
-        } else {
-            options.tick_ms
         }
     }
 
@@ -621,28 +590,10 @@ impl<W> LeaderState<W> {
     pub fn waiter(&self, ticket: Ticket) -> Option<&W> {
         self.pending.first(ticket)
     }
-
-    /// The monotonic time of the next poll, unless an event comes first. `None` means that the shard is idle and needs
-    /// no polling.
-    #[must_use]
-    pub fn next_poll(&self, mono: u64, wall_ms: u64, shard: &Shard) -> Option<u64> {
-        if self.stall_matters(shard) || !self.in_flight_entries.is_empty() {
-            return Some(mono + self.options.clock.poll_ms);
-        }
-        let (_, start_wall_ms, _) = shard.scheduled().next()?;
-        if self.admission_level == AdmissionLevel::NoBids {
-            return Some(mono + WALL_POLL_MS);
-        }
-        // The wall clock can step, so check it periodically.
-        Some(mono + start_wall_ms.saturating_sub(wall_ms).clamp(1, WALL_POLL_MS))
-    }
 }
 
 /// Retry delay after a rejection for lack of disk space, which is slow to come back.
 const DISK_FULL_RETRY_MS: u32 = 1_000;
-
-/// Wall clock poll interval on an otherwise idle shard with a scheduled start.
-const WALL_POLL_MS: u64 = 1_000;
 
 /// The actor of commands that the leader generates.
 fn system_actor() -> Actor {

@@ -7,7 +7,7 @@
 //!   submit (any task) --- state.read, leader.lock: deduplicate, admit, timestamp, enqueue ---> wakes the task
 //!                                                                                               |
 //!   task: poll -> batch -> propose ... up to `max_in_flight` commands in flight ... -> complete -> Reply to each sender
-//!           ^--- every poll_ms while there are timers or commands, and never otherwise
+//!           ^--- at `LeaderState::next_poll` while there are timers or commands, and never otherwise
 //! ```
 //!
 //! There is one lock per shard. Admission holds it for 2-4 µs (measured on a busy machine, including the shard's
