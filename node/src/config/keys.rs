@@ -184,6 +184,7 @@ keys! {
     proposer_max_in_flight: u64 = "proposer.max_in_flight" or "lanes.window", "256", "commands", "Maximum commands of a shard that are proposed but not yet applied. Further commands are queued.";
     proposer_max_batch: u64 = "proposer.max_batch" or "lanes.entry_max", "128", "commands", "Maximum commands per log entry.";
     proposer_pipeline_depth: u64 = "proposer.pipeline_depth" or "lanes.pipeline", "1", "entries", "Entries in flight at which a shard proposes only full batches. Raise it only for high-latency links.";
+    proposer_max_linger_ms: u64 = "proposer.max_linger_ms", "10", "ms", "Longest time that a command waits on a busy node, so that more commands share a log entry and an fsync. At most 50. 0 disables the wait.";
     proposer_queue_ms: u64 = "proposer.queue_ms" or "lanes.lane_ms", "40", "ms", "Capacity of a shard's command queues, as the time needed to drain them.";
     chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat. Sellers and their moderators can add more for their own chats.";
     chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";

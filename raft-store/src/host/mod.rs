@@ -34,7 +34,7 @@ use crate::{
     group::{Group, GroupContext, GroupRegistry, LocalReplica},
     health::NodeHealth,
     liveness::NodeLiveness,
-    proposer::ProposerHandle,
+    proposer::{ProposerHandle, rounds::Rounds},
     server::RaftService,
     state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
     storage::{env::IoEnv, log_store::RecoveredLog, run_blocking},
@@ -78,6 +78,7 @@ struct HostInner {
     registry: GroupRegistry,
     liveness: Arc<NodeLiveness>,
     health: Arc<NodeHealth>,
+    rounds: Arc<Rounds>,
     map: watch::Sender<Arc<ClusterMap>>,
     /// The map version that `replicas` reflects, or `u64::MAX` before the first map.
     reconciled_version: AtomicU64,

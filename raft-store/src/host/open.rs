@@ -23,7 +23,7 @@ use crate::{
     group::{Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica, compaction, pager, rules_upgrade},
     health::NodeHealth,
     liveness::{self, NodeLiveness},
-    proposer::{Proposer, WallClock, leader_state},
+    proposer::{Proposer, WallClock, leader_state, rounds::Rounds},
     rebalance::{reconciler, rpc::MoveClient},
     state::{
         cluster_version::{self, ClusterVersion},
@@ -112,6 +112,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let cluster_time = ClusterTime::new(options.time.clone(), skew_options, health.clone());
     let liveness = NodeLiveness::new(options.node, &context, registry.clone(), cluster_time);
     let inner = Arc::new(HostInner {
+        rounds: Arc::new(Rounds::new(options.max_linger)),
         options,
         context,
         admission: Mutex::new(AdmissionState::new(admission)),
@@ -483,8 +484,8 @@ pub(super) async fn open_replica(
     let log: Arc<dyn ReplicatedLog> = group.clone();
     let liveness = inner.liveness.clone();
     let wall: WallClock = Arc::new(move || liveness.cluster_time().wall());
-    let time = inner.options.time.clone();
-    let proposer = (shard != ShardId::META).then(|| Proposer::spawn(shard, log, options, time, wall));
+    let (time, rounds) = (inner.options.time.clone(), inner.rounds.clone());
+    let proposer = (shard != ShardId::META).then(|| Proposer::spawn(shard, log, options, time, wall, rounds));
     inner.replicas.write().insert(
         shard,
         Arc::new(LocalReplica {

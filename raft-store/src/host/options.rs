@@ -6,7 +6,7 @@ use crate::{
 };
 use auction::RejectionLimits;
 use placement::{Node, NodeId};
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 /// The arguments of `Host::open`.
 #[derive(Clone, Debug)]
@@ -33,6 +33,8 @@ pub struct Options {
     pub skew: clock::skew::SkewOptions,
     /// The shards' command queues.
     pub queue: fair_queue::QueueOptions,
+    /// The longest that a command waits for others to share its round of proposals.
+    pub max_linger: Duration,
     /// Limits of the state machine.
     pub limits: RejectionLimits,
     /// Limits on replica moves.
@@ -59,6 +61,7 @@ impl Default for Options {
             time: clock::NodeTime::default(),
             skew: clock::skew::SkewOptions::default(),
             queue: fair_queue::QueueOptions::default(),
+            max_linger: Duration::from_millis(10),
             limits: RejectionLimits::default(),
             moves: placement::reconciler::MoveLimits::default(),
             reconcile_intervals: PollIntervals::default(),

@@ -9,7 +9,7 @@
 //!
 //! Only this task proposes timestamped entries, and it handles their results in proposal order.
 
-use super::{ProposerShared, Waiter, not_leader};
+use super::{ProposerShared, Waiter, not_leader, rounds::Round};
 use crate::{
     metrics,
     proposer::leader_state::{Batch, EpochFlow, LeaderState, ProposalOutcome},
@@ -178,6 +178,9 @@ struct LeaderLoop<'a> {
     shared: &'a ProposerShared,
     term: u64,
     in_flight: FuturesOrdered<BoxFuture<'static, CompletedProposal>>,
+    rounds: watch::Receiver<Round>,
+    /// Queued commands wait for the next round.
+    is_lingering: bool,
     metrics: metrics::EpochMetrics,
     /// Replies to send after releasing the lock.
     out: Vec<(Waiter, Reply)>,
@@ -193,6 +196,8 @@ impl<'a> LeaderLoop<'a> {
             shared,
             term,
             in_flight: FuturesOrdered::new(),
+            rounds: shared.rounds.subscribe(),
+            is_lingering: false,
             metrics,
             out: Vec::new(),
             #[cfg(feature = "sim")]
@@ -212,6 +217,7 @@ impl<'a> LeaderLoop<'a> {
                         break EpochEnd::Failed;
                     }
                 }
+                Ok(()) = self.rounds.changed(), if self.is_lingering => {}
                 // Yield, so that concurrent submissions share one entry.
                 () = self.shared.work.notified() => tokio::task::yield_now().await,
                 () = sleep_until(next) => {}
@@ -228,11 +234,18 @@ impl<'a> LeaderLoop<'a> {
         let (now, mono_us) = (Instant::now(), shared.time.mono_us());
         let mono = mono_us / 1_000;
         let mut ready = Vec::new();
-        let next = {
+        let (next, linger_until) = {
             let state = shared.log.state().read();
             let mut leader = shared.leader.lock();
             let leader = leader.as_mut()?;
             leader.set_admission_level(shared.admission_level());
+            let queued_in = shared.queued_in_round.load(Ordering::Relaxed);
+            let linger_until = leader
+                .may_linger(mono)
+                .then(|| shared.rounds.linger_until(&mut self.rounds, queued_in))
+                .flatten();
+            self.is_lingering = linger_until.is_some();
+            leader.set_lingering(self.is_lingering);
             while let Some(batch) = leader.next_entry(mono, wall, &state.shard) {
                 if let Some(ms) = batch.late_ms {
                     self.metrics.tick_delay(ms);
@@ -245,13 +258,14 @@ impl<'a> LeaderLoop<'a> {
                 .record_queue(load.queued, load.in_flight, state.shard.clamped());
             self.metrics
                 .record_stall(leader.clock().stalled_total_ms(), leader.clock().stalls_too_often());
-            leader.next_poll(mono, wall.ms, &state.shard)
+            (leader.next_poll(mono, wall.ms, &state.shard), linger_until)
         };
         for (entry, traces) in ready {
             self.propose(entry, traces);
         }
         // Exact to the microsecond, so that shards with the same next poll share a timer wake-up.
-        next.map(|at| now + Duration::from_micros((at * 1_000).saturating_sub(mono_us)))
+        let poll = next.map(|at| now + Duration::from_micros((at * 1_000).saturating_sub(mono_us)));
+        poll.into_iter().chain(linger_until).min()
     }
 
     fn propose(&mut self, entry: ShardEntry, traces: Traces) {
@@ -345,6 +359,7 @@ impl<'a> LeaderLoop<'a> {
     }
 
     fn send_replies(&mut self) {
+        self.shared.rounds.record_replies(self.out.len());
         for (waiter, reply) in self.out.drain(..) {
             // The sender may have stopped waiting.
             let _ = waiter.reply.send(reply);

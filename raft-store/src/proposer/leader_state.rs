@@ -119,6 +119,8 @@ pub struct LeaderState<W> {
     queue: FairQueue,
     pending: PendingCommands<W>,
     in_flight_entries: VecDeque<InFlightEntry>,
+    /// Queued commands wait for the node's next round (`rounds`), unless they fill a batch or a tick takes them along.
+    is_lingering: bool,
     /// Commands in `in_flight_entries`.
     in_flight: usize,
     /// Smoothed commit latency in milliseconds, scaled by 8 like TCP's SRTT.
@@ -159,6 +161,7 @@ impl<W> LeaderState<W> {
             queue: FairQueue::new(options.queue),
             pending: PendingCommands::new(options.queue.joiners_max),
             in_flight_entries: VecDeque::new(),
+            is_lingering: false,
             in_flight: 0,
             commit_latency_x8: 8 * 25,
             covered: None,
@@ -381,16 +384,38 @@ impl<W> LeaderState<W> {
         self.in_flight_entries.len() >= queue.pipeline_depth && self.queue.queued() < queue.max_batch
     }
 
-    /// Whether polling now could produce an entry. If not, the next poll follows the completion of a proposal.
+    /// The number of queued commands.
+    #[must_use]
+    pub fn queued(&self) -> usize {
+        self.queue.queued()
+    }
+
+    /// Whether the command that was just queued calls for a poll: it is the first, or it completes a batch. The others
+    /// go with the first, after a completed proposal or in the next round.
     #[must_use]
     pub fn wants_poll(&self) -> bool {
-        !self.should_wait_for_fuller_batch() && self.in_flight < self.options.queue.max_in_flight
+        let (queue, queued) = (self.options.queue, self.queue.queued());
+        (queued == 1 || queued >= queue.max_batch)
+            && !self.should_wait_for_fuller_batch()
+            && self.in_flight < queue.max_in_flight
+    }
+
+    /// Whether there are commands that may wait for a round. They do not during a leader change.
+    #[must_use]
+    pub fn may_linger(&self, mono: u64) -> bool {
+        self.queue.queued() > 0 && !self.in_grace_period && !self.is_paused(mono)
+    }
+
+    /// Sets whether `next_entry` holds back a partial batch.
+    pub fn set_lingering(&mut self, is_lingering: bool) {
+        self.is_lingering = is_lingering;
     }
 
     /// How many commands the next entry may carry.
     fn batch_capacity(&self, needs_tick: bool) -> usize {
         let LeaderOptions { queue, .. } = self.options;
-        if self.should_wait_for_fuller_batch() && !needs_tick {
+        let lingers = self.is_lingering && self.queue.queued() < queue.max_batch;
+        if (lingers || self.should_wait_for_fuller_batch()) && !needs_tick {
             0
         } else {
             queue.max_batch.min(queue.max_in_flight.saturating_sub(self.in_flight))

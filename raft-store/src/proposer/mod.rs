@@ -27,12 +27,16 @@ pub mod fair_queue;
 mod leader_loop;
 pub mod leader_state;
 pub mod pending;
+pub mod rounds;
 
 use crate::{
     clock::source::NodeTime,
     health::AdmissionLevel,
     metrics,
-    proposer::leader_state::{LeaderOptions, LeaderState},
+    proposer::{
+        leader_state::{LeaderOptions, LeaderState},
+        rounds::Rounds,
+    },
     state::replicated_log::{Leadership, ReplicatedLog},
 };
 use auction::{Command, Reply, ShardTime};
@@ -101,6 +105,9 @@ struct ProposerShared {
     time: NodeTime,
     /// `None` outside a leader epoch. Lock it after the state lock.
     leader: Mutex<Option<LeaderState<Waiter>>>,
+    rounds: Arc<Rounds>,
+    /// The round in which the queues last became non-empty. Accessed under the `leader` lock.
+    queued_in_round: AtomicU64,
     /// Wakes the task when a command is queued.
     work: Notify,
     /// Notified when nothing is queued or in flight.
@@ -134,6 +141,7 @@ impl Proposer {
         options: LeaderOptions,
         time: NodeTime,
         wall: WallClock,
+        rounds: Arc<Rounds>,
     ) -> ProposerHandle {
         let shared = Arc::new(ProposerShared {
             shard,
@@ -142,6 +150,8 @@ impl Proposer {
             wall,
             time,
             leader: Mutex::new(None),
+            rounds,
+            queued_in_round: AtomicU64::new(0),
             work: Notify::new(),
             idle: Notify::new(),
             admission_changed: Notify::new(),
@@ -212,6 +222,8 @@ impl ProposerHandle {
             Some(leader) => leader.pause_admission(self.shared.mono(), pause_ms),
             None => return true,
         }
+        // Commands that wait for a round may go now.
+        self.shared.work.notify_one();
         let drained = async {
             loop {
                 let changed = self.shared.idle.notified();
@@ -316,12 +328,18 @@ impl ProposerShared {
             };
             leader.set_admission_level(self.admission_level());
             let mono = self.mono();
+            let was_empty = leader.queued() == 0;
             let retry = leader.is_paused(mono).then(|| command.clone());
             match (leader.submit(mono, &state.shard, command, waiter), retry) {
                 (Some((_, busy @ Reply::Busy { .. })), Some(retry)) => return Admission::LeaderChanging(retry, busy),
                 (Some((_, reply)), _) => return Admission::Immediate(reply),
-                (None, _) => leader.wants_poll(),
+                (None, _) => {}
             }
+            if was_empty {
+                self.queued_in_round.store(self.rounds.number(), Ordering::Relaxed);
+            }
+            self.rounds.record_admission();
+            leader.wants_poll()
         };
         // Under load, avoid waking the task for every bid when it cannot propose anyway.
         if should_poll {

@@ -14,7 +14,7 @@ use placement::{NodeId, ShardId};
 use raft_store::{
     Leadership, ProposeError, ReplicatedLog, ReplicatedState,
     clock::source::NodeTime,
-    proposer::{Proposer, ProposerHandle, leader_state::LeaderOptions},
+    proposer::{Proposer, ProposerHandle, leader_state::LeaderOptions, rounds::Rounds},
     state::feed::EventFeed,
     types::Payload,
 };
@@ -139,7 +139,8 @@ impl FakeLog {
             ms: wall.wall.load(Ordering::Relaxed),
             error_ms: 3,
         });
-        Proposer::spawn(ShardId(1), self.clone(), options, NodeTime::default(), wall)
+        let rounds = Arc::new(Rounds::new(raft_store::Options::default().max_linger));
+        Proposer::spawn(ShardId(1), self.clone(), options, NodeTime::default(), wall, rounds)
     }
 
     pub(crate) fn proposed(&self) -> u64 {
