@@ -26,14 +26,20 @@ use crate::{
     transport::connector::PeerIdentity,
     types::TypeConfig,
 };
-use futures_util::{StreamExt, stream::BoxStream};
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1::{self as pb, raft_server::Raft, request, response};
 use std::{
     collections::{HashMap, VecDeque},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -66,7 +72,7 @@ impl Raft for RaftService {
         &self,
         requests: Request<Streaming<pb::Requests>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
-        let (responses, out) = response_channel();
+        let (responses, out) = response_channel(Arc::default());
         let peer = peer_identity(&requests);
         let work = control(self.clone(), peer, requests.into_inner(), responses);
         tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
@@ -74,9 +80,10 @@ impl Raft for RaftService {
     }
 
     async fn append(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<Self::AppendStream>, Status> {
-        let (responses, out) = response_channel();
+        let is_batched = Arc::new(AtomicBool::new(false));
+        let (responses, out) = response_channel(is_batched.clone());
         let peer = peer_identity(&requests);
-        let work = append(self.groups.clone(), peer, requests.into_inner(), responses);
+        let work = append(self.groups.clone(), peer, requests.into_inner(), responses, is_batched);
         tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
         Ok(Response::new(out))
     }
@@ -141,10 +148,26 @@ fn peer_identity<T>(request: &Request<T>) -> Option<PeerIdentity> {
     request.extensions().get::<PeerIdentity>().copied()
 }
 
-fn response_channel() -> (ResponseSender, BoxStream<'static, Result<pb::Responses, Status>>) {
-    let (tx, rx) = mpsc::channel(RESPONSES_MAX);
-    let out = ReceiverStream::new(rx).ready_chunks(FRAME_RESPONSES);
-    (tx, out.map(|responses| Ok(pb::Responses { responses })).boxed())
+/// A queue of responses, and the stream that sends them in batches. `is_batched` says whether the last message had
+/// several requests.
+fn response_channel(
+    is_batched: Arc<AtomicBool>,
+) -> (ResponseSender, BoxStream<'static, Result<pb::Responses, Status>>) {
+    let (tx, rx) = mpsc::channel::<pb::Response>(RESPONSES_MAX);
+    let out = stream::unfold((rx, is_batched), |(mut rx, is_batched)| async move {
+        let mut responses = vec![rx.recv().await?];
+        if is_batched.load(Ordering::Relaxed) {
+            // The same fsync has probably completed the other groups' requests, whose tasks are runnable.
+            tokio::task::yield_now().await;
+        }
+        while responses.len() < FRAME_RESPONSES
+            && let Ok(response) = rx.try_recv()
+        {
+            responses.push(response);
+        }
+        Some((Ok::<_, Status>(pb::Responses { responses }), (rx, is_batched)))
+    });
+    (tx, out.fuse().boxed())
 }
 
 async fn control(
@@ -277,9 +300,11 @@ async fn append(
     peer: Option<PeerIdentity>,
     mut requests: Streaming<pb::Requests>,
     responses: ResponseSender,
+    is_batched: Arc<AtomicBool>,
 ) {
     let mut sessions: HashMap<u32, AppendSession> = HashMap::new();
     while let Ok(Some(message)) = requests.message().await {
+        is_batched.store(message.requests.len() > 1, Ordering::Relaxed);
         for request in message.requests {
             let (call, group) = (request.call, request.group);
             if let Err(reason) = dispatch_append(&groups, peer, &mut sessions, request, &responses).await

@@ -539,7 +539,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             memory.push(CachedEntry::new(entry, now));
         }
         let done = Box::new(move |result| callback.io_completed(result));
-        self.wal.push(permit, WriteOp::new(records, Some(done)));
+        self.wal.push_entries(permit, WriteOp::new(records, Some(done)));
         Ok(())
     }
 

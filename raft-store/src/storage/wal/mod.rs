@@ -59,7 +59,7 @@ pub(crate) use recover::RecordVisitor;
 use crate::storage::disk::slow::SlowDisk;
 use crate::storage::disk::{Disk, OsDisk};
 use disk_status::DiskStatus;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, thread::JoinHandle, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -131,6 +131,8 @@ struct WriteQueue {
     ops: Vec<(WriteOp, Option<OwnedSemaphorePermit>)>,
     /// Each group's latest commit record. It goes with the next batch and does not trigger an fsync of its own.
     pending_commits: BTreeMap<u32, WalRecord>,
+    /// The last batch served several groups, so the next one probably will.
+    last_batch_was_shared: bool,
     closed: bool,
 }
 
@@ -246,15 +248,38 @@ impl Wal {
 
     /// Queues a write. Writes reach the disk in call order.
     pub(crate) fn push(&self, permit: QueuePermit, op: WriteOp) {
+        drop(self.enqueue(permit, op));
+        self.shared.wake();
+    }
+
+    /// Like `push`, for log entries, which many groups append in the same round. An idle writer is woken only after the
+    /// tasks that are already runnable, or it would sync the first group's entry alone. Requires a tokio runtime.
+    pub(crate) fn push_entries(&self, permit: QueuePermit, op: WriteOp) {
+        let Some(queue) = self.enqueue(permit, op) else { return };
+        let (is_first, is_shared) = (queue.ops.len() == 1, queue.last_batch_was_shared);
+        drop(queue);
+        if !is_shared {
+            self.shared.wake();
+        } else if is_first {
+            // This also covers later writes, because the writer sleeps only on an empty queue.
+            let shared = self.shared.clone();
+            tokio::spawn(async move {
+                tokio::task::yield_now().await;
+                shared.wake();
+            });
+        }
+    }
+
+    /// Appends to the write queue and returns it, or fails the write if the WAL is closed.
+    fn enqueue(&self, permit: QueuePermit, op: WriteOp) -> Option<MutexGuard<'_, WriteQueue>> {
         let mut queue = self.shared.queue.lock();
         if queue.closed {
             drop(queue);
             op.reject_closed();
-            return;
+            return None;
         }
         queue.ops.push((op, Some(permit.0)));
-        drop(queue);
-        self.shared.wake();
+        Some(queue)
     }
 
     /// Replaces a group's pending commit record, which is written with the next batch.

@@ -173,6 +173,8 @@ impl<D: Disk> WalWriter<D> {
         // Dropping the permits frees queue slots while this batch is written.
         let ops: Vec<WriteOp> = queue.ops.drain(..n).map(|(op, _permit)| op).collect();
         let tally_due = ops.is_empty();
+        let group_of = |op: &WriteOp| op.records.first().map(|record| record.group);
+        queue.last_batch_was_shared = ops.windows(2).any(|pair| group_of(&pair[0]) != group_of(&pair[1]));
         let WriteQueue {
             pending_commits,
             closed,
