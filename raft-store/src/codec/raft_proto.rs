@@ -185,7 +185,10 @@ pub(crate) fn appended_to(result: &StreamAppendResult<TypeConfig>) -> pb::Append
         Err(StreamAppendError::Conflict(log_id)) => R::Conflict(log_id_to(log_id)),
         Err(StreamAppendError::HigherVote(vote)) => R::HigherVote(vote_to(vote)),
     };
-    pb::AppendResponse { result: Some(result) }
+    pb::AppendResponse {
+        result: Some(result),
+        has_no_feeds: false,
+    }
 }
 
 pub(crate) fn appended_from(proto: pb::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {

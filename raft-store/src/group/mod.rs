@@ -196,6 +196,7 @@ impl Group {
             quiescence: quiescence.clone(),
             cold: replica.cold.clone(),
             vote_hints: vote_hints.clone(),
+            commit_urgency: replica.commit_urgency.clone(),
         };
         let started = RaftHandle::new(id, config, network, log.clone(), machine).await;
         let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;

@@ -7,7 +7,8 @@
 //!
 //! openraft announces each commit at once in an empty append. Under load the next entry follows closely with the same
 //! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That
-//! halves the requests, responses and group wake-ups on three nodes.
+//! halves the requests, responses and group wake-ups on three nodes. It waits longer if no reader on the follower needs
+//! the entries yet (`state::commit_urgency`).
 //!
 //! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit
 //! (`snapshot::rate_limit`). The sender first queries how much the peer already has, so an interrupted transfer
@@ -23,6 +24,7 @@ use crate::{
         vote_log_hints::VoteLogHints,
     },
     metrics,
+    state::commit_urgency::{CommitUrgency, Urgency},
     storage::{
         cold::ColdStore,
         run_blocking,
@@ -65,6 +67,10 @@ use tokio_stream::wrappers::ReceiverStream;
 
 /// How long a commit notification waits to piggyback on an entry. Without one, a follower's feed lags by this much.
 const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(2);
+/// The same for a batch of bids, if the follower has no feed.
+const UNWATCHED_NOTIFY_DELAY: Duration = Duration::from_millis(20);
+/// The same for a tick without a visible effect. The next tick normally comes first.
+const TICK_NOTIFY_DELAY: Duration = Duration::from_millis(200);
 
 /// Creates the clients from one group to its other replicas.
 #[derive(Clone)]
@@ -77,6 +83,7 @@ pub(crate) struct GroupNetwork {
     pub(crate) cold: Arc<ColdStore>,
     /// Log positions from granted votes.
     pub(crate) vote_hints: Arc<VoteLogHints>,
+    pub(crate) commit_urgency: Arc<CommitUrgency>,
 }
 
 impl GroupNetwork {
@@ -87,6 +94,7 @@ impl GroupNetwork {
             quiescence: self.quiescence.clone(),
             cold: self.cold.clone(),
             vote_hints: self.vote_hints.clone(),
+            commit_urgency: self.commit_urgency.clone(),
             target,
             node: member.node(),
             class,
@@ -117,6 +125,7 @@ pub(crate) struct ReplicaClient {
     quiescence: Arc<Quiescence>,
     cold: Arc<ColdStore>,
     vote_hints: Arc<VoteLogHints>,
+    commit_urgency: Arc<CommitUrgency>,
     target: u64,
     node: NodeId,
     class: TrafficClass,
@@ -445,9 +454,21 @@ struct Pipeline<'s, S> {
     delayed: DelayedCommit,
 }
 
-/// A delayed commit notification (an empty append), and the time to send it unless an entry replaces it.
+/// Holds back a session's commit notification (an empty append), in the hope that an entry replaces it.
 #[derive(Default)]
-struct DelayedCommit(Option<(AppendEntriesRequest<TypeConfig>, Instant)>);
+struct DelayedCommit {
+    held: Option<HeldNotification>,
+    /// The commit index of the latest request that was sent.
+    sent_commit: Option<u64>,
+    /// The follower's latest response said that it has no feed.
+    has_no_feeds: bool,
+}
+
+struct HeldNotification {
+    request: AppendEntriesRequest<TypeConfig>,
+    since: Instant,
+    until: Instant,
+}
 
 impl DelayedCommit {
     /// Returns the request if it must be sent now, and otherwise holds it back.
@@ -456,23 +477,44 @@ impl DelayedCommit {
         request: AppendEntriesRequest<TypeConfig>,
         now: Instant,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
+        // The new request's commit index supersedes the held one.
+        let older = self.held.take();
         if !request.entries.is_empty() {
-            // Its commit index supersedes the delayed notification.
-            self.0 = None;
+            self.sent_commit = request.leader_commit.map(|id| id.index);
             return Some(request);
         }
-        // A newer notification keeps the deadline of the one that it replaces.
-        let until = self.until().unwrap_or(now + COMMIT_NOTIFY_DELAY);
-        self.0 = Some((request, until));
+        let soon = now + COMMIT_NOTIFY_DELAY;
+        let (since, until) = older.map_or((now, soon), |older| (older.since, older.until.min(soon)));
+        self.held = Some(HeldNotification { request, since, until });
         None
     }
 
     fn until(&self) -> Option<Instant> {
-        self.0.as_ref().map(|(_, until)| *until)
+        self.held.as_ref().map(|held| held.until)
+    }
+
+    /// Returns the held notification at its deadline, or extends the deadline if the follower can wait. The leader has
+    /// usually applied the entries by now, so their urgency is known.
+    fn expire(&mut self, now: Instant, entries: &CommitUrgency) -> Option<AppendEntriesRequest<TypeConfig>> {
+        let held = self.held.as_mut()?;
+        let urgency = match (self.sent_commit, held.request.leader_commit) {
+            (Some(sent), Some(commit)) if commit.index > sent => entries.between(sent, commit.index),
+            // The request opens the session or probes the follower.
+            _ => Urgency::Everybody,
+        };
+        let delay = match urgency {
+            Urgency::Nobody => TICK_NOTIFY_DELAY,
+            Urgency::Feeds if self.has_no_feeds => UNWATCHED_NOTIFY_DELAY,
+            Urgency::Feeds | Urgency::Everybody => Duration::ZERO,
+        };
+        held.until = held.since + delay;
+        if now < held.until { None } else { self.flush() }
     }
 
     fn flush(&mut self) -> Option<AppendEntriesRequest<TypeConfig>> {
-        self.0.take().map(|(request, _)| request)
+        let request = self.held.take()?.request;
+        self.sent_commit = request.leader_commit.map(|id| id.index);
+        Some(request)
     }
 }
 
@@ -497,6 +539,7 @@ where
                 biased;
                 Some(answer) = oldest_response(in_flight) => {
                     in_flight.pop_front();
+                    delayed.has_no_feeds = matches!(&answer, Ok(response::Body::Append(append)) if append.has_no_feeds);
                     return Some(decode_append_response(answer));
                 }
                 request = next_request(input), if has_capacity && more => match request {
@@ -509,7 +552,7 @@ where
                         self.delayed.flush()
                     }
                 },
-                () = sleep_until(until), if until.is_some() => delayed.flush(),
+                () = sleep_until(until), if until.is_some() => delayed.expire(Instant::now(), &client.commit_urgency),
                 else => return None,
             };
             if let Some(Err(error)) = to_send.map(|request| self.send(&request)) {

@@ -383,7 +383,10 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
         let body = match result {
             Ok(result) => {
                 note_leader_contact(&group, &result);
-                response::Body::Append(raft_proto::appended_to(&result))
+                response::Body::Append(pb::AppendResponse {
+                    has_no_feeds: group.replica.feed.channel_count() == 0,
+                    ..raft_proto::appended_to(&result)
+                })
             }
             Err(fatal) => response::Body::Refused(fatal.to_string()),
         };

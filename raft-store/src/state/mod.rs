@@ -7,6 +7,7 @@
 
 pub(crate) mod backlog_audit;
 pub mod cluster_version;
+pub(crate) mod commit_urgency;
 pub(crate) mod consistency_check;
 pub mod feed;
 mod history_gap;

@@ -16,6 +16,7 @@ fn network(peers: Arc<PeerConnections>) -> GroupNetwork {
         quiescence: Arc::new(Quiescence::new(Instant::now(), woken)),
         cold: Arc::new(ColdStore::empty()),
         vote_hints: Arc::default(),
+        commit_urgency: Arc::default(),
     }
 }
 
@@ -56,6 +57,42 @@ fn commit_notification_waits_to_piggyback_on_an_entry() {
         delayed.flush().is_none(),
         "the entry superseded the delayed notification"
     );
+}
+
+#[test]
+fn commit_notification_waits_longer_only_if_no_reader_needs_it() {
+    let committing = |index, request: AppendEntriesRequest<TypeConfig>| AppendEntriesRequest {
+        leader_commit: Some(LogId {
+            leader_id: LeaderId::new(1, 1),
+            index,
+        }),
+        ..request
+    };
+    for (urgency, has_no_feeds, expected) in [
+        (Some(Urgency::Nobody), false, TICK_NOTIFY_DELAY),
+        (Some(Urgency::Feeds), true, UNWATCHED_NOTIFY_DELAY),
+        (Some(Urgency::Feeds), false, COMMIT_NOTIFY_DELAY),
+        (Some(Urgency::Everybody), true, COMMIT_NOTIFY_DELAY),
+        (None, true, COMMIT_NOTIFY_DELAY),
+    ] {
+        let (entries, began) = (CommitUrgency::default(), Instant::now());
+        urgency.into_iter().for_each(|urgency| entries.record(2, urgency));
+        let mut delayed = DelayedCommit {
+            has_no_feeds,
+            ..DelayedCommit::default()
+        };
+        assert!(delayed.offer(committing(1, append(2)), began).is_some());
+        let mut notification = committing(2, append(2));
+        notification.entries.clear();
+        assert!(delayed.offer(notification, began).is_none());
+        let sent_at = loop {
+            let now = delayed.until().unwrap();
+            if delayed.expire(now, &entries).is_some() {
+                break now;
+            }
+        };
+        assert_eq!(sent_at - began, expected, "{urgency:?}, no feeds: {has_no_feeds}");
+    }
 }
 
 /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and

@@ -14,6 +14,7 @@ use crate::{
     state::{
         ReplicatedState,
         backlog_audit::BacklogAudit,
+        commit_urgency::{CommitUrgency, Urgency},
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
         snapshot::{self, StateSnapshot},
@@ -57,6 +58,7 @@ pub(crate) struct AppliedReplica {
     pub(crate) watchers: Watchers,
     /// The last applied index. Changes wake readers that wait for a version.
     pub(crate) applied: watch::Sender<u64>,
+    pub(crate) commit_urgency: Arc<CommitUrgency>,
     /// The cluster map, if this is shard 0.
     pub(crate) map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) top_received_at: Mutex<Instant>,
@@ -76,6 +78,7 @@ impl AppliedReplica {
             feed: EventFeed::new(state.feed_epoch),
             watchers: Watchers::default(),
             applied: watch::channel(state.applied).0,
+            commit_urgency: Arc::default(),
             map: watch::channel(state.map.clone()).0,
             top_received_at: Mutex::new(Instant::now()),
             consistency: Mutex::default(),
@@ -192,6 +195,8 @@ impl StateMachine {
             LogPayload::Normal(logged) => self.apply_payload(log_id.index, logged.payload())?,
         };
         self.applied = Some(*log_id);
+        let urgency = Urgency::of(log_id.index, payload, &response);
+        self.replica.commit_urgency.record(log_id.index, urgency);
         self.replica.applied.send_replace(log_id.index);
         Ok(response)
     }
