@@ -4,7 +4,9 @@ use crate::grpc::{ClockReading, EdgeCensus, ShardBackend};
 use crate::roster::Leaders;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict};
+use auction::{
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, ReplyTo, Standing, Verdict,
+};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
@@ -50,6 +52,10 @@ fn port_error(error: ReadError) -> PortError {
 impl ShardBackend for HostBackend {
     async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply {
         self.0.submit(shard, epoch, command).await
+    }
+
+    fn send(self: Arc<Self>, shard: ShardId, epoch: u64, command: Command, reply_to: ReplyTo) {
+        self.0.send(shard, epoch, command, reply_to);
     }
 
     fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {

@@ -4,7 +4,7 @@
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime,
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ReplyTo, ShardTime,
     Standing, Verdict,
 };
 use futures_util::stream::BoxStream;
@@ -49,6 +49,10 @@ pub(crate) struct ClockReading {
 pub(crate) trait ShardBackend: Send + Sync + 'static {
     /// Submits a command to the local replica.
     async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply;
+    /// Like `submit`, but delivers the reply to an address. The default spawns a task.
+    fn send(self: Arc<Self>, shard: ShardId, epoch: u64, command: Command, reply_to: ReplyTo) {
+        tokio::spawn(async move { reply_to.send(self.submit(shard, epoch, command).await) });
+    }
     /// The command's verdict, if the local replica can determine it without the leader.
     fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict>;
     /// Signals that a command is being forwarded to this shard's remote leader. Wakes a quiesced local replica.

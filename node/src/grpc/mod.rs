@@ -15,6 +15,7 @@
 
 mod backend;
 mod client;
+mod command_server;
 mod command_stream;
 mod convert;
 mod edge_census;

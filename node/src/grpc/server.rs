@@ -1,15 +1,11 @@
 //! The gRPC servers of `shard/v1` and `cluster/v1`, which delegate to the traits in `backend`.
-//!
-//! One task serves each command stream. It polls each command as soon as it is read, which timestamps its arrival.
-//! Above the in-flight limit it replies `Busy` but keeps reading, because an unread command has no timestamp yet.
 
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
-use super::edge_census::CensusEntry;
 use super::subscriptions::{self, Sources};
-use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, convert, trace};
+use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, command_server, convert};
 use async_trait::async_trait;
-use auction::{AuctionId, Command, FeedPosition, Id, Reply};
-use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt as _};
+use auction::{AuctionId, FeedPosition, Id};
+use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{account, item_media, order, record::RecordRequest};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
@@ -18,16 +14,13 @@ use proto::log::v1::RecordReply;
 use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
 use raft_store::codec::ProtoCodec as _;
 use router::ports::{Freshness, PortError};
-use std::{sync::Arc, time::Instant};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
-use tracing::Instrument as _;
 
 /// Reply batches queued for the transport. This applies backpressure to a peer that does not read its replies.
 const REPLIES_MAX: usize = 16;
-/// Maximum completed replies collected into one batch.
-const BATCH_MAX: usize = 256;
 /// Maximum events, ids or jobs per response.
 const EVENTS_MAX: u32 = 1_000;
 
@@ -96,7 +89,7 @@ impl Shards for ShardsService {
         let (out, replies) = mpsc::channel(REPLIES_MAX);
         let (local, in_flight) = (self.local.clone(), self.limits.in_flight);
         tokio::spawn(async move {
-            if let Err(error) = serve_commands(local, request.into_inner(), out, in_flight).await {
+            if let Err(error) = command_server::serve(local, request.into_inner(), out, in_flight).await {
                 tracing::debug!(%error, "a command stream ended");
             }
         });
@@ -274,90 +267,6 @@ impl Shards for ShardsService {
         });
         Ok(Response::new(pongs.boxed()))
     }
-}
-
-/// Serves one peer's command stream until it closes.
-async fn serve_commands(
-    local: Arc<dyn ShardBackend>,
-    mut batches: Streaming<pb::CommandBatch>,
-    out: mpsc::Sender<Result<pb::ReplyBatch, Status>>,
-    in_flight: usize,
-) -> Result<(), Status> {
-    let mut pending = FuturesUnordered::new();
-    let mut replies = Vec::new();
-    let mut census = CensusEntry::register();
-    loop {
-        tokio::select! {
-            batch = batches.message() => {
-                let Some(batch) = batch? else { break };
-                let now = Instant::now();
-                for frame in batch.commands {
-                    if census.renew(ShardId(frame.shard), now) {
-                        local.note_edge(ShardId(frame.shard), census.stream);
-                    }
-                    let correlation = frame.correlation;
-                    if pending.len() >= in_flight {
-                        replies.push(convert::encode_reply(correlation, &Reply::Busy { retry_after_ms: 10 }));
-                        continue;
-                    }
-                    let mut submission = Box::pin(submit_frame(local.clone(), frame));
-                    match futures_util::poll!(&mut submission) {
-                        std::task::Poll::Ready(reply) => replies.push(reply),
-                        std::task::Poll::Pending => pending.push(submission),
-                    }
-                }
-            }
-            Some(reply) = pending.next() => {
-                replies.push(reply);
-                // Yield, so that commands that complete at the same time share this batch and its write.
-                tokio::task::yield_now().await;
-                while replies.len() < BATCH_MAX {
-                    match futures_util::FutureExt::now_or_never(pending.next()) {
-                        Some(Some(reply)) => replies.push(reply),
-                        _ => break,
-                    }
-                }
-            }
-        }
-        if !replies.is_empty() {
-            let batch = pb::ReplyBatch {
-                replies: std::mem::take(&mut replies),
-            };
-            if out.send(Ok(batch)).await.is_err() {
-                return Ok(());
-            }
-        }
-    }
-    // The peer half-closed the stream. Still reply to the commands in flight.
-    while let Some(reply) = pending.next().await {
-        if out.send(Ok(pb::ReplyBatch { replies: vec![reply] })).await.is_err() {
-            break;
-        }
-    }
-    Ok(())
-}
-
-async fn submit_frame(local: Arc<dyn ShardBackend>, frame: pb::CommandFrame) -> pb::ReplyFrame {
-    let command = frame.command.map(Command::from_proto);
-    let reply = match command {
-        Some(Ok(command)) => {
-            let (shard, epoch) = (ShardId(frame.shard), frame.epoch);
-            if frame.traceparent.is_empty() {
-                local.submit(shard, epoch, command).await
-            } else {
-                let span = tracing::info_span!("leader.command", shard = shard.0, auction = %command.auction);
-                trace::set_parent(&span, &frame.traceparent);
-                local.submit(shard, epoch, command).instrument(span).await
-            }
-        }
-        // The command was definitely not applied. Only a newer peer can have sent it, and it may try another node.
-        Some(Err(error)) => {
-            tracing::error!(%error, "received a malformed command from a peer");
-            Reply::NotExecuted
-        }
-        None => Reply::NotExecuted,
-    };
-    convert::encode_reply(frame.correlation, &reply)
 }
 
 /// Implements `shard.v1.Chats` for the auctions that this node leads.

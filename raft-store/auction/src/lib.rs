@@ -47,6 +47,7 @@ pub use protocol::command::{
     Action, Actor, ClockStall, Command, IdempotencyKey, Rights, ShardEntry, TimedCommand, WallTime,
 };
 pub use protocol::reply::{FeedItem, FeedPosition, Reply, Verdict};
+pub use protocol::reply_to::{ReplySink, ReplyTo};
 pub use protocol::view::AuctionView;
 pub use reason::Reason;
 pub use rules::RULES_VERSION;

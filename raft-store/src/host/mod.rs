@@ -40,7 +40,7 @@ use crate::{
     storage::{env::IoEnv, log_store::RecoveredLog, run_blocking},
     transport::peers::MESSAGE_MAX,
 };
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, Verdict};
 use futures_util::{
     future::{BoxFuture, join_all},
     stream::BoxStream,
@@ -56,6 +56,7 @@ use std::{
     time::Duration,
 };
 use tokio::{sync::watch, task::JoinSet};
+use tracing::Instrument as _;
 
 /// How long a read waits for a quorum, or for the requested version.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -238,6 +239,22 @@ impl Host {
                 term: 0,
             },
         }
+    }
+
+    /// Like `submit`, without a future. A command that the proposer can take is timestamped before this returns.
+    pub fn send(&self, shard: ShardId, epoch: u64, command: Command, reply_to: ReplyTo) {
+        let is_current = self.inner.map.borrow().epoch == epoch;
+        if is_current
+            && let Some(local) = self.inner.replica(shard)
+            && let Some(proposer) = &local.proposer
+            && !local.group.replica.is_cold_or_lost(&command.auction)
+        {
+            proposer.send(command, reply_to);
+            return;
+        }
+        let host = self.clone();
+        let submission = async move { reply_to.send(host.submit(shard, epoch, command).await) };
+        tokio::spawn(submission.in_current_span());
     }
 
     /// A command's verdict, if the local replica can determine it without the leader. See `Shard::final_verdict`.

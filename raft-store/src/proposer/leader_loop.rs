@@ -361,8 +361,7 @@ impl<'a> LeaderLoop<'a> {
     fn send_replies(&mut self) {
         self.shared.rounds.record_replies(self.out.len());
         for (waiter, reply) in self.out.drain(..) {
-            // The sender may have stopped waiting.
-            let _ = waiter.reply.send(reply);
+            waiter.reply(reply);
         }
     }
 

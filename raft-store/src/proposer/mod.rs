@@ -39,7 +39,7 @@ use crate::{
     },
     state::replicated_log::{Leadership, ReplicatedLog},
 };
-use auction::{Command, Reply, ShardTime};
+use auction::{Command, Reply, ReplyTo, ShardTime};
 use parking_lot::Mutex;
 use placement::ShardId;
 use std::{
@@ -55,7 +55,7 @@ use tokio::{
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
-use tracing::{Instrument, Span};
+use tracing::Span;
 
 /// Maximum admission pause for a leadership transfer.
 pub const PAUSE_MAX: Duration = Duration::from_millis(50);
@@ -83,18 +83,37 @@ pub struct LeaderReading {
 
 /// A sender waiting for its reply.
 struct Waiter {
-    reply: oneshot::Sender<Reply>,
+    responder: Responder,
     span: Span,
+}
+
+enum Responder {
+    Channel(oneshot::Sender<Reply>),
+    Address(ReplyTo),
+}
+
+impl Waiter {
+    /// Runs the sender's code, so no lock may be held.
+    fn reply(self, reply: Reply) {
+        metrics::command_reply(&reply);
+        match self.responder {
+            Responder::Channel(channel) => {
+                // The sender may have stopped waiting.
+                let _ = channel.send(reply);
+            }
+            Responder::Address(address) => address.send(reply),
+        }
+    }
 }
 
 /// An admission decision.
 enum Admission {
     /// An immediate reply.
-    Immediate(Reply),
-    /// Admitted. The reply arrives on this channel.
-    Admitted(oneshot::Receiver<Reply>),
+    Immediate(Waiter, Reply),
+    /// Admitted. The leader state keeps the waiter.
+    Admitted,
     /// A leader change is in progress. Carries the command to retry, and the reply to use on timeout.
-    LeaderChanging(Command, Reply),
+    LeaderChanging(Command, Waiter, Reply),
 }
 
 struct ProposerShared {
@@ -171,10 +190,38 @@ impl Proposer {
 impl ProposerHandle {
     /// Submits a command and waits for its verdict or another `Reply`. Dropping the future does not cancel the command.
     pub async fn submit(&self, command: Command) -> Reply {
+        #[cfg(feature = "sim")]
+        let speculative_reply = crate::testing::is_enabled(crate::testing::Mutant::AckBeforeCommit)
+            .then(|| self.shared.speculative_reply(&command));
+        let (channel, reply) = oneshot::channel();
+        let waiter = self.waiter(&command, Responder::Channel(channel));
+        self.shared.admit(command, waiter).await;
+        #[cfg(feature = "sim")]
+        if let Some(speculative_reply) = speculative_reply
+            && reply.is_empty()
+        {
+            return speculative_reply;
+        }
+        // The channel closes without a reply only if the task died, so the outcome is unknown.
+        reply.await.unwrap_or(Reply::Unknown)
+    }
+
+    /// Like `submit`, without a future. Only a command that must wait out a leader change gets a task.
+    pub fn send(&self, command: Command, reply_to: ReplyTo) {
+        let waiter = self.waiter(&command, Responder::Address(reply_to));
+        match self.shared.try_admit(command, waiter) {
+            Admission::Admitted => {}
+            Admission::Immediate(waiter, reply) => waiter.reply(reply),
+            Admission::LeaderChanging(command, waiter, _) => {
+                let shared = self.shared.clone();
+                tokio::spawn(async move { shared.admit(command, waiter).await });
+            }
+        }
+    }
+
+    fn waiter(&self, command: &Command, responder: Responder) -> Waiter {
         let span = tracing::info_span!("shard.submit", shard = self.shared.shard.0, auction = %command.auction);
-        let reply = self.shared.submit(command, span.clone()).instrument(span).await;
-        metrics::command_reply(&reply);
-        reply
+        Waiter { responder, span }
     }
 
     /// Advances and reads the shard's clock. Returns `None` outside a leader epoch.
@@ -286,53 +333,40 @@ impl ProposerShared {
         self.time.mono_ms()
     }
 
-    async fn submit(&self, mut command: Command, span: Span) -> Reply {
-        #[cfg(feature = "sim")]
-        let speculative_reply = crate::testing::is_enabled(crate::testing::Mutant::AckBeforeCommit)
-            .then(|| self.speculative_reply(&command));
+    /// Admits a command or replies to it, after waiting for a leader change to finish.
+    async fn admit(&self, mut command: Command, mut waiter: Waiter) {
         let until = Instant::now() + ADMISSION_WAIT_MAX;
-        let receiver = loop {
+        loop {
             // Register before checking, so that no change is missed.
             let changed = self.admission_changed.notified();
-            match self.try_admit(command, &span) {
-                Admission::Immediate(reply) => return reply,
-                Admission::Admitted(receiver) => break receiver,
-                Admission::LeaderChanging(_, otherwise) if Instant::now() >= until => return otherwise,
-                Admission::LeaderChanging(retry, _) => {
-                    // A pause for a leadership transfer expires without a notification.
-                    let _ = tokio::time::timeout_at(until.min(Instant::now() + PAUSE_MAX), changed).await;
-                    command = retry;
-                }
-            }
-        };
-        #[cfg(feature = "sim")]
-        if let Some(speculative_reply) = speculative_reply {
-            return speculative_reply;
+            (command, waiter) = match self.try_admit(command, waiter) {
+                Admission::Admitted => return,
+                Admission::Immediate(waiter, reply) => return waiter.reply(reply),
+                Admission::LeaderChanging(_, waiter, reply) if Instant::now() >= until => return waiter.reply(reply),
+                Admission::LeaderChanging(command, waiter, _) => (command, waiter),
+            };
+            // A pause for a leadership transfer expires without a notification.
+            let _ = tokio::time::timeout_at(until.min(Instant::now() + PAUSE_MAX), changed).await;
         }
-        // The channel closes without a reply only if the task died, so the outcome is unknown.
-        receiver.await.unwrap_or(Reply::Unknown)
     }
 
     /// One admission attempt.
-    fn try_admit(&self, command: Command, span: &Span) -> Admission {
-        let (reply, receiver) = oneshot::channel();
-        let waiter = Waiter {
-            reply,
-            span: span.clone(),
-        };
+    fn try_admit(&self, command: Command, waiter: Waiter) -> Admission {
         let should_poll = {
             let state = self.log.state().read();
             let mut leader = self.leader.lock();
             let Some(leader) = leader.as_mut() else {
-                return self.admit_without_epoch(command);
+                return self.admit_without_epoch(command, waiter);
             };
             leader.set_admission_level(self.admission_level());
             let mono = self.mono();
             let was_empty = leader.queued() == 0;
             let retry = leader.is_paused(mono).then(|| command.clone());
             match (leader.submit(mono, &state.shard, command, waiter), retry) {
-                (Some((_, busy @ Reply::Busy { .. })), Some(retry)) => return Admission::LeaderChanging(retry, busy),
-                (Some((_, reply)), _) => return Admission::Immediate(reply),
+                (Some((waiter, busy @ Reply::Busy { .. })), Some(retry)) => {
+                    return Admission::LeaderChanging(retry, waiter, busy);
+                }
+                (Some((waiter, reply)), _) => return Admission::Immediate(waiter, reply),
                 (None, _) => {}
             }
             if was_empty {
@@ -345,7 +379,7 @@ impl ProposerShared {
         if should_poll {
             self.work.notify_one();
         }
-        Admission::Admitted(receiver)
+        Admission::Admitted
     }
 
     /// For the injected bug `AckBeforeCommit`: the verdict that a command would get if it were applied now.
@@ -370,13 +404,13 @@ impl ProposerShared {
     }
 
     /// The admission decision outside a leader epoch.
-    fn admit_without_epoch(&self, command: Command) -> Admission {
+    fn admit_without_epoch(&self, command: Command, waiter: Waiter) -> Admission {
         let now = *self.log.leadership().borrow();
         match now.leader {
             // This replica is about to start its epoch, so a redirect would only bounce the sender.
-            _ if now.leading || now.elected => Admission::LeaderChanging(command, Reply::NotExecuted),
-            Some(_) => Admission::Immediate(not_leader(now)),
-            None => Admission::LeaderChanging(command, not_leader(now)),
+            _ if now.leading || now.elected => Admission::LeaderChanging(command, waiter, Reply::NotExecuted),
+            Some(_) => Admission::Immediate(waiter, not_leader(now)),
+            None => Admission::LeaderChanging(command, waiter, not_leader(now)),
         }
     }
 }

@@ -114,6 +114,12 @@ impl AppliedReplica {
         }
     }
 
+    /// Whether an auction is cold or lost, so that `cold_verdict` decides its commands.
+    pub(crate) fn is_cold_or_lost(&self, auction: &AuctionId) -> bool {
+        let location = self.locate(auction, |state| state.shard.is_in_memory(auction).then_some(()));
+        matches!(location, AuctionLocation::Cold(_) | AuctionLocation::Lost)
+    }
+
     /// Returns the verdict for a command on a cold or lost auction. It is final, so any replica can respond.
     pub(crate) async fn cold_verdict(&self, command: &Command) -> Result<Option<Verdict>, ReadError> {
         // Every bid passes through here, so do the cheap hash lookup first.

@@ -3,4 +3,5 @@
 pub(crate) mod body_hash;
 pub mod command;
 pub mod reply;
+pub(crate) mod reply_to;
 pub mod view;
