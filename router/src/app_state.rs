@@ -12,6 +12,7 @@ use crate::{
     },
     auctions::{
         AuctionsState,
+        dispatch::BidDispatcher,
         lists::{AuctionLists, MAX_CONCURRENT_PAGES},
         submit::CommandSubmitter,
     },
@@ -261,7 +262,8 @@ impl AppState {
             ws: wire!(SocketState:
                 options, routes, limits, tokens, uptime, rooms, live_updates, show_feeds, submitter, chat, streams,
                 draining;
-                sockets: AtomicUsize::new(0), address_sockets: Mutex::default()),
+                sockets: AtomicUsize::new(0), address_sockets: Mutex::default(),
+                bids: BidDispatcher::new(submitter.clone())),
             auctions,
             history,
             item_media,

@@ -3,7 +3,7 @@
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Standing, Verdict};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, Standing, Verdict};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
@@ -69,6 +69,15 @@ impl Auctions for ShardAdapter {
         match self.peers.get(node) {
             Ok(peer) => peer.submit(shard, epoch, &command).await,
             Err(_) => Reply::Unknown,
+        }
+    }
+
+    fn send(self: Arc<Self>, node: NodeId, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
+        if node == self.me {
+            self.local.clone().send(shard, epoch, command.clone(), reply_to);
+        } else {
+            self.local.wake(shard);
+            self.peers.send(node, shard, epoch, command, reply_to);
         }
     }
 

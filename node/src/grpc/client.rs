@@ -46,7 +46,7 @@ pub(crate) struct PeerClient {
     node: NodeId,
     pub(super) address: String,
     pub(super) channel: Channel,
-    commands: CommandStream,
+    pub(super) commands: CommandStream,
     pub(super) subscriptions: Multiplexer,
     limits: GrpcLimits,
     /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it.

@@ -1,7 +1,7 @@
 //! Forwards commands to one peer, batched and pipelined over a single bidirectional gRPC stream.
 //!
 //! ```text
-//!   submit --bounded queue--> writer --CommandBatch--> ~~~ stream ~~~> the peer
+//!     send --bounded queue--> writer --CommandBatch--> ~~~ stream ~~~> the peer
 //!      ^                        | in_flight: correlation id -> caller
 //!      '------- Reply ------- reader <--ReplyBatch-- ~~~ stream ~~~
 //! ```
@@ -12,17 +12,18 @@
 //! If the stream breaks, all in-flight commands resolve to `Unknown`, because they may have been applied. The next
 //! command opens a new stream without backoff, since the edge's `routing` tries other nodes first.
 //!
-//! Retries and deadlines are up to the caller, which can drop the future of `submit`.
+//! Retries and deadlines are up to the caller.
 
 use super::{GrpcLimits, convert, trace};
 use crate::metrics;
-use auction::{Command, Reply};
+use auction::{Command, Reply, ReplySink, ReplyTo};
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1::{CommandBatch, CommandFrame, ReplyBatch, shards_client::ShardsClient};
 use raft_store::codec::ProtoCodec as _;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -37,10 +38,24 @@ const RETRY_AFTER_MS: u32 = 10;
 
 struct PendingCommand {
     frame: CommandFrame,
-    reply: oneshot::Sender<Reply>,
+    reply_to: ReplyTo,
 }
 
-type InFlight = Arc<Mutex<HashMap<u64, oneshot::Sender<Reply>>>>;
+/// The return address and send time of each command, by correlation id.
+type InFlight = Arc<Mutex<HashMap<u64, (ReplyTo, Instant)>>>;
+
+/// Passes one reply to a caller that awaits it.
+struct AwaitedReply(Mutex<Option<oneshot::Sender<Reply>>>);
+
+impl ReplySink for AwaitedReply {
+    fn deliver(self: Arc<Self>, _: u64, reply: Reply) {
+        let caller = self.0.lock().take();
+        if let Some(caller) = caller {
+            // The caller may have been cancelled.
+            let _ = caller.send(reply);
+        }
+    }
+}
 
 /// A cheaply cloneable handle to the command stream. The link's task ends when the last handle is dropped.
 #[derive(Clone)]
@@ -58,6 +73,14 @@ impl CommandStream {
 
     /// Sends a command and waits for the reply, without a timeout.
     pub(super) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
+        let (caller, reply) = oneshot::channel();
+        let sink = Arc::new(AwaitedReply(Mutex::new(Some(caller))));
+        self.send(shard, epoch, command, ReplyTo::new(sink, 0));
+        reply.await.unwrap_or(Reply::Unknown)
+    }
+
+    /// Queues a command for the next batch.
+    pub(super) fn send(&self, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
         let frame = CommandFrame {
             correlation: 0,
             shard: shard.0,
@@ -65,16 +88,10 @@ impl CommandStream {
             command: Some(command.to_proto()),
             traceparent: trace::current(),
         };
-        let (reply, response) = oneshot::channel();
-        match self.queue.try_send(PendingCommand { frame, reply }) {
-            Ok(()) => response.await.unwrap_or(Reply::Unknown),
-            Err(mpsc::error::TrySendError::Full(_)) => {
-                metrics::remote_command_shed();
-                Reply::Busy {
-                    retry_after_ms: RETRY_AFTER_MS,
-                }
-            }
-            Err(mpsc::error::TrySendError::Closed(_)) => Reply::Unknown,
+        match self.queue.try_send(PendingCommand { frame, reply_to }) {
+            Ok(()) => {}
+            Err(mpsc::error::TrySendError::Full(command)) => shed(command),
+            Err(mpsc::error::TrySendError::Closed(command)) => command.reply_to.send(Reply::Unknown),
         }
     }
 }
@@ -90,7 +107,7 @@ async fn run(channel: Channel, mut queue: mpsc::Receiver<PendingCommand>, limits
         if let Err(error) = run_stream(client, &mut queue, &mut first, &in_flight, &mut next, limits).await {
             tracing::debug!(%error, lost = in_flight.lock().len(), "a command stream ended");
         }
-        // Dropping the reply senders resolves their commands as `Unknown`.
+        // Dropping the return addresses resolves their commands as `Unknown`.
         in_flight.lock().clear();
         first.clear();
     }
@@ -119,10 +136,11 @@ async fn run_stream(
         while queue.recv_many(&mut pending, BATCH_MAX).await > 0 {
             fill_batch(queue, &mut pending).await;
             if in_flight.lock().len() >= limits.in_flight {
-                // Purge the entries of cancelled callers, so that they do not count against the limit.
-                in_flight.lock().retain(|_, reply| !reply.is_closed());
+                // Overdue commands resolve as `Unknown`, so that they do not count against the limit.
+                let now = Instant::now();
+                in_flight.lock().retain(|_, (_, sent)| now < *sent + limits.deadline);
                 if in_flight.lock().len() >= limits.in_flight {
-                    reject_as_busy(&mut pending);
+                    pending.drain(..).for_each(shed);
                     continue;
                 }
             }
@@ -145,22 +163,20 @@ async fn fill_batch(queue: &mut mpsc::Receiver<PendingCommand>, pending: &mut Ve
     }
 }
 
-fn reject_as_busy(pending: &mut Vec<PendingCommand>) {
-    for queued in pending.drain(..) {
-        metrics::remote_command_shed();
-        let _ = queued.reply.send(Reply::Busy {
-            retry_after_ms: RETRY_AFTER_MS,
-        });
-    }
+fn shed(command: PendingCommand) {
+    metrics::remote_command_shed();
+    command.reply_to.send(Reply::Busy {
+        retry_after_ms: RETRY_AFTER_MS,
+    });
 }
 
 fn batch(pending: &mut Vec<PendingCommand>, in_flight: &InFlight, next: &mut u64) -> CommandBatch {
     let mut in_flight = in_flight.lock();
-    let mut commands = Vec::with_capacity(pending.len());
+    let (mut commands, now) = (Vec::with_capacity(pending.len()), Instant::now());
     for mut queued in pending.drain(..) {
         queued.frame.correlation = *next;
         *next += 1;
-        in_flight.insert(queued.frame.correlation, queued.reply);
+        in_flight.insert(queued.frame.correlation, (queued.reply_to, now));
         commands.push(queued.frame);
     }
     metrics::remote_commands(commands.len());
@@ -171,9 +187,8 @@ async fn dispatch_replies(mut replies: Streaming<ReplyBatch>, in_flight: InFligh
     while let Some(batch) = replies.message().await? {
         let mut in_flight = in_flight.lock();
         for frame in batch.replies {
-            if let Some(caller) = in_flight.remove(&frame.correlation) {
-                // The caller may have been cancelled.
-                let _ = caller.send(convert::decode_reply(frame));
+            if let Some((reply_to, _)) = in_flight.remove(&frame.correlation) {
+                reply_to.send(convert::decode_reply(frame));
             }
         }
     }

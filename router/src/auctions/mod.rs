@@ -2,6 +2,7 @@
 
 pub(crate) mod bidders;
 pub(crate) mod commands;
+pub(crate) mod dispatch;
 pub(crate) mod lists;
 pub(crate) mod queries;
 mod show_rules;

@@ -2,6 +2,7 @@
 //!
 //! A bid that the local replica or the auction's room can already decide is answered here. Any other passes admission
 //! control and goes to the shard's leader through the [`ShardRouter`], which retries until there is a verdict.
+//! `dispatch` runs the same steps for a WebSocket's bids, without a future.
 
 use crate::{
     account_store::AccountStore,
@@ -11,14 +12,15 @@ use crate::{
     room::Rooms,
     routing::{
         ShardRouter,
-        admission::{AdmissionControl, Permit},
+        admission::{Admission, AdmissionControl, Busy},
     },
     webhooks::Webhooks,
 };
-use auction::{Action, AuctionId, Command, Money, ShardTime, Verdict, rules::RULES_V3};
+use auction::{Action, AuctionId, Command, Id, Money, ShardTime, Verdict, rules::RULES_V3};
 use marketplace::account;
+use placement::ShardId;
 use std::{sync::Arc, time::Instant};
-use tracing::Instrument;
+use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 /// The first cluster version in which every node supports buy-now and bidder approval.
@@ -32,6 +34,24 @@ pub(crate) fn max_bid(maximum: Money) -> Action {
     }
 }
 
+/// The amount of a bid, or `None` for another action.
+fn bid_amount(action: &Action) -> Option<Money> {
+    match action {
+        Action::Bid { amount } | Action::MaxBid { maximum: amount, .. } => Some(*amount),
+        _ => None,
+    }
+}
+
+pub(super) fn bid_span(command: &Command) -> Span {
+    tracing::info_span!("edge.bid", auction = %command.auction, outcome = tracing::field::Empty)
+}
+
+/// Counts a bid that admission control shed, and returns its error.
+pub(super) fn shed(busy: Busy) -> Problem {
+    metrics::bid_shed();
+    busy.into()
+}
+
 /// Submits auction commands.
 pub(crate) struct CommandSubmitter {
     pub(crate) options: Arc<Options>,
@@ -43,13 +63,13 @@ pub(crate) struct CommandSubmitter {
 }
 
 impl CommandSubmitter {
-    /// Submits a bid from HTTP or a WebSocket. Starts a trace, or continues `parent`.
+    /// Submits a bid from HTTP. Starts a trace, or continues `parent`.
     pub(crate) async fn bid(
         &self,
         command: Command,
         parent: Option<opentelemetry::Context>,
     ) -> Result<Verdict, Problem> {
-        let span = tracing::info_span!("edge.bid", auction = %command.auction, outcome = tracing::field::Empty);
+        let span = bid_span(&command);
         if let Some(parent) = parent {
             // Fails only if no tracing layer is installed, and then there is no trace to continue.
             let _ = span.set_parent(parent);
@@ -57,19 +77,31 @@ impl CommandSubmitter {
         let started = Instant::now();
         let (who, auction) = (command.actor.id.clone(), command.auction.clone());
         let verdict = self.submit(command).instrument(span.clone()).await;
-        let outcome = match &verdict {
+        self.record_bid(&who, &auction, &verdict, &span, started);
+        verdict
+    }
+
+    /// Records a bid's outcome in the metrics, its trace and the bidder's index.
+    pub(super) fn record_bid(
+        &self,
+        bidder: &Id,
+        auction: &AuctionId,
+        verdict: &Result<Verdict, Problem>,
+        span: &Span,
+        started: Instant,
+    ) {
+        let outcome = match verdict {
             Ok(Verdict { outcome: Ok(()), .. }) => "accepted",
             Ok(Verdict {
                 outcome: Err(reason), ..
             }) => reason.code(),
             Err(problem) => problem.code,
         };
-        if let Ok(Verdict { outcome: Ok(()), .. }) = &verdict {
-            self.accounts.index_auction(&who, &auction, account::Relations::BIDS);
+        if let Ok(Verdict { outcome: Ok(()), .. }) = verdict {
+            self.accounts.index_auction(bidder, auction, account::Relations::BIDS);
         }
         span.record("outcome", outcome);
-        self.count_bid(&auction, outcome, started);
-        verdict
+        self.count_bid(auction, outcome, started);
     }
 
     fn count_bid(&self, auction: &AuctionId, outcome: &'static str, started: Instant) {
@@ -93,7 +125,7 @@ impl CommandSubmitter {
     }
 
     /// Asks the local replica, or the auction's room if this node has none.
-    fn final_verdict(&self, command: &Command) -> Option<Verdict> {
+    pub(super) fn final_verdict(&self, command: &Command) -> Option<Verdict> {
         let shard = self.routes.shard_of(&command.auction);
         let from_room = || {
             let has_replica = self.routes.map().replica_on(shard, self.routes.me()).is_some();
@@ -109,6 +141,28 @@ impl CommandSubmitter {
 
     /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(&self, mut command: Command) -> Result<Verdict, Problem> {
+        let shard = self.routes.shard_of(&command.auction);
+        self.prepare(shard, &mut command)?;
+        let admission = bid_amount(&command.action).map(|_| self.admit(shard, &command));
+        let _permit = match admission.transpose()? {
+            None => None,
+            Some(Admission::Granted(permit)) => Some(permit),
+            Some(Admission::Queued(queued)) => {
+                let permit = queued.wait().await.map_err(shed)?;
+                // Higher bids have gone ahead.
+                if let Some(verdict) = self.final_verdict(&command) {
+                    return Ok(verdict);
+                }
+                Some(permit)
+            }
+        };
+        let verdict = self.routes.submit(command.clone()).await?;
+        self.note_verdict(&command, &verdict);
+        Ok(verdict)
+    }
+
+    /// Checks that the cluster supports a command, and completes it for sending.
+    pub(super) fn prepare(&self, shard: ShardId, command: &mut Command) -> Result<(), Problem> {
         // Older nodes would ignore the new fields or halt on the entry.
         if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
@@ -119,35 +173,23 @@ impl CommandSubmitter {
             Box::pin(self.webhooks.watch(&command.auction)).await?;
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
-        command.first_sent = self.first_sent(&command);
-        let (auction, actor) = (command.auction.clone(), command.actor.id.clone());
-        let permit = match command.action {
-            Action::Bid { amount } | Action::MaxBid { maximum: amount, .. } => {
-                let rank = self.admission.rank(&auction, &actor, amount, Instant::now());
-                Some(self.admit(&auction, rank).await?)
-            }
-            _ => None,
-        };
-        // Higher bids have gone ahead of a bid that was queued.
-        if permit.as_ref().is_some_and(Permit::was_queued)
-            && let Some(verdict) = self.final_verdict(&command)
-        {
-            return Ok(verdict);
-        }
-        let room = self.rooms.get(&command.auction);
-        let verdict = self.routes.submit(command).await?;
-        if let Some(room) = room {
-            room.expect(verdict.seq);
-        }
-        if let (Some(_), Err(reason)) = (&permit, verdict.outcome) {
-            self.admission.note_rejection(auction, actor, reason, Instant::now());
-        }
-        Ok(verdict)
+        command.first_sent = self.first_sent(shard, command);
+        Ok(())
     }
 
-    /// Waits for a permit to send a bid to the auction's shard. See [`crate::routing::admission`].
-    async fn admit(&self, auction: &AuctionId, amount: Money) -> Result<Permit, Problem> {
-        let shard = self.routes.shard_of(auction);
+    /// Passes the leader's verdict on to the auction's room and to admission control.
+    pub(super) fn note_verdict(&self, command: &Command, verdict: &Verdict) {
+        if let Some(room) = self.rooms.get(&command.auction) {
+            room.expect(verdict.seq);
+        }
+        if let (Some(_), Err(reason)) = (bid_amount(&command.action), verdict.outcome) {
+            let (auction, bidder) = (command.auction.clone(), command.actor.id.clone());
+            self.admission.note_rejection(auction, bidder, reason, Instant::now());
+        }
+    }
+
+    /// Runs admission control for a bid. See [`crate::routing::admission`].
+    pub(super) fn admit(&self, shard: ShardId, bid: &Command) -> Result<Admission, Problem> {
         let credit = match self.routes.auctions.admission_credit(shard) {
             Some(granted) => {
                 let reported = self.routes.auctions.admission_edges(shard);
@@ -156,17 +198,15 @@ impl CommandSubmitter {
             }
             None => self.options.shard_bids_max,
         };
-        let permit = self.admission.acquire(shard, auction, amount, credit).await;
-        permit.map_err(|busy| {
-            metrics::bid_shed();
-            busy.into()
-        })
+        let amount = bid_amount(&bid.action).unwrap_or(0);
+        let rank = || self.admission.rank(&bid.auction, &bid.actor.id, amount, Instant::now());
+        self.admission.enter(shard, &bid.auction, rank, credit).map_err(shed)
     }
 
     /// The shard time at which a command's id was first sent: the client's value capped at the current time, or the
     /// current time if the client gave none. A stalled clock estimate is ignored, because it may be arbitrarily wrong.
-    fn first_sent(&self, command: &Command) -> Option<ShardTime> {
-        let clock = self.routes.clocks.clock(self.routes.shard_of(&command.auction));
+    fn first_sent(&self, shard: ShardId, command: &Command) -> Option<ShardTime> {
+        let clock = self.routes.clocks.clock(shard);
         let now = clock.filter(|clock| !clock.stalled).map(|clock| clock.now);
         match (command.first_sent, now) {
             (Some(sent), Some(now)) => Some(sent.min(now)),

@@ -2,7 +2,9 @@
 
 use super::{PortError, Subscribed, top_auctions};
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ShardTime, Standing, Verdict};
+use auction::{
+    AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing, Verdict,
+};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
@@ -60,6 +62,12 @@ pub enum Freshness {
 pub trait Auctions: Send + Sync + 'static {
     /// Sends a command to `node`, the presumed leader of `shard`. Transport errors become `Reply::Unknown`.
     async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply;
+
+    /// Like `submit`, but delivers the reply to an address, and has no timeout. The default spawns a task.
+    fn send(self: Arc<Self>, node: NodeId, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
+        let command = command.clone();
+        tokio::spawn(async move { reply_to.send(self.submit(node, shard, epoch, command).await) });
+    }
 
     /// Returns a command's verdict if a local replica determines it regardless of what the leader has in flight: the
     /// command was already applied, or it is a bid that is definitively too low or too late. Must not block.

@@ -29,7 +29,7 @@ use crate::{
     metrics,
 };
 use auction::{AuctionId, Id, Money, Reason, money::MONEY_MAX};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use placement::ShardId;
 use quick_cache::sync::Cache;
 use std::{
@@ -59,7 +59,7 @@ pub(crate) struct Busy {
 
 /// Admission control for all shards.
 pub(crate) struct AdmissionControl {
-    gates: Mutex<HashMap<ShardId, Arc<ShardGate>>>,
+    gates: RwLock<HashMap<ShardId, Arc<ShardGate>>>,
     /// When each demotion ends, by auction and bidder.
     demotions: Cache<(AuctionId, Id), Instant>,
 }
@@ -67,7 +67,7 @@ pub(crate) struct AdmissionControl {
 impl Default for AdmissionControl {
     fn default() -> AdmissionControl {
         AdmissionControl {
-            gates: Mutex::default(),
+            gates: RwLock::default(),
             demotions: Cache::new(DEMOTIONS_MAX),
         }
     }
@@ -92,27 +92,27 @@ impl AdmissionControl {
         }
     }
 
-    /// Waits for a permit to send a bid. `credit` is this edge's share of the leader's current grant.
-    pub(crate) async fn acquire(
+    /// Gives a bid a permit or a place in the queue. `credit` is this edge's share of the leader's current grant.
+    /// `rank` is called only for a bid that must wait.
+    pub(crate) fn enter(
         &self,
         shard: ShardId,
         auction: &AuctionId,
-        amount: Money,
+        rank: impl FnOnce() -> Money,
         credit: usize,
-    ) -> Result<Permit, Busy> {
-        let gate = self.gates.lock().entry(shard).or_default().clone();
-        let waiter = {
+    ) -> Result<Admission, Busy> {
+        let existing = self.gates.read().get(&shard).cloned();
+        let gate = existing.unwrap_or_else(|| self.gates.write().entry(shard).or_default().clone());
+        let permit = {
             let mut state = gate.state.lock();
             state.credit = credit.max(CREDIT_MIN);
             if state.waiting == 0 && state.in_flight < state.credit {
                 state.in_flight += 1;
                 drop(state);
                 metrics::admission_wait(Duration::ZERO);
-                return Ok(Permit {
-                    gate: Some(gate),
-                    was_queued: false,
-                });
+                return Ok(Admission::Granted(Permit { gate: Some(gate) }));
             }
+            let amount = rank();
             if !state.has_room(auction) && !state.displace_lower(auction, amount) {
                 return Err(state.reject(Instant::now()));
             }
@@ -121,14 +121,31 @@ impl AdmissionControl {
         // The credit may have grown since the last dispatch.
         gate.dispatch();
         let since = Instant::now();
-        match waiter.await {
-            Ok(permit) => {
-                metrics::admission_wait(since.elapsed());
-                Ok(permit)
-            }
-            // A higher bid has displaced this one.
-            Err(_) => Err(gate.state.lock().reject(Instant::now())),
-        }
+        Ok(Admission::Queued(QueuedBid { gate, permit, since }))
+    }
+}
+
+/// The result of admission control for a bid that was not shed.
+pub(crate) enum Admission {
+    Granted(Permit),
+    Queued(QueuedBid),
+}
+
+/// A place in an auction's queue.
+pub(crate) struct QueuedBid {
+    gate: Arc<ShardGate>,
+    permit: oneshot::Receiver<Permit>,
+    since: Instant,
+}
+
+impl QueuedBid {
+    /// Waits for the bid's turn. Fails if a higher bid displaces it.
+    pub(crate) async fn wait(self) -> Result<Permit, Busy> {
+        let Ok(permit) = self.permit.await else {
+            return Err(self.gate.state.lock().reject(Instant::now()));
+        };
+        metrics::admission_wait(self.since.elapsed());
+        Ok(permit)
     }
 }
 
@@ -226,7 +243,6 @@ impl ShardGate {
             // The waiter is gone. Release the permit here, because its `Drop` would recurse once per cancelled waiter.
             if let Err(mut permit) = next.send(Permit {
                 gate: Some(self.clone()),
-                was_queued: true,
             }) {
                 permit.gate = None;
                 self.state.lock().in_flight -= 1;
@@ -238,13 +254,6 @@ impl ShardGate {
 /// The right to have one bid in flight. Released on drop.
 pub(crate) struct Permit {
     gate: Option<Arc<ShardGate>>,
-    was_queued: bool,
-}
-
-impl Permit {
-    pub(crate) fn was_queued(&self) -> bool {
-        self.was_queued
-    }
 }
 
 impl Drop for Permit {
@@ -277,6 +286,21 @@ mod tests {
 
     fn id(name: &str) -> AuctionId {
         Id::parse(name).unwrap()
+    }
+
+    impl AdmissionControl {
+        async fn acquire(
+            &self,
+            shard: ShardId,
+            auction: &AuctionId,
+            amount: Money,
+            credit: usize,
+        ) -> Result<Permit, Busy> {
+            match self.enter(shard, auction, || amount, credit)? {
+                Admission::Granted(permit) => Ok(permit),
+                Admission::Queued(queued) => queued.wait().await,
+            }
+        }
     }
 
     type Acquiring<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Permit, Busy>> + 'a>>;
@@ -388,7 +412,7 @@ mod tests {
         assert!(second.as_mut().now_or_never().unwrap().is_ok());
         drop(in_flight);
         drop(second);
-        let gate = gates.gates.lock()[&SHARD].clone();
+        let gate = gates.gates.read()[&SHARD].clone();
         let state = gate.state.lock();
         assert_eq!(
             (state.in_flight, state.waiting, state.queues.len()),

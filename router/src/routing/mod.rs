@@ -40,6 +40,21 @@ use tokio::{sync::watch, time};
 /// How long to wait for a node while another one is the known leader.
 const STALE_LEADER_GRACE: Duration = Duration::from_millis(250);
 
+/// How long an attempt waits before it first checks whether to give up, and between checks.
+pub(crate) const ATTEMPT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The first attempt of a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Route {
+    pub(crate) shard: ShardId,
+    pub(crate) node: NodeId,
+    /// The epoch of the cluster map.
+    pub(crate) epoch: u64,
+    /// The leader that the port reported when the attempt began.
+    reported: Option<NodeId>,
+    began: Instant,
+}
+
 /// Sends requests to shards and caches their leaders.
 pub(crate) struct ShardRouter {
     /// For requests that choose their own node.
@@ -110,7 +125,10 @@ impl ShardRouter {
 
     /// The shard's best known leader, or else its preferred leader.
     pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
-        let reported = self.clocks.leader(shard);
+        self.leader_given(shard, self.clocks.leader(shard))
+    }
+
+    fn leader_given(&self, shard: ShardId, reported: Option<NodeId>) -> Option<NodeId> {
         match self.leaders.read().get(&shard) {
             Some(cached) if cached.reported == reported || reported.is_none() => Some(cached.node),
             _ => reported.or_else(|| self.map.borrow().preferred_leader(shard)),
@@ -136,11 +154,47 @@ impl ShardRouter {
         nodes
     }
 
+    /// Chooses the node for a request's first attempt, which begins now.
+    pub(crate) fn route(&self, shard: ShardId) -> Result<Route, RouteError> {
+        let (epoch, reported) = (self.map.borrow().epoch, self.clocks.leader(shard));
+        Ok(Route {
+            shard,
+            node: self.leader_given(shard, reported).ok_or(RouteError::Unavailable)?,
+            epoch,
+            reported,
+            began: Instant::now(),
+        })
+    }
+
+    /// Records that a first attempt which the caller made by itself got a verdict.
+    pub(crate) fn record_verdict(&self, route: Route) {
+        metrics::shard_reply("verdict");
+        self.cache_leader(route.shard, route.node);
+    }
+
+    /// Whether the caller should give up such an attempt, and treat its outcome as unknown.
+    pub(crate) fn is_overdue(&self, route: Route, now: Instant) -> bool {
+        let waited = now.saturating_duration_since(route.began);
+        waited >= ATTEMPT_CHECK_INTERVAL.min(self.request_timeout)
+            && self.should_give_up(route.shard, route.node, route.reported, waited)
+    }
+
     /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(&self, command: Command) -> Result<Verdict, RouteError> {
-        let shard = self.shard_of(&command.auction);
+        let route = self.route(self.shard_of(&command.auction))?;
+        self.submit_from(route, None, &command).await
+    }
+
+    /// Like `submit`, starting with `route`. `first_reply` is given if the caller has made that attempt.
+    pub(crate) async fn submit_from(
+        &self,
+        route: Route,
+        first_reply: Option<Reply>,
+        command: &Command,
+    ) -> Result<Verdict, RouteError> {
+        let shard = route.shard;
         let verdict = self
-            .run_with_retries(shard, |node, epoch| {
+            .run_with_retries(route, first_reply, |node, epoch| {
                 let command = command.clone();
                 async move {
                     Attempt::<std::convert::Infallible>::Reply(self.auctions.submit(node, shard, epoch, command).await)
@@ -236,7 +290,7 @@ impl ShardRouter {
         Fut: Future<Output = Result<T, PortError>>,
     {
         let outcome = self
-            .run_with_retries(shard, |node, _| {
+            .run_with_retries(self.route(shard)?, None, |node, _| {
                 let response = request(node);
                 async move {
                     match response.await {
@@ -266,21 +320,24 @@ impl ShardRouter {
         }
     }
 
-    async fn run_with_retries<T, F, Fut>(&self, shard: ShardId, request: F) -> Result<Outcome<T>, RouteError>
+    async fn run_with_retries<T, F, Fut>(
+        &self,
+        route: Route,
+        mut first_reply: Option<Reply>,
+        request: F,
+    ) -> Result<Outcome<T>, RouteError>
     where
         F: Fn(NodeId, u64) -> Fut,
         Fut: Future<Output = Attempt<T>>,
     {
-        let started = Instant::now();
-        let map = self.map();
-        let Some(first) = self.leader(shard) else {
-            return Err(RouteError::Unavailable);
-        };
-        let mut epoch = map.epoch;
-        let mut retry = RetryState::new(first, replicas(&map, shard), self.deadline.as_millis() as u64);
-        let mut node = first;
+        let (shard, started, mut node, mut epoch) = (route.shard, route.began, route.node, route.epoch);
+        let mut retry = RetryState::new(node, replicas(&self.map(), shard), self.deadline.as_millis() as u64);
         loop {
-            let reply = match self.attempt(shard, node, request(node, epoch)).await {
+            let attempt = match first_reply.take() {
+                Some(reply) => Attempt::Reply(reply),
+                None => self.attempt(shard, node, request(node, epoch)).await,
+            };
+            let reply = match attempt {
                 Attempt::Final(response) => {
                     self.cache_leader(shard, node);
                     return Ok(Outcome::Other(response));
@@ -325,19 +382,23 @@ impl ShardRouter {
         let began = Instant::now();
         tokio::pin!(response);
         loop {
-            match time::timeout(Duration::from_millis(50).min(self.request_timeout), &mut response).await {
+            match time::timeout(ATTEMPT_CHECK_INTERVAL.min(self.request_timeout), &mut response).await {
                 Ok(response) => return response,
-                Err(_) => {
-                    let now = self.clocks.leader(shard);
-                    // Give up at once on a leader change. If another leader was known all along, allow a grace period.
-                    let other = now.is_some_and(|l| l != node);
-                    let moved = other && (now != before || began.elapsed() >= STALE_LEADER_GRACE);
-                    if moved || began.elapsed() >= self.request_timeout {
-                        return Attempt::Reply(Reply::Unknown);
-                    }
+                Err(_) if self.should_give_up(shard, node, before, began.elapsed()) => {
+                    return Attempt::Reply(Reply::Unknown);
                 }
+                Err(_) => {}
             }
         }
+    }
+
+    /// Whether to stop waiting for `node`. `before` is the leader that was reported when the attempt began.
+    fn should_give_up(&self, shard: ShardId, node: NodeId, before: Option<NodeId>, waited: Duration) -> bool {
+        let now = self.clocks.leader(shard);
+        // Give up at once on a leader change. If another leader was known all along, allow a grace period.
+        let other = now.is_some_and(|l| l != node);
+        let moved = other && (now != before || waited >= STALE_LEADER_GRACE);
+        moved || waited >= self.request_timeout
     }
 
     /// Sleeps before a retry. Returns early with the new leader if leadership changes.

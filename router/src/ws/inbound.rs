@@ -9,7 +9,7 @@ use super::{
     shows::{self, JoinRole},
 };
 use crate::{
-    auctions::submit::max_bid,
+    auctions::{dispatch::VerdictReceiver, submit::max_bid},
     auth::{
         User,
         visibility::{authorize_read, authorize_view},
@@ -23,11 +23,10 @@ use crate::{
     util::ids::is_show,
 };
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime,
+    Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime, Verdict,
     money::MONEY_MAX,
 };
 use axum::extract::ws::Utf8Bytes;
-use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::{Map, Value};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -255,15 +254,8 @@ impl Session {
             self.replies.push_without_wake(local);
             return Flow::Continue;
         }
-        let (state, replies) = (&self.state, &self.replies);
-        let bid_sender = self
-            .bid_sender
-            .get_or_insert_with(|| spawn_bid_task(state.clone(), replies.clone()));
-        if let Err(full) = bid_sender.try_send((id, command, in_flight)) {
-            let (id, command, _) = full.into_inner();
-            self.replies
-                .push_without_wake(verdict(&command.auction, &id, Err(Problem::rate(1_000))));
-        }
+        let replies = self.replies.clone();
+        self.state.bids.send(command, SocketBid { id, replies, in_flight });
         Flow::Continue
     }
 
@@ -346,34 +338,20 @@ impl Session {
     }
 }
 
-/// Spawns the task that runs all of a session's bids concurrently, which is cheaper than a task per bid. It is separate
-/// from the session, so that a client that stops reading cannot hold admission permits. It ends after the session's
-/// last verdict.
-fn spawn_bid_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(Id, Command, InFlightGuard)> {
-    let (bids, mut receiver) = mpsc::channel::<(Id, Command, InFlightGuard)>(state.options.socket_bids_max.max(1));
-    tokio::spawn(async move {
-        let mut pending = FuturesUnordered::new();
-        let mut open = true;
-        while open || !pending.is_empty() {
-            tokio::select! {
-                bid = receiver.recv(), if open => match bid {
-                    Some((id, command, in_flight)) => pending.push(submit_bid(&state, id, command, in_flight)),
-                    None => open = false,
-                },
-                Some(frame) = pending.next() => replies.push(frame),
-            }
-        }
-    });
-    bids
+/// The session's end of a bid in flight.
+pub(crate) struct SocketBid {
+    id: Id,
+    replies: Arc<ReplyQueue>,
+    in_flight: InFlightGuard,
 }
 
-/// Submits one bid and returns its verdict frame.
-async fn submit_bid(state: &Arc<SocketState>, id: Id, command: Command, in_flight: InFlightGuard) -> Utf8Bytes {
-    let a = command.auction.clone();
-    let outcome = state.submitter.bid(command, None).await;
-    let frame = verdict(&a, &id, outcome.map(|v| VerdictBody::from(&v)));
-    drop(in_flight);
-    frame
+impl VerdictReceiver for SocketBid {
+    fn receive(self, bid: &Command, outcome: Result<Verdict, Problem>) {
+        let frame = verdict(&bid.auction, &self.id, outcome.map(|v| VerdictBody::from(&v)));
+        // The client may bid again as soon as it has the verdict.
+        drop(self.in_flight);
+        self.replies.push(frame);
+    }
 }
 
 /// Spawns the task that posts a session's chat messages one at a time, to keep their order. It ends with the session.

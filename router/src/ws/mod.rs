@@ -6,7 +6,7 @@
 //! frames. While a write to a slow viewer blocks, only verdicts queue up. The viewer later skips to the latest state.
 //!
 //! ```text
-//!   client --frame--> inbound --spawn--> routing (bid) --verdict--.
+//!   client --frame--> inbound ---------> dispatch (bid) -verdict--.
 //!                       |                                         v
 //!                       '--spawn--> room (join) --start--> [ reply queue ] --.
 //!                       fan-out round --+--socket busy--> subscriptions -----+--> connection --> client
@@ -27,7 +27,7 @@ mod watches;
 
 use self::shows::JoinRole;
 use crate::{
-    auctions::submit::CommandSubmitter,
+    auctions::{dispatch::BidDispatcher, submit::CommandSubmitter},
     auth::{Tokens, User},
     chat::service::ChatService,
     frames::{ServerFrame, encode},
@@ -45,11 +45,11 @@ use crate::{
         time::{Uptime, wall_ms},
     },
 };
-use auction::{AuctionId, Command, Id};
+use auction::AuctionId;
 use connection::{Connection, UpgradedStream};
 use parking_lot::Mutex;
 use reader::{MessageReader, Received};
-use reply_queue::{InFlightGuard, Reply, ReplyQueue};
+use reply_queue::{Reply, ReplyQueue};
 use std::{
     collections::HashMap,
     future::poll_fn,
@@ -75,6 +75,7 @@ pub(crate) struct SocketState {
     pub(crate) live_updates: Arc<LiveUpdates>,
     pub(crate) show_feeds: Arc<ShowFeeds>,
     pub(crate) submitter: Arc<CommandSubmitter>,
+    pub(crate) bids: Arc<BidDispatcher<inbound::SocketBid>>,
     pub(crate) chat: Arc<ChatService>,
     pub(crate) streams: Arc<dyn Streams>,
     pub(crate) draining: watch::Sender<bool>,
@@ -169,8 +170,6 @@ struct Session {
     watches: Vec<Watch>,
     /// Queue of the chat task, which is spawned on first use.
     chat_sender: Option<mpsc::Sender<(AuctionId, ChatMessage)>>,
-    /// Queue of the bid task, which is spawned on first use.
-    bid_sender: Option<mpsc::Sender<(Id, Command, InFlightGuard)>>,
     strikes: u32,
     /// Rate limit on all client frames.
     rate_limiter: TokenBuckets<()>,
@@ -201,7 +200,6 @@ impl Session {
             joins: 0,
             watches: Vec::new(),
             chat_sender: None,
-            bid_sender: None,
             strikes: 0,
             rate_limiter,
             begun: Instant::now(),

@@ -81,6 +81,26 @@ async fn the_leaders_death_is_not_shown_to_the_bidder() {
 }
 
 #[tokio::test]
+async fn a_socket_bid_that_gets_no_reply_times_out_and_ignores_the_late_one() {
+    let kit = TestEdge::with(Options {
+        node_timeout_ms: timing::window_ms(100),
+        deadline_ms: timing::window_ms(100),
+        ..options()
+    })
+    .await;
+    let (seller, ann) = (kit.guest("seller").await, kit.guest("bidder").await);
+    kit.live(&seller, "tea").await;
+    let mut ws = kit.authed_socket(&ann).await;
+    let stalled = kit.fake.stall().await;
+    assert_eq!(ws.bid("tea", "k", 1_000).await["problem"]["code"], "timeout");
+    drop(stalled);
+    // The first attempt is applied after all. The only frame that follows is the response to the retry.
+    let retry = ws.bid("tea", "k", 1_000).await;
+    assert_eq!(retry["verdict"]["dup"], true, "{retry}");
+    assert_eq!(kit.fake.view("tea").unwrap().bids, 1);
+}
+
+#[tokio::test]
 async fn retries_end_only_at_the_deadline() {
     let kit = TestEdge::with(Options {
         deadline_ms: timing::window_ms(200),
