@@ -292,6 +292,9 @@ fn initialize() {
 
 /// Counts a command's reply by outcome.
 pub fn command_reply(reply: &Reply) {
+    // Cached, because a lookup hashes the name and takes a lock.
+    static ACCEPTED: std::sync::LazyLock<Counter> =
+        std::sync::LazyLock::new(|| counter!(COMMANDS, "outcome" => "accepted"));
     let outcome = match reply {
         Reply::Verdict(verdict) => verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted"),
         Reply::NotLeader { .. } => "not_leader",
@@ -301,7 +304,10 @@ pub fn command_reply(reply: &Reply) {
         Reply::NotExecuted => "not_judged",
         Reply::Unknown => "unknown",
     };
-    counter!(COMMANDS, "outcome" => outcome).increment(1);
+    match outcome {
+        "accepted" => ACCEPTED.increment(1),
+        _ => counter!(COMMANDS, "outcome" => outcome).increment(1),
+    }
 }
 
 /// Metric handles of one leader epoch, cached because the leader updates them on every tick.

@@ -1,7 +1,7 @@
 //! The edge's metrics: names, units, descriptions and recording functions.
 
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
-use std::time::Duration;
+use metrics::{Counter, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use std::{sync::LazyLock, time::Duration};
 
 const SOCKETS: &str = "rushroom_edge_sockets";
 const CONNECTIONS: &str = "rushroom_edge_connections_total";
@@ -28,6 +28,13 @@ const WEBHOOKS: &str = "rushroom_edge_webhook_deliveries_total";
 const REDIS_ERRORS: &str = "rushroom_edge_redis_errors_total";
 const MEDIA_JOBS: &str = "rushroom_edge_media_jobs_total";
 const VIDEO_LATENCY: &str = "rushroom_edge_video_latency_seconds";
+
+// Handles of the series that every bid updates, because a lookup hashes the name and takes a lock.
+static SENT_FRAMES: LazyLock<Counter> = LazyLock::new(|| counter!(SENT));
+static ACCEPTED_BIDS: LazyLock<Counter> = LazyLock::new(|| counter!(BIDS, "outcome" => "accepted"));
+static SHARD_VERDICTS: LazyLock<Counter> = LazyLock::new(|| counter!(SHARD_REQUESTS, "answer" => "verdict"));
+static BID_TIMES: LazyLock<Histogram> = LazyLock::new(|| histogram!(BID_TIME));
+static ADMISSION_WAITS: LazyLock<Histogram> = LazyLock::new(|| histogram!(ADMISSION_WAIT));
 
 /// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
 pub const ALIASES: &[(&str, &str)] = &[
@@ -178,7 +185,7 @@ pub(crate) fn encoded() {
 }
 
 pub(crate) fn sent(n: u64) {
-    counter!(SENT).increment(n);
+    SENT_FRAMES.increment(n);
 }
 
 pub(crate) fn fell_behind() {
@@ -190,12 +197,15 @@ pub(crate) fn chat_skipped(n: u64) {
 }
 
 pub(crate) fn bid(outcome: &'static str, duration: Duration) {
-    counter!(BIDS, "outcome" => outcome).increment(1);
-    histogram!(BID_TIME).record(duration.as_secs_f64());
+    match outcome {
+        "accepted" => ACCEPTED_BIDS.increment(1),
+        _ => counter!(BIDS, "outcome" => outcome).increment(1),
+    }
+    BID_TIMES.record(duration.as_secs_f64());
 }
 
 pub(crate) fn admission_wait(waited: Duration) {
-    histogram!(ADMISSION_WAIT).record(waited.as_secs_f64());
+    ADMISSION_WAITS.record(waited.as_secs_f64());
 }
 
 pub(crate) fn local_verdict() {
@@ -211,7 +221,10 @@ pub(crate) fn socket_throttled() {
 }
 
 pub(crate) fn shard_reply(reply: &'static str) {
-    counter!(SHARD_REQUESTS, "answer" => reply).increment(1);
+    match reply {
+        "verdict" => SHARD_VERDICTS.increment(1),
+        _ => counter!(SHARD_REQUESTS, "answer" => reply).increment(1),
+    }
 }
 
 pub(crate) fn login_failed(provider: &str, code: &'static str) {

@@ -16,7 +16,7 @@
 
 use super::backend::ClockReading;
 use auction::{LeaderEpoch, ShardTime};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
 use router::ports::ClockEstimate;
 use std::collections::HashMap;
@@ -90,11 +90,11 @@ impl RemoteClock {
     }
 }
 
-/// This node's estimates of all shard clocks. One mutex suffices, because it guards only a little arithmetic.
+/// This node's estimates of all shard clocks. Every bid reads them.
 pub(crate) struct ClockEstimates {
     started: Instant,
     stale_after: u64,
-    by_shard: Mutex<HashMap<ShardId, RemoteClock>>,
+    by_shard: RwLock<HashMap<ShardId, RemoteClock>>,
     /// Counts each shard's clock discontinuities.
     changes: Mutex<HashMap<ShardId, watch::Sender<u64>>>,
 }
@@ -105,7 +105,7 @@ impl ClockEstimates {
         ClockEstimates {
             started: Instant::now(),
             stale_after: stale_after.as_micros() as u64,
-            by_shard: Mutex::default(),
+            by_shard: RwLock::default(),
             changes: Mutex::default(),
         }
     }
@@ -135,7 +135,7 @@ impl ClockEstimates {
     /// Records readings that `node` took between the local times `sent` and `received`. A quiesced node has none.
     pub(crate) fn record(&self, node: NodeId, readings: &[ClockReading], sent: u64, received: u64) {
         let mut changed = Vec::new();
-        let mut by_shard = self.by_shard.lock();
+        let mut by_shard = self.by_shard.write();
         if readings.is_empty() {
             // Reset the admission credit, because a value left by an old overload understates the node's capacity.
             let of_node = by_shard.values_mut().filter(|f| f.node == node);
@@ -177,14 +177,14 @@ impl ClockEstimates {
     /// Estimates a shard's clock at the local time `t`.
     pub(crate) fn estimate(&self, shard: ShardId, t: u64) -> Option<ClockEstimate> {
         self.by_shard
-            .lock()
+            .read()
             .get(&shard)
             .map(|f| f.estimate(t, self.stale_after))
     }
 
     /// The shard's admission credit: how many commands its leader can drain in `proposer.queue_ms`.
     pub(crate) fn admission_credit(&self, shard: ShardId) -> Option<u32> {
-        let by_shard = self.by_shard.lock();
+        let by_shard = self.by_shard.read();
         by_shard
             .get(&shard)
             .map(|f| f.admission_credit)
@@ -193,13 +193,13 @@ impl ClockEstimates {
 
     /// The number of edges that share the shard's admission credit, if its leader reports that.
     pub(crate) fn admission_edges(&self, shard: ShardId) -> Option<u32> {
-        let edges = self.by_shard.lock().get(&shard)?.edges;
+        let edges = self.by_shard.read().get(&shard)?.edges;
         (edges > 0).then_some(edges)
     }
 
     /// The leader and term of the shard's latest reading, or `None` if that is older than `stale_after`.
     pub(crate) fn leader(&self, shard: ShardId, t: u64) -> Option<(NodeId, u64)> {
-        let by_shard = self.by_shard.lock();
+        let by_shard = self.by_shard.read();
         by_shard
             .get(&shard)
             .filter(|f| t.saturating_sub(f.last_pong_at) <= self.stale_after)
