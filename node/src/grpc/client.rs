@@ -512,7 +512,7 @@ impl PeerClient {
             }
             // A quiesced peer delays its pong. Ping again at once, to get the first reading as soon as it wakes.
             if Duration::from_micros(received - sent) < interval {
-                tokio::time::sleep(interval).await;
+                tokio::time::sleep(clocks.until_next_sample(received, interval)).await;
             }
             n += 1;
             sent = clocks.local_us();

@@ -20,8 +20,14 @@ use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
 use router::ports::ClockEstimate;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
+
+/// A clock counts as stalled if two equal readings are more than this far apart, in microseconds.
+const STALL_SPAN_US: u64 = 20_000;
+/// How long clocks are sampled at the full rate after an estimate was used, in microseconds.
+const IN_USE_US: u64 = 1_000_000;
 
 /// The estimate of one shard's remote clock. All times are in microseconds.
 #[derive(Clone, Copy, Debug)]
@@ -65,7 +71,7 @@ impl RemoteClock {
         if !agrees || err <= self.half_rtt + age_bonus {
             (self.sampled_at, self.sample_reading, self.half_rtt) = (sent + err, now, err);
         }
-        let is_stalled = now == self.last_reading && received.saturating_sub(self.last_pong_at) > 20_000;
+        let is_stalled = now == self.last_reading && received.saturating_sub(self.last_pong_at) > STALL_SPAN_US;
         let changed = !agrees || is_stalled != self.is_stalled;
         self.is_stalled = is_stalled;
         (self.last_pong_at, self.last_reading) = (received, now);
@@ -95,6 +101,8 @@ pub(crate) struct ClockEstimates {
     started: Instant,
     stale_after: u64,
     by_shard: RwLock<HashMap<ShardId, RemoteClock>>,
+    /// The local time until which the estimates count as in use.
+    in_use_until: AtomicU64,
     /// Counts each shard's clock discontinuities.
     changes: Mutex<HashMap<ShardId, watch::Sender<u64>>>,
 }
@@ -106,6 +114,7 @@ impl ClockEstimates {
             started: Instant::now(),
             stale_after: stale_after.as_micros() as u64,
             by_shard: RwLock::default(),
+            in_use_until: AtomicU64::new(0),
             changes: Mutex::default(),
         }
     }
@@ -130,6 +139,16 @@ impl ClockEstimates {
     /// Local monotonic time in microseconds.
     pub(crate) fn local_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
+    }
+
+    /// The time from `t` until the next sample. While no room or bid uses the estimates, they only have to stay fresh, so
+    /// `interval` is stretched. Samples fall on its multiples, so that those of all nodes share a wake-up.
+    pub(crate) fn until_next_sample(&self, t: u64, interval: Duration) -> Duration {
+        let mut interval = (interval.as_micros() as u64).max(1);
+        if t >= self.in_use_until.load(Ordering::Relaxed) {
+            interval = interval.max(self.stale_after / 2);
+        }
+        Duration::from_micros((interval - t % interval).max(STALL_SPAN_US + 1_000))
     }
 
     /// Records readings that `node` took between the local times `sent` and `received`. A quiesced node has none.
@@ -176,6 +195,10 @@ impl ClockEstimates {
 
     /// Estimates a shard's clock at the local time `t`.
     pub(crate) fn estimate(&self, shard: ShardId, t: u64) -> Option<ClockEstimate> {
+        // Write rarely, because every bid comes here.
+        if self.in_use_until.load(Ordering::Relaxed) < t + IN_USE_US / 2 {
+            self.in_use_until.store(t + IN_USE_US, Ordering::Relaxed);
+        }
         self.by_shard
             .read()
             .get(&shard)
@@ -293,6 +316,21 @@ mod tests {
         let subscribers = [1, 2].map(|shard| clocks.changes(ShardId(shard)));
         clocks.record(NodeId(2), &[reading(1, 1_000)], 0, 10_000);
         assert_eq!(subscribers.map(|changes| changes.has_changed().unwrap()), [true, false]);
+    }
+
+    #[test]
+    fn clocks_are_sampled_at_half_the_rate_while_nothing_reads_them() {
+        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let delay_ms = |ms: u64| {
+            clocks
+                .until_next_sample(ms * 1_000, Duration::from_millis(50))
+                .as_millis()
+        };
+        assert_eq!(delay_ms(1_001), 99);
+        assert_eq!(clocks.estimate(ShardId(1), 1_001_000), None);
+        assert_eq!(delay_ms(1_101), 49);
+        assert_eq!(delay_ms(1_148), 21, "closer samples could not show a stall");
+        assert_eq!(delay_ms(2_101), 99);
     }
 
     #[test]

@@ -12,7 +12,7 @@ pub(crate) async fn run(me: NodeId, local: Arc<dyn ShardBackend>, clocks: Arc<Cl
             Some(mut woken) => {
                 let _ = tokio::time::timeout(QUIESCED_PONG_DELAY, woken.changed()).await;
             }
-            None => tokio::time::sleep(PING_INTERVAL).await,
+            None => tokio::time::sleep(clocks.until_next_sample(clocks.local_us(), PING_INTERVAL)).await,
         }
         let sent = clocks.local_us();
         let readings = local.clock_readings();
