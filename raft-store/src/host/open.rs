@@ -101,15 +101,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     };
     let registry = GroupRegistry::default();
     let health = Arc::new(NodeHealth::default());
-    // Quiescing nodes send heartbeats at half rate. A peer's clock is ignored only after six of those are missed.
-    let min_sample_expiry_ms = u64::try_from(options.raft.heartbeat.as_millis())
-        .unwrap_or(u64::MAX)
-        .saturating_mul(12);
-    let skew_options = skew::SkewOptions {
-        sample_expiry_ms: options.skew.sample_expiry_ms.max(min_sample_expiry_ms),
-        ..options.skew
-    };
-    let cluster_time = ClusterTime::new(options.time.clone(), skew_options, health.clone());
+    let cluster_time = ClusterTime::new(options.time.clone(), skew_options(&options), health.clone());
     let liveness = NodeLiveness::new(options.node, &context, registry.clone(), cluster_time);
     let inner = Arc::new(HostInner {
         rounds: Arc::new(Rounds::new(options.max_linger)),
@@ -132,6 +124,17 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     });
     start(&inner).await?;
     Ok(Host { inner })
+}
+
+fn skew_options(options: &Options) -> skew::SkewOptions {
+    // Quiescing nodes send heartbeats at half rate. A peer's clock is ignored only after six of those are missed.
+    let min_sample_expiry_ms = u64::try_from(options.raft.heartbeat.as_millis())
+        .unwrap_or(u64::MAX)
+        .saturating_mul(12);
+    skew::SkewOptions {
+        sample_expiry_ms: options.skew.sample_expiry_ms.max(min_sample_expiry_ms),
+        ..options.skew
+    }
 }
 
 /// The directories for snapshots and cold auctions.
