@@ -74,7 +74,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "local-cluster",
         ],
     ),
-    ("sim", &["auction", "placement", "client", "judge"]),
+    ("sim", &["auction", "placement", "client", "judge", "testkit"]),
     (
         "node",
         &[

@@ -17,6 +17,12 @@ static ENABLED_MUTANT: AtomicU8 = AtomicU8::new(0);
 static SNAPSHOT_CHUNKS: AtomicU64 = AtomicU64::new(0);
 static COLD_ACCESSES: Mutex<BTreeMap<&'static str, u64>> = Mutex::new(BTreeMap::new());
 static CAMPAIGNS: Mutex<Vec<(u64, u32)>> = Mutex::new(Vec::new());
+static IO_COUNTS: Mutex<IoCounts> = Mutex::new(IoCounts {
+    messages: 0,
+    appends: 0,
+    fsyncs: 0,
+    wal_bytes: 0,
+});
 
 /// Marks this process as a simulation, in which blocking work runs inline instead of on threads.
 pub fn start_simulation() {
@@ -109,6 +115,31 @@ pub(crate) fn count_snapshot_chunk() {
 #[must_use]
 pub fn snapshot_chunks() -> u64 {
     SNAPSHOT_CHUNKS.load(Ordering::Relaxed)
+}
+
+/// The replication I/O of all nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct IoCounts {
+    /// gRPC messages with Raft requests or responses. Node heartbeats are not included.
+    pub messages: u64,
+    /// Append requests, including commit notifications.
+    pub appends: u64,
+    /// Syncs of a WAL.
+    pub fsyncs: u64,
+    /// Bytes written to a WAL.
+    pub wal_bytes: u64,
+}
+
+pub(crate) fn count_io(count: impl FnOnce(&mut IoCounts)) {
+    if is_simulation() {
+        count(&mut IO_COUNTS.lock());
+    }
+}
+
+/// The replication I/O so far.
+#[must_use]
+pub fn io_counts() -> IoCounts {
+    *IO_COUNTS.lock()
 }
 
 /// Records that a node campaigned in a shard.

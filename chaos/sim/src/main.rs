@@ -43,10 +43,11 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Instant,
 };
+use testkit::allocations::Counting;
 
-/// The allocator that real nodes use.
+/// The allocator that real nodes use, with a counter for `scenarios::bid_cost`.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Counting<mimalloc::MiMalloc> = Counting(mimalloc::MiMalloc);
 
 /// Deterministic simulation of the real shard code under machine, network, disk and clock faults.
 #[derive(clap::Parser, Clone, Debug)]
@@ -102,6 +103,8 @@ enum Scenario {
     /// One hot auction saturates a healthy shard that also holds other auctions.
     #[value(alias = "storm")]
     HotAuction,
+    /// A fixed load, whose allocations, wake-ups, messages and WAL writes must stay within their budgets.
+    BidCost,
 }
 
 impl Scenario {
@@ -191,6 +194,7 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
         .spawn(move || match scenario {
             Some(Scenario::IdlePowerLoss) => scenarios::idle_power_loss::run(seed),
             Some(Scenario::HotAuction) => scenarios::hot_auction::run(seed),
+            Some(Scenario::BidCost) => scenarios::bid_cost::run(seed),
             None => run::run(&run_options),
         })?;
     let outcome = outcome

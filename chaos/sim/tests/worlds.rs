@@ -1,4 +1,4 @@
-//! End-to-end tests of `chaos-sim`: seeds are deterministic, and an injected bug is detected.
+//! End-to-end tests of `chaos-sim`: seeds are deterministic, an injected bug is detected, and bids stay cheap.
 //!
 //! Needs `--features sim/world`, which the `unit` stage of `make test` turns on.
 
@@ -31,6 +31,11 @@ fn sim(args: &str) -> (String, String) {
 #[test]
 fn a_seed_always_produces_the_same_trace() {
     assert_eq!(sim("--seeds 10 --twice"), ("10".into(), "0".into()));
+}
+
+#[test]
+fn bids_and_ticks_stay_within_their_cost_budgets() {
+    assert_eq!(sim("--scenario bid-cost --seeds 1"), ("1".into(), "0".into()));
 }
 
 /// `chaos-sim` exits with an error unless a seed detects the mutant.

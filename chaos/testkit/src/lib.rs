@@ -1,5 +1,6 @@
-//! Helpers shared by the tests of several crates. Use this crate as a dev-dependency only.
+//! Helpers shared by the tests of several crates. Only tests and the simulator may use this crate.
 
+pub mod allocations;
 mod rng;
 pub mod timing;
 

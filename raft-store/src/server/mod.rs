@@ -165,6 +165,8 @@ fn response_channel(
         {
             responses.push(response);
         }
+        #[cfg(feature = "sim")]
+        crate::testing::count_io(|io| io.messages += 1);
         Some((Ok::<_, Status>(pb::Responses { responses }), (rx, is_batched)))
     });
     (tx, out.fuse().boxed())
@@ -178,6 +180,8 @@ async fn control(
 ) {
     let permits = Arc::new(Semaphore::new(CONTROL_MAX));
     while let Ok(Some(message)) = requests.message().await {
+        #[cfg(feature = "sim")]
+        crate::testing::count_io(|io| io.messages += 1);
         for request in message.requests {
             let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
@@ -304,6 +308,11 @@ async fn append(
 ) {
     let mut sessions: HashMap<u32, AppendSession> = HashMap::new();
     while let Ok(Some(message)) = requests.message().await {
+        #[cfg(feature = "sim")]
+        crate::testing::count_io(|io| {
+            io.messages += 1;
+            io.appends += message.requests.len() as u64;
+        });
         is_batched.store(message.requests.len() > 1, Ordering::Relaxed);
         for request in message.requests {
             let (call, group) = (request.call, request.group);

@@ -1,4 +1,5 @@
 //! Scripted scenarios, which replace the random workload and faults.
 
+pub(crate) mod bid_cost;
 pub(crate) mod hot_auction;
 pub(crate) mod idle_power_loss;

@@ -21,6 +21,7 @@ use super::{
 };
 use raft_store::Host;
 use std::{sync::Arc, time::Duration};
+use testkit::allocations;
 use tokio::{
     runtime::{Builder, Runtime},
     task::JoinHandle,
@@ -51,6 +52,8 @@ pub(crate) struct Machine {
     pub(crate) stutter: Option<u64>,
     /// Time that has passed since the process last ran.
     missed_ms: u64,
+    /// Heap allocations of the machine's processes.
+    pub(crate) allocations: u64,
 }
 
 impl Machine {
@@ -66,6 +69,7 @@ impl Machine {
             frozen: false,
             stutter: None,
             missed_ms: 0,
+            allocations: 0,
         }
     }
 
@@ -126,6 +130,7 @@ impl Machine {
         self.set_shim_clocks(now_ms);
         let missed = std::mem::take(&mut self.missed_ms);
         if let Some((runtime, _)) = &self.process {
+            let before = allocations::count();
             runtime.block_on(async {
                 if missed > 0 {
                     // A resumed process sees the missed time as a single jump.
@@ -135,7 +140,14 @@ impl Machine {
                     tokio::time::sleep(Duration::from_millis(ms as u64)).await;
                 }
             });
+            self.allocations += allocations::count() - before;
         }
+    }
+
+    /// How often the process has polled a task, which is once per wake-up.
+    pub(crate) fn task_polls(&self) -> u64 {
+        let runtime = self.process.as_ref().map(|(runtime, _)| runtime);
+        runtime.map_or(0, |runtime| runtime.metrics().worker_poll_count(0))
     }
 
     /// The exit reason, if the process has exited on its own.

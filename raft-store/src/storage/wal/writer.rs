@@ -320,6 +320,11 @@ impl<D: Disk> WalWriter<D> {
             }
         }
         crate::metrics::fsync(started.elapsed().as_secs_f64(), records.len(), self.buffer.len() as u64);
+        #[cfg(feature = "sim")]
+        crate::testing::count_io(|io| {
+            io.fsyncs += 1;
+            io.wal_bytes += self.buffer.len() as u64;
+        });
         self.disk_status.record_sync(self.buffer.len() as u64);
         self.offset += self.buffer.len() as u64;
         self.batch += 1;

@@ -1,5 +1,6 @@
 //! Auctions: drafts, orders, search, public pages, live updates, and routing of commands to shard leaders.
 
+mod bid_cost;
 pub(crate) mod checkout;
 pub(crate) mod drafts;
 pub(crate) mod live_updates;
