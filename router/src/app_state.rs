@@ -25,6 +25,7 @@ use crate::{
     history::HistoryState,
     http::extract::ExtractorConfig,
     item_media::{ItemMediaState, gallery, worker},
+    link_previews::{self, LinkPreviews},
     live_updates::LiveUpdates,
     options::Options,
     orders::{OrdersState, payments::Payments, service::OrderService, settlement},
@@ -50,6 +51,7 @@ use crate::{
         runner::ShowRunner,
         supervisor::{self, ShowSupervisor},
     },
+    social::{Social, notifications::MAX_FANOUTS},
     util::cache_capacity::CacheCapacity,
     util::shared_cache::SharedCache,
     util::time::Uptime,
@@ -198,6 +200,7 @@ pub(crate) struct Features {
     export: Arc<ExportState>,
     extractors: ExtractorConfig,
     history: Arc<HistoryState>,
+    link_previews: Arc<LinkPreviews>,
     my_auctions: Arc<MyAuctionsState>,
     orders: Arc<OrdersState>,
     public_pages: Arc<PublicPagesState>,
@@ -205,6 +208,7 @@ pub(crate) struct Features {
     redis_sync: Arc<RedisSync>,
     shows: Arc<ShowsState>,
     show_supervisor: Arc<ShowSupervisor>,
+    social: Arc<Social>,
     video: Arc<VideoState>,
 }
 
@@ -225,6 +229,9 @@ impl AppState {
         let (jobs, recordings, streams) = (&ports.media_jobs, &ports.recordings, &ports.streams);
         let auctions = wire!(AuctionsState:
             options, routes, limits, audit, accounts, submitter, auction_lists, show_store, chats, admin);
+        let social = wire!(Social:
+            options, routes, limits, audit, accounts, records, show_store;
+            push: services.push.clone(), fanout_permits: Arc::new(Semaphore::new(MAX_FANOUTS)));
         let history = wire!(HistoryState: routes, limits, accounts, archive, chats);
         let search = wire!(SearchState:
             options, routes, limits, auction_lists, archive, chats;
@@ -234,20 +241,21 @@ impl AppState {
         let item_media = wire!(ItemMediaState:
             options, routes, limits, signer, audit, rooms, jobs, store; galleries: SharedCache::new(gallery::CAPACITY));
         let live_updates = wire!(LiveUpdates:
-            options, routes, accounts, item_media, orders; topics: Mutex::default(), next_watch: Default::default());
+            options, routes, accounts, records, item_media, orders; topics: Mutex::default(), next_watch: Default::default());
         let show_directory = wire!(ShowDirectory: options, routes, accounts, rooms, item_media, show_store);
         let show_runner = wire!(ShowRunner: routes, submitter, show_store);
         let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
-                options, routes, limits, tokens, signer, providers, redis, audit, accounts, records, auctions),
+                options, routes, limits, tokens, signer, providers, redis, audit, accounts, records, auctions, social),
             admin: wire!(AdminState:
                 options, admin, tokens; restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens: records, audit)),
-            export: wire!(ExportState: routes, accounts, records, auction_lists, search, history),
+            export: wire!(ExportState: routes, accounts, records, auction_lists, search, history, social),
             extractors: ExtractorConfig {
                 proxies: options.proxies.clone(),
                 body_max: options.body_max,
             },
+            link_previews: wire!(LinkPreviews: social, show_directory; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
             orders: wire!(OrdersState: routes, limits, tokens, audit, accounts, records, show_store, history, orders),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
@@ -269,6 +277,7 @@ impl AppState {
             item_media,
             search,
             show_directory,
+            social,
             services,
         }))
     }
@@ -345,6 +354,7 @@ substates! {
     ExportState => export,
     HistoryState => history,
     ItemMediaState => item_media,
+    LinkPreviews => link_previews,
     MyAuctionsState => my_auctions,
     OrdersState => orders,
     PublicPagesState => public_pages,
@@ -352,6 +362,7 @@ substates! {
     RecordingsState => recordings,
     SearchState => search,
     ShowsState => shows,
+    Social => social,
     SocketState => ws,
     VideoState => video,
 }

@@ -93,6 +93,12 @@ pub struct Options {
     pub origins: Vec<String>,
     /// Base URL of a CDN that fetches `/goods/…` from any node. Empty means that nodes serve item media directly.
     pub media_cdn_url: String,
+    /// Link to the terms of service. Empty if there is none.
+    pub terms_url: String,
+    /// Link to the privacy policy. Empty if there is none.
+    pub privacy_url: String,
+    /// Link for contacting the operator. Empty if there is none.
+    pub contact_url: String,
     /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
     pub signed_url_hours: u32,
     /// HTTP: maximum connections, excluding WebSockets. Further ones get 503.
@@ -228,6 +234,9 @@ impl Default for Options {
             proxies: Proxies::default(),
             origins: Vec::new(),
             media_cdn_url: String::new(),
+            terms_url: String::new(),
+            privacy_url: String::new(),
+            contact_url: String::new(),
             signed_url_hours: 0,
             connections_max: 4_000,
             descriptors_max: 19_000,

@@ -118,6 +118,9 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         proxies: config.http_proxies.clone(),
         origins: split_list(&config.http_origins).map(Into::into).collect(),
         media_cdn_url: config.items_url.clone(),
+        terms_url: config.site_terms_url.clone(),
+        privacy_url: config.site_privacy_url.clone(),
+        contact_url: config.site_contact_url.clone(),
         signed_url_hours: config.items_signed_url_hours,
         providers: providers(config),
         public_url: config.auth_url.clone(),
@@ -167,7 +170,7 @@ pub(crate) fn providers(config: &Config) -> Vec<ProviderOptions> {
         (
             "google",
             "Google",
-            oidc_with_scope("https://accounts.google.com", "openid profile"),
+            oidc_with_scope("https://accounts.google.com", "openid profile email"),
             &config.auth_google,
             &config.auth_google_secret,
         ),
@@ -244,7 +247,7 @@ mod tests {
             providers(&config).into_iter().map(row).collect()
         };
         let all = [
-            "google, Google, g1, g2: https://accounts.google.com for openid profile",
+            "google, Google, g1, g2: https://accounts.google.com for openid profile email",
             "kakao, Kakao, k1, k2: https://kauth.kakao.com for openid profile_nickname",
             "naver, Naver, n1, n2: https://nid.naver.com and https://openapi.naver.com",
             "oidc, Ours, o1, o2: https://id.example/x for openid profile",

@@ -162,6 +162,9 @@ keys! {
     items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
     items_signed_url_hours: u32 = "items.signed_url_hours" or "items.sign_h", "0", "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
     items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";
+    site_terms_url: String = "site.terms_url", "", "", "URL of your terms of service, linked in the footer. Empty: no link.";
+    site_privacy_url: String = "site.privacy_url", "", "", "URL of your privacy policy, linked in the footer. Empty: no link.";
+    site_contact_url: String = "site.contact_url", "", "", "URL or mailto: link for contacting you, linked in the footer. Empty: no link.";
     redis_url: String = "redis.url", "", "", "Redis for sharing rate limits, revocations, unique viewers and recent chat: redis://HOST:6379, or rediss:// for TLS. A comma-separated list names the nodes of one Redis Cluster. Empty: each node uses only its local state. Sensitive.";
     raft_heartbeat_ms: u64 = "raft.heartbeat_ms", "50", "ms", "Interval of node heartbeats, and minimum interval of a shard's Raft heartbeats.";
     raft_election_min_ms: u64 = "raft.election_min_ms", "150", "ms", "Election stagger: followers campaign one after another, half of this apart.";

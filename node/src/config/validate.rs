@@ -110,6 +110,19 @@ const RULES: &[Rule] = &[
         message: "must use https, or an eavesdropper could impersonate any user (http is allowed only on loopback)",
     },
     Rule {
+        keys: &["site.terms_url", "site.privacy_url", "site.contact_url"],
+        is_valid: |c| {
+            let is_link = |url: &str| {
+                ["https://", "http://", "mailto:"]
+                    .iter()
+                    .any(|scheme| url.starts_with(scheme))
+            };
+            let urls = [&c.site_terms_url, &c.site_privacy_url, &c.site_contact_url];
+            urls.iter().all(|url| url.is_empty() || is_link(url))
+        },
+        message: "must start with https://, http:// or mailto:",
+    },
+    Rule {
         keys: &["auth.oidc_scopes"],
         is_valid: |c| c.auth_oidc_scopes.split(' ').any(|scope| scope == "openid"),
         message: "must be separated by spaces and include openid",

@@ -260,7 +260,7 @@ impl PeerClient {
         shard: ShardId,
         request: RecordRequest,
     ) -> Result<RecordReply, PortError> {
-        let request = self.request(pb::RecordsRequest {
+        let request = self.request(pb::ShardRecordRequest {
             shard: shard.0,
             request: Some(request.to_proto()),
         });

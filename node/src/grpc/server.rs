@@ -207,8 +207,8 @@ impl Shards for ShardsService {
         )))
     }
 
-    async fn records(&self, request: Request<pb::RecordsRequest>) -> Result<Response<RecordReply>, Status> {
-        let pb::RecordsRequest { shard, request } = request.into_inner();
+    async fn records(&self, request: Request<pb::ShardRecordRequest>) -> Result<Response<RecordReply>, Status> {
+        let pb::ShardRecordRequest { shard, request } = request.into_inner();
         let request = RecordRequest::from_proto(request.unwrap_or_default());
         let request = request.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let reply = self.local.record_request(ShardId(shard), request).await;

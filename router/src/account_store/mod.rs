@@ -2,6 +2,7 @@
 //! index of auctions.
 
 mod auction_index;
+pub(crate) mod handles;
 mod name_cache;
 
 use crate::{

@@ -19,6 +19,7 @@ use crate::{
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
     search::{SearchState, handlers::archive_unavailable, scatter_gather::ListReader},
+    social::{Social, follows, profiles, user_directory},
 };
 use auction::{EventKind, Id};
 use axum::{
@@ -48,6 +49,7 @@ pub(crate) struct ExportState {
     pub(crate) auction_lists: Arc<AuctionLists>,
     pub(crate) search: Arc<SearchState>,
     pub(crate) history: Arc<HistoryState>,
+    pub(crate) social: Arc<Social>,
 }
 
 /// An account and all of its data.
@@ -57,6 +59,10 @@ pub(crate) struct ExportState {
 pub(crate) struct ExportBody {
     #[serde(flatten)]
     account: profile::AccountBody,
+    bio: String,
+    /// The address that the identity provider reported, if any.
+    email: Option<String>,
+    following: Vec<follows::FollowedSeller>,
     auctions: Vec<RelatedAuctionBody>,
     /// Newest first.
     orders: Vec<SaleRecord>,
@@ -168,6 +174,7 @@ impl ExportWriter {
         let account = serde_json::to_string(&account).unwrap_or_default();
         self.text.push_str(account.strip_suffix('}').unwrap_or_default());
         let who = self.account.id.clone();
+        self.profile(&who).await?;
         let bid_on = self.auctions().await?;
         self.records("orders", &format!("orders/{who}"), SaleRecord::belongs_to)
             .await?;
@@ -184,6 +191,18 @@ impl ExportWriter {
         }
         self.text.push('}');
         self.send().await;
+        Ok(())
+    }
+
+    async fn profile(&mut self, who: &Id) -> Result<(), Problem> {
+        let social = &self.state.social;
+        let bio = profiles::bio(social, who).await?;
+        let email = user_directory::email(social, who).await?;
+        let following = follows::followed_sellers(social, who).await?;
+        let fields = serde_json::json!({"bio": bio, "email": email, "following": following});
+        for (name, value) in fields.as_object().into_iter().flatten() {
+            self.text.push_str(&format!(",\"{name}\":{value}"));
+        }
         Ok(())
     }
 

@@ -10,16 +10,18 @@
 
 use super::{AccountsState, identities, profile};
 use crate::{
+    account_store::handles::record_id,
     auth::AuthUser,
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
     },
+    social::user_directory,
     util::time::wall_ms,
 };
 use auction::{Id, Reason};
 use axum::extract::{Path, State};
-use marketplace::account::{Account, AccountOp, LinkOp};
+use marketplace::account::{AccountOp, LinkOp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -58,18 +60,6 @@ pub(crate) struct HandleBody {
     name: String,
 }
 
-/// The id of a handle's record, or `None` if the handle is invalid.
-fn record_id(handle: &str) -> Option<Id> {
-    let fits = (3..=20).contains(&handle.len()) && handle.starts_with(|first: char| first.is_ascii_lowercase());
-    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
-    (fits && handle.bytes().all(is_plain)).then(|| Id::parse(&format!("h-{handle}")))?
-}
-
-/// The handle that a record id stands for.
-pub(crate) fn from_record_id(record: &Id) -> String {
-    record.as_str().trim_start_matches("h-").to_owned()
-}
-
 /// Claim a handle and release the previous one. Returns 409 `handle_taken` if it is in use.
 #[utoipa::path(put, path = "/api/v1/me/handle", operation_id = "take_handle", request_body = HandleRequest,
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
@@ -100,6 +90,7 @@ pub(crate) async fn take(
         .own_command(&user, AccountOp::Link(LinkOp::SetHandle { handle: requested }))
         .await?;
     identities::release(&state, &user.id, &before.handle).await;
+    user_directory::update(&state.social, &account, None).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
@@ -109,7 +100,8 @@ async fn claim(state: &Arc<AccountsState>, record: &Id, who: &Id) -> Result<(), 
         return Ok(());
     }
     let pointer = state.accounts.command(record, AccountOp::Read).await?;
-    let is_free = owner(state, record, &pointer).await?.is_none() && wall_ms() >= pointer.created_ms + CLAIM_GRACE_MS;
+    let is_free =
+        state.accounts.handle_owner(&pointer).await?.is_none() && wall_ms() >= pointer.created_ms + CLAIM_GRACE_MS;
     // Compare and swap against the owner just read, because another user may be claiming it too.
     if is_free && try_point_to(state, record, who, pointer.alias_of.clone()).await? {
         return Ok(());
@@ -132,18 +124,6 @@ async fn try_point_to(state: &AccountsState, record: &Id, who: &Id, from: Option
     }
 }
 
-/// The account that the record points to, if that account points back.
-async fn owner(state: &Arc<AccountsState>, record: &Id, pointer: &Account) -> Result<Option<Arc<Account>>, Problem> {
-    let Some(owner_id) = &pointer.alias_of else {
-        return Ok(None);
-    };
-    match state.accounts.command(owner_id, AccountOp::Read).await {
-        Ok(account) => Ok(Some(account).filter(|account| account.handle.as_ref() == Some(record))),
-        Err(problem) if problem.code == "no_account" => Ok(None),
-        Err(problem) => Err(problem),
-    }
-}
-
 /// Look up the owner of a handle.
 #[utoipa::path(get, path = "/api/v1/handles/{id}", operation_id = "handle", params(("id" = String, Path)),
     responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
@@ -153,10 +133,7 @@ pub(crate) async fn find(
     Path(handle): Path<String>,
 ) -> Result<axum::Json<HandleBody>, Problem> {
     state.limits.check_names(peer)?;
-    let not_found = || Problem::edge(EdgeCode::NoAccount);
-    let record = record_id(&handle).ok_or_else(not_found)?;
-    let pointer = state.accounts.command(&record, AccountOp::Read).await?;
-    let account = owner(&state, &record, &pointer).await?.ok_or_else(not_found)?;
+    let account = state.accounts.find_by_handle(&handle).await?;
     Ok(axum::Json(HandleBody {
         handle,
         id: (&account.id).into(),

@@ -19,6 +19,7 @@ use crate::{
         problem::{EdgeCode, Problem},
         query,
     },
+    social::user_directory,
     util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
 };
 use auction::Id;
@@ -50,6 +51,8 @@ pub(crate) struct ProviderBody {
     id: String,
     /// Display name.
     label: String,
+    /// The `issuer` of the accounts and identities from this provider.
+    issuer: String,
 }
 
 /// List the identity providers.
@@ -58,6 +61,7 @@ pub(crate) async fn providers(State(state): State<Arc<AccountsState>>) -> axum::
     let to_body = |entry: &ProviderEntry| ProviderBody {
         id: entry.id.clone(),
         label: entry.label.clone(),
+        issuer: entry.issuer.clone(),
     };
     axum::Json(state.providers.iter().map(to_body).collect())
 }
@@ -210,7 +214,11 @@ async fn finish_login(
         let proof = link::proof(&state.signer, account, &verified, wall_ms());
         return Ok(format!("linked={proof}"));
     }
+    let email = verified.email.clone();
     let key = sign_in(state, verified, device(headers)).await?;
+    if let Ok(account) = state.accounts.command(&key.account, AccountOp::Read).await {
+        user_directory::update(&state.social, &account, email.as_deref()).await;
+    }
     tracing::info!(account = %key.account, provider = entry.id, "signed in");
     Ok(format!("signed-in={}", key.encode(&state.signer)))
 }

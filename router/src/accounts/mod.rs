@@ -18,6 +18,7 @@ use crate::{
     records::AuditLog,
     redis_state::RedisState,
     routing::ShardRouter,
+    social::Social,
     util::time::wall_ms,
 };
 use auction::{Id, Rights};
@@ -37,6 +38,7 @@ pub(crate) struct AccountsState {
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) records: Arc<RecordStore>,
     pub(crate) auctions: Arc<AuctionsState>,
+    pub(crate) social: Arc<Social>,
 }
 
 impl AccountsState {

@@ -3,15 +3,16 @@
 use super::{
     AccountsState,
     guest::display_name,
-    handles,
     identities::{self, IdentityBody},
 };
 use crate::{
+    account_store::handles,
     auth::AuthUser,
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
     },
+    social::user_directory,
     util::ids::is_registered,
 };
 use auction::{Id, Reason, Rights};
@@ -123,6 +124,7 @@ pub(crate) async fn change(
     let name = display_name(&command.name)?;
     let account = state.accounts.own_command(&user, AccountOp::Rename { name }).await?;
     state.accounts.cache_name(&user.id, Some(account.name.clone()));
+    user_directory::update(&state.social, &account, None).await;
     Ok(axum::Json(AccountBody::from(&*account)))
 }
 
@@ -136,6 +138,7 @@ pub(crate) async fn erase(
     let before = state.accounts.own_command(&user, AccountOp::Read).await?;
     state.auctions.show_store.forget_seller(&user.id).await?;
     crate::orders::privacy::erase(&state.records, &user.id).await?;
+    state.social.erase(&user.id).await?;
     let after = state.accounts.own_command(&user, AccountOp::Erase).await?;
     // A banned account keeps its identities, so that they stay banned.
     let released: Vec<&Id> = before

@@ -13,7 +13,7 @@ use crate::{
     accounts::{export, guest, handles, identities, login, my_auctions, profile},
     admin::{self, backup, cluster},
     app_state::AppState,
-    auctions::{bidders, commands, queries},
+    auctions::{bidders, commands, queries, standing},
     chat::moderation,
     history,
     http::{
@@ -21,13 +21,14 @@ use crate::{
         static_files,
     },
     item_media::{self, jobs, tus},
-    orders,
+    link_previews, orders,
     public_pages::{home, snapshot},
     push,
     rate_limits::rate_limit_headers,
     recordings::{self, receipt},
     search,
     shows::{self, lots, stage},
+    social::{follows, notifications, profiles, reports, user_directory},
     video::{encoder, stream_key, whip_whep},
     ws,
 };
@@ -64,6 +65,7 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         )
         .route("/media/{session}/layer", put(whip_whep::select_layer))
         .merge(sharded_routes(&state))
+        .merge(shared_page_routes())
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
         .with_state(state.clone())
         .merge(extra)
@@ -99,6 +101,15 @@ fn api_token_routes() -> Router<AppState> {
             get(admin::tokens::list).post(admin::tokens::create),
         )
         .route("/api/v1/admin/tokens/{id}", delete(admin::tokens::revoke))
+}
+
+/// The pages whose links people share.
+fn shared_page_routes() -> Router<AppState> {
+    let page = || get(link_previews::page.layer(CompressionLayer::new()));
+    Router::new()
+        .route("/s/{id}", page())
+        .route("/a/{id}", page())
+        .route("/u/{id}", page())
 }
 
 /// Backup and restore routes, which are exempt from the request timeout.
@@ -191,6 +202,7 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
         .merge(order_routes())
         .merge(video_routes())
         .merge(account_routes())
+        .merge(social_routes())
         .merge(item_media_routes())
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
 }
@@ -290,6 +302,25 @@ fn account_routes() -> Router<AppState> {
         .route("/api/v1/push", get(push::handlers::key))
         .route("/api/v1/me/push", put(push::handlers::subscribe))
         .route("/api/v1/me/auctions", get(my_auctions::list))
+        .route("/api/v1/auctions/{id}/standing", get(standing::get))
+}
+
+/// Routes for profiles, follows and reports.
+fn social_routes() -> Router<AppState> {
+    Router::new()
+        .route("/api/v1/site", get(profiles::site))
+        .route("/api/v1/sellers/{id}", get(profiles::get))
+        .route("/api/v1/me/profile", put(profiles::set))
+        .route("/api/v1/me/following", get(follows::list))
+        .route(
+            "/api/v1/me/following/{id}",
+            put(follows::follow).delete(follows::unfollow),
+        )
+        .route("/api/v1/me/notifications", get(notifications::list))
+        .route("/api/v1/reports", post(reports::create))
+        .route("/api/v1/admin/reports", get(reports::list))
+        .route("/api/v1/admin/reports/{case}/resolve", post(reports::resolve))
+        .route("/api/v1/admin/users", get(user_directory::search))
 }
 
 /// Routes for item images and videos.

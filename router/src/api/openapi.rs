@@ -7,7 +7,7 @@ use super::{asyncapi::ClientFrame, deprecated, problem_catalog as problems};
 use crate::{
     accounts::{export, guest as people, handles, identities, login as signin, my_auctions as mine, profile as me},
     admin::{backup as copies, cluster, handlers as admin, tokens},
-    auctions::{bidders, commands as auctions, queries as read},
+    auctions::{bidders, commands as auctions, queries as read, standing},
     chat::moderation as house,
     frames::ServerFrame,
     history::handlers as notes,
@@ -21,6 +21,7 @@ use crate::{
     recordings::{handlers as recordings, receipt},
     search::handlers as search,
     shows::{handlers as shows, lots, stage},
+    social::{follows, notifications, profiles, reports, user_directory},
     video::{stream_key, whip_whep as media},
 };
 use axum::http::StatusCode;
@@ -40,6 +41,8 @@ use utoipa::{
         goods::list, goods::arrange, goods::delete, goods::cover, goods::file, goods::signed_file,
         uploads::create, uploads::offset, uploads::append, uploads::terminate, uploads::method_override, uploads::presign,
         push::key, push::subscribe, handles::take, handles::find,
+        profiles::site, profiles::get, profiles::set, follows::list, follows::follow, follows::unfollow, notifications::list,
+        reports::create, reports::list, reports::resolve, user_directory::search, standing::get,
         identities::create_ticket, identities::add, identities::remove,
         orders::order, orders::advance, notes::chat, notes::moderation_log, notes::sales, notes::audit,
         order_details::get_order, checkout::quote, checkout::check_out, order_actions::act, order_actions::mark_paid,

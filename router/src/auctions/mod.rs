@@ -6,6 +6,7 @@ pub(crate) mod dispatch;
 pub(crate) mod lists;
 pub(crate) mod queries;
 mod show_rules;
+pub(crate) mod standing;
 pub(crate) mod submit;
 
 use crate::{

@@ -27,6 +27,19 @@ pub(crate) fn page(path: &str, request_headers: &HeaderMap) -> Response {
     }
 }
 
+/// Serves `index.html` with `tags` in place of its `<title>`.
+pub(crate) fn page_with_tags(tags: &str, request_headers: &HeaderMap) -> Response {
+    let Some(file) = Dist::get("index.html") else {
+        return page("/", request_headers);
+    };
+    let html = String::from_utf8_lossy(&file.data).replacen("<title>Rushroom</title>", tags, 1);
+    let headers = [
+        (header::CONTENT_TYPE, "text/html; charset=utf-8"),
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    (headers, html).into_response()
+}
+
 fn serve(name: &str, file: EmbeddedFile, request_headers: &HeaderMap) -> Response {
     let etag = format!("\"{}\"", hex::encode(&file.metadata.sha256_hash()[..12]));
     let hashed = name.starts_with("assets/");

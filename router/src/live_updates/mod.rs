@@ -17,6 +17,7 @@ use crate::{
     item_media::ItemMediaState,
     options::Options,
     orders::service::OrderService,
+    record_store::RecordStore,
     routing::ShardRouter,
 };
 use auction::{AuctionId, Id};
@@ -91,6 +92,7 @@ pub(crate) struct LiveUpdates {
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) records: Arc<RecordStore>,
     pub(crate) item_media: Arc<ItemMediaState>,
     pub(crate) orders: Arc<OrderService>,
     pub(crate) topics: Mutex<HashMap<WatchTopic, WatchedTopic>>,

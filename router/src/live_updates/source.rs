@@ -7,6 +7,7 @@ use crate::{
     item_media::gallery,
     orders::service::OrderError,
     ports::Freshness,
+    social::notifications,
 };
 use auction::{ApprovalStatus, AuctionId, Id, Reason};
 use futures_util::{StreamExt as _, stream};
@@ -78,6 +79,10 @@ async fn follow(updates: &LiveUpdates, topic: &WatchTopic, generation: u64) {
     let (mut changes, refresh) = match topic {
         WatchTopic::Media(id) => (routes.changes(Topic::Media(id.clone())), Some(MEDIA_REFRESH)),
         WatchTopic::Order(id) => (routes.changes(Topic::Order(id.clone())), None),
+        WatchTopic::Account(id) if updates.records.is_available() => {
+            let [account, records] = [Topic::Account, Topic::Records].map(|topic| routes.changes(topic(id.clone())));
+            (stream::select(account, records).boxed(), None)
+        }
         WatchTopic::Account(id) => (routes.changes(Topic::Account(id.clone())), None),
         WatchTopic::Bidders(_) => {
             let at_once = stream::iter([routes.me()]).chain(stream::pending());
@@ -155,7 +160,7 @@ async fn bidders(updates: &LiveUpdates, auction: &AuctionId) -> Result<HashMap<I
     Ok(bidders.map(|(user, status)| (user, visible(status))).collect())
 }
 
-/// The account's owner, by its list of auctions. A gap in the watch, as after a leader change, then disturbs no page.
+/// The account's owner, by its auctions and notifications. A gap in the watch then disturbs no page.
 async fn account(updates: &LiveUpdates, user: &Id) -> Result<HashMap<Id, u64>, Problem> {
     let account = match updates.accounts.command(user, AccountOp::Read).await {
         Ok(account) => account,
@@ -167,7 +172,8 @@ async fn account(updates: &LiveUpdates, user: &Id) -> Result<HashMap<Id, u64>, P
         .iter()
         .map(|(id, entry)| (id, entry.relations.0))
         .collect();
-    Ok(HashMap::from([(user.clone(), fingerprint(auctions))]))
+    let notified = notifications::version(&updates.records, user).await?;
+    Ok(HashMap::from([(user.clone(), fingerprint((auctions, notified)))]))
 }
 
 fn fingerprint(value: impl Hash) -> u64 {

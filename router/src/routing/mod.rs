@@ -283,6 +283,17 @@ impl ShardRouter {
         })
     }
 
+    /// Reads a bidder's private position in an auction.
+    pub(crate) async fn standing(
+        &self,
+        auction: &AuctionId,
+        bidder: &auction::Id,
+    ) -> Result<auction::Standing, RouteError> {
+        let shard = self.shard_of(auction);
+        self.at_leader(shard, |node| self.auctions.standing(node, shard, auction, bidder))
+            .await
+    }
+
     /// Sends a request to the shard's leader, retrying until the deadline.
     pub(crate) async fn at_leader<T, F, Fut>(&self, shard: ShardId, request: F) -> Result<T, RouteError>
     where

@@ -53,6 +53,7 @@ pub(crate) fn verify_proof(signer: &Signer, proof: &str, account: &Id, now_ms: u
         issuer: text(issuer)?,
         subject: text(subject)?,
         name: None,
+        email: None,
     })
 }
 
@@ -76,6 +77,7 @@ mod tests {
             issuer: "https://id.example/x.y".into(),
             subject: "이브.1".into(),
             name: None,
+            email: None,
         };
         let (ticket, proof) = (ticket(&ours, &ann, 5), proof(&ours, &ann, &eve, 5));
         let late = 6 + FLOW_TTL_MS;

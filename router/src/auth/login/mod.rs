@@ -36,6 +36,8 @@ pub(crate) struct VerifiedIdentity {
     pub(crate) issuer: String,
     pub(crate) subject: String,
     pub(crate) name: Option<String>,
+    /// Only for staff to find the account. It may be unverified.
+    pub(crate) email: Option<String>,
 }
 
 impl VerifiedIdentity {
@@ -97,6 +99,7 @@ pub(crate) trait Provider: Send + Sync {
 pub(crate) struct ProviderEntry {
     pub(crate) id: String,
     pub(crate) label: String,
+    pub(crate) issuer: String,
     pub(crate) provider: Arc<dyn Provider>,
 }
 
@@ -117,6 +120,10 @@ pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<ProviderEntry> {
     let entry = |config: &ProviderOptions| ProviderEntry {
         id: config.id.clone(),
         label: config.label.clone(),
+        issuer: match &config.protocol {
+            LoginProtocol::Oidc { issuer, .. } => issuer.clone(),
+            LoginProtocol::Naver { .. } => naver::ISSUER.into(),
+        },
         provider: match &config.protocol {
             LoginProtocol::Oidc {
                 issuer,

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use serde::Deserialize;
 
 /// Used as the issuer, because Naver defines none.
-const ISSUER: &str = "https://nid.naver.com";
+pub(super) const ISSUER: &str = "https://nid.naver.com";
 /// The `resultcode` of a successful profile response.
 const RESULT_OK: &str = "00";
 
@@ -42,6 +42,7 @@ struct Envelope {
 struct Profile {
     id: String,
     nickname: Option<String>,
+    email: Option<String>,
     name: Option<String>,
 }
 
@@ -98,6 +99,7 @@ impl Provider for Naver {
                 issuer: ISSUER.into(),
                 subject: profile.id,
                 name: profile.nickname.or(profile.name),
+                email: profile.email,
             }),
             _ => Err(LoginError::Invalid("invalid profile response")),
         }

@@ -77,6 +77,7 @@ struct Claims {
     nonce: Option<String>,
     name: Option<String>,
     nickname: Option<String>,
+    email: Option<String>,
     preferred_username: Option<String>,
 }
 
@@ -274,6 +275,7 @@ impl Provider for Oidc {
             issuer: self.issuer.name.clone(),
             subject: claims.sub,
             name: claims.name.or(claims.nickname).or(claims.preferred_username),
+            email: claims.email,
         })
     }
 

@@ -5,3 +5,4 @@ pub(crate) mod handles;
 pub(crate) mod identities;
 pub(crate) mod my_auctions;
 pub(crate) mod push;
+pub(crate) mod social;

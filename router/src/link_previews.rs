@@ -1,0 +1,129 @@
+//! Serves the pages that people share (shows, auctions and sellers) with Open Graph tags, for link previews.
+//!
+//! The tags are built from public data only. A private or missing subject, or a slow shard, gives the plain page.
+
+use crate::{
+    auth::visibility::authorize_view,
+    http::{problem::Problem, static_files},
+    ports::Freshness,
+    shows::ShowDirectory,
+    social::{Social, profiles},
+    util::shared_cache::SharedCache,
+};
+use auction::{Id, Reason};
+use axum::{
+    extract::State,
+    http::{HeaderMap, Uri},
+    response::Response,
+};
+use std::{sync::Arc, time::Duration};
+
+/// Pages whose tags are cached.
+pub(crate) const CAPACITY: usize = 1_024;
+/// How long a page load may wait for its tags.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
+const DESCRIPTION_MAX: usize = 200;
+const DEFAULT_DESCRIPTION: &str = "Live auctions where every bid moves the clock";
+const DEFAULT_IMAGE: &str = "/icon-512.png";
+
+/// State of these routes.
+pub(crate) struct LinkPreviews {
+    pub(crate) social: Arc<Social>,
+    pub(crate) show_directory: Arc<ShowDirectory>,
+    /// The tags by path. Failures are cached as `None`, so that page loads do not queue behind a slow shard.
+    pub(crate) cache: SharedCache<String, Option<Arc<str>>, ()>,
+}
+
+struct Preview {
+    title: String,
+    description: String,
+    /// A path or an absolute URL.
+    image: Option<String>,
+}
+
+/// Serves `/s/{id}`, `/a/{id}` and `/u/{id}`.
+pub(crate) async fn page(State(state): State<Arc<LinkPreviews>>, uri: Uri, headers: HeaderMap) -> Response {
+    let (path, options) = (uri.path().to_owned(), &state.social.options);
+    let load = async {
+        let preview = tokio::time::timeout(LOOKUP_TIMEOUT, Box::pin(find(&state, &path))).await;
+        let base = state.social.routes.public_url(&options.public_url);
+        Ok(preview
+            .ok()
+            .and_then(Result::ok)
+            .map(|preview| preview.tags(&base, &path).into()))
+    };
+    let is_fresh = |_: &Option<Arc<str>>, age| age < options.public_cache_ttl();
+    match state.cache.get(&path, is_fresh, load).await {
+        Ok(Some(tags)) => static_files::page_with_tags(&tags, &headers),
+        _ => static_files::page(&path, &headers),
+    }
+}
+
+async fn find(state: &LinkPreviews, path: &str) -> Result<Preview, Problem> {
+    let subject = path
+        .rsplit_once('/')
+        .and_then(|(kind, id)| Some((kind, Id::parse(id)?)));
+    let (kind, id) = subject.ok_or_else(|| Problem::reason(Reason::NotFound))?;
+    Ok(match kind {
+        "/s" => {
+            let show = state.show_directory.get(&id).await?;
+            Preview {
+                title: show.title,
+                description: show.description,
+                image: show.cover,
+            }
+        }
+        "/u" => {
+            let seller = profiles::seller(&state.social, id.as_str(), None).await?;
+            Preview {
+                title: seller.name,
+                description: seller.bio,
+                image: None,
+            }
+        }
+        _ => {
+            let view = state.social.routes.read(&id, Freshness::AtLeast(0)).await?;
+            authorize_view(&view, None)?;
+            Preview {
+                title: view.definition.title,
+                description: view.definition.description,
+                image: Some(format!("/item-media/{id}/cover")),
+            }
+        }
+    })
+}
+
+impl Preview {
+    /// The `<title>` and `<meta>` elements.
+    fn tags(&self, base_url: &str, path: &str) -> String {
+        let title = if self.title.is_empty() { "Rushroom" } else { &self.title };
+        let words: Vec<&str> = self.description.split_whitespace().collect();
+        let description: String = match words.join(" ") {
+            text if text.is_empty() => DEFAULT_DESCRIPTION.into(),
+            text => text.chars().take(DESCRIPTION_MAX).collect(),
+        };
+        let image = self.image.as_deref().unwrap_or(DEFAULT_IMAGE);
+        let image_base = if image.starts_with('/') { base_url } else { "" };
+        let mut tags = format!("<title>{}</title>", escape(title));
+        for (property, content) in [
+            ("og:type", "website"),
+            ("og:site_name", "Rushroom"),
+            ("og:title", title),
+            ("og:description", &description),
+            ("og:url", &format!("{base_url}{path}")),
+            ("og:image", &format!("{image_base}{image}")),
+        ] {
+            tags.push_str(&format!(
+                r#"<meta property="{property}" content="{}" />"#,
+                escape(content)
+            ));
+        }
+        tags + r#"<meta name="twitter:card" content="summary_large_image" />"#
+    }
+}
+
+/// Escapes text for an HTML element or a double-quoted attribute.
+fn escape(text: &str) -> String {
+    let text = text.replace('&', "&amp;").replace('"', "&quot;");
+    text.replace('<', "&lt;").replace('>', "&gt;")
+}

@@ -1,0 +1,98 @@
+//! Seller profiles, follows, "went live" notifications, reports and the staff's user directory.
+//!
+//! All of them are stored as records (see [`crate::record_store`]).
+
+pub(crate) mod follows;
+pub(crate) mod notifications;
+pub(crate) mod profiles;
+pub(crate) mod reports;
+pub(crate) mod user_directory;
+
+pub(crate) use notifications::notify_followers;
+
+use crate::{
+    account_store::AccountStore, auth::User, http::problem::Problem, options::Options, push::PushService,
+    rate_limits::RateLimits, record_store::RecordStore, records::AuditLog, routing::ShardRouter, show_store::ShowStore,
+};
+use auction::{Id, Reason, Rights};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// State of the social endpoints.
+pub(crate) struct Social {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) audit: AuditLog,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) records: Arc<RecordStore>,
+    pub(crate) push: Arc<PushService>,
+    pub(crate) show_store: Arc<ShowStore>,
+    /// One permit for each show whose followers are being notified.
+    pub(crate) fanout_permits: Arc<Semaphore>,
+}
+
+impl Social {
+    /// Deletes an account's profile, follows, notifications and directory entry. Safe to repeat.
+    pub(crate) async fn erase(&self, account: &Id) -> Result<(), Problem> {
+        if !self.records.is_available() {
+            return Ok(());
+        }
+        follows::erase(self, account).await?;
+        self.records.clear::<notifications::LiveNotice>(account).await?;
+        self.records.clear::<profiles::Profile>(account).await?;
+        user_directory::remove(self, account).await
+    }
+
+    /// Rate-limits a request that needs an account.
+    fn check_member(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        if user.rights.has(Rights::MEMBER) {
+            Ok(())
+        } else {
+            Err(Problem::reason(Reason::Auth).with_detail("guests have no account"))
+        }
+    }
+}
+
+/// Trims free text, and checks its length and that it has no control characters except line feeds.
+fn free_text(field: &str, text: &str, max_chars: usize) -> Result<String, Problem> {
+    let text = text.trim().replace("\r\n", "\n");
+    if text.chars().count() > max_chars || text.chars().any(|c| c.is_control() && c != '\n') {
+        let detail = format!("{field}: at most {max_chars} characters, and no control characters");
+        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
+    }
+    Ok(text)
+}
+
+/// The partition of records that belong to the whole site.
+fn site_partition(name: &str) -> Result<Id, Problem> {
+    Id::parse(name).ok_or_else(|| Problem::reason(Reason::Invalid))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record_store::RecordKind;
+
+    #[track_caller]
+    fn assert_format<T: RecordKind>(kind: &str, json: &str) {
+        let again = serde_json::from_str::<T>(json).and_then(|value| serde_json::to_string(&value));
+        assert_eq!((T::KIND, again.ok().as_deref()), (kind, Some(json)));
+    }
+
+    #[test]
+    fn stored_formats_do_not_change() {
+        assert_format::<profiles::Profile>("profile", r#"{"bio":"b"}"#);
+        assert_format::<follows::Following>("following", r#"{"since_ms":1}"#);
+        assert_format::<follows::Follower>("follower", "{}");
+        assert_format::<notifications::LiveNotice>("live-notice", r#"{"show":"s","title":"t","at_ms":1}"#);
+        assert_format::<user_directory::DirectoryEntry>("user", r#"{"name":"n","email":"e","handle":"h"}"#);
+        let case = concat!(
+            r#"{"id":"i","kind":"auction","subject":"s","title":"t","owner":"o","count":1,"first_ms":1,"last_ms":2,"#,
+            r#""reports":[{"by":"b","reason":"spam","note":"n","at_ms":2}],"#,
+            r#""resolution":{"outcome":"dismissed","by":"m","note":"","at_ms":3}}"#
+        );
+        assert_format::<reports::Case>("report-case", case);
+    }
+}

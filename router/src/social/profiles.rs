@@ -1,0 +1,149 @@
+//! Public seller profiles, and the operator's links for the site's footer.
+
+use super::{
+    Social,
+    follows::{Follower, is_following},
+    free_text,
+};
+use crate::{
+    account_store::handles,
+    auth::{AuthUser, Caller},
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem},
+    },
+    record_store::RecordKind,
+    util::ids::{is_guest, is_registered},
+};
+use auction::Id;
+use axum::{
+    extract::{Path, State},
+    http::StatusCode,
+};
+use marketplace::account::AccountOp;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+const BIO_MAX: usize = 300;
+
+/// The part of a profile that its owner writes.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Profile {
+    /// A few lines about the seller.
+    #[schema(max_length = 300, pattern = r"^[^\x00-\x09\x0b-\x1f\x7f-\x9f]*$")]
+    bio: String,
+}
+
+impl RecordKind for Profile {
+    const KIND: &'static str = "profile";
+}
+
+/// A seller's public profile.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Seller {
+    id: String,
+    /// Empty for a guest.
+    pub(crate) name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    handle: Option<String>,
+    pub(crate) bio: String,
+    /// When the account was created, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    since_ms: Option<u64>,
+    followers: u64,
+    /// Whether the caller follows this seller.
+    following: bool,
+}
+
+/// Get a seller's profile by account id, guest id or handle.
+#[utoipa::path(get, path = "/api/v1/sellers/{id}", operation_id = "get_seller", params(("id" = String, Path)),
+    responses((status = 200, body = Seller), (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<Social>>,
+    Peer(peer): Peer,
+    Caller(caller): Caller,
+    Path(id): Path<String>,
+) -> Result<axum::Json<Seller>, Problem> {
+    state.limits.check_names(peer)?;
+    let member = caller.map(|caller| caller.id).filter(is_registered);
+    Ok(axum::Json(seller(&state, &id, member.as_ref()).await?))
+}
+
+/// Reads a profile as `viewer` sees it.
+pub(crate) async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> Result<Seller, Problem> {
+    let not_found = || Problem::edge(EdgeCode::NoAccount);
+    let id = Id::parse(id_or_handle).ok_or_else(not_found)?;
+    let account = if is_guest(&id) {
+        None
+    } else if is_registered(&id) {
+        Some(state.accounts.command(&id, AccountOp::Read).await?)
+    } else {
+        Some(state.accounts.find_by_handle(id_or_handle).await?)
+    };
+    // An erased account has no issuer, and a linked identity's record is only a pointer.
+    if account
+        .as_ref()
+        .is_some_and(|account| account.issuer.is_empty() || account.alias_of.is_some())
+    {
+        return Err(not_found());
+    }
+    let id = account.as_ref().map_or(id, |account| account.id.clone());
+    let following = match viewer {
+        Some(viewer) => is_following(state, viewer, &id).await?,
+        None => false,
+    };
+    Ok(Seller {
+        bio: bio(state, &id).await?,
+        followers: state.records.count::<Follower>(&id).await?,
+        following,
+        id: (&id).into(),
+        name: account.as_ref().map(|account| account.name.clone()).unwrap_or_default(),
+        handle: account
+            .as_ref()
+            .and_then(|account| account.handle.as_ref())
+            .map(handles::from_record_id),
+        since_ms: account.map(|account| account.created_ms),
+    })
+}
+
+pub(crate) async fn bio(state: &Social, account: &Id) -> Result<String, Problem> {
+    let profile = state.records.get::<Profile>(account, "").await?;
+    Ok(profile.map(|profile| profile.value.bio).unwrap_or_default())
+}
+
+/// Change the caller's public profile.
+#[utoipa::path(put, path = "/api/v1/me/profile", operation_id = "set_profile", request_body = Profile,
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn set(
+    State(state): State<Arc<Social>>,
+    AuthUser(user): AuthUser,
+    Json(profile): Json<Profile>,
+) -> Result<StatusCode, Problem> {
+    state.check_member(&user)?;
+    let bio = free_text("bio", &profile.bio, BIO_MAX)?;
+    state.records.put(&user.id, "", &Profile { bio }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// The links that the operator has configured.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SiteLinks {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    terms_url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    privacy_url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    contact_url: Option<String>,
+}
+
+/// Get the links to the site's terms, privacy policy and contact.
+#[utoipa::path(get, path = "/api/v1/site", responses((status = 200, body = SiteLinks)))]
+pub(crate) async fn site(State(state): State<Arc<Social>>) -> axum::Json<SiteLinks> {
+    let link = |url: &String| Some(url.clone()).filter(|url| !url.is_empty());
+    axum::Json(SiteLinks {
+        terms_url: link(&state.options.terms_url),
+        privacy_url: link(&state.options.privacy_url),
+        contact_url: link(&state.options.contact_url),
+    })
+}

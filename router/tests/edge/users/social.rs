@@ -1,0 +1,170 @@
+//! Profiles, follows, reports, the user directory, link previews and a bidder's own standing.
+
+use crate::harness::{TestEdge, TestUser, item};
+use auction::{Id, Rights};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+async fn send(kit: &TestEdge, method: Method, path: &str, who: &TestUser, body: Value) -> u16 {
+    kit.call(method, &format!("/api/v1{path}"), Some(who), body)
+        .await
+        .0
+        .as_u16()
+}
+
+async fn read(kit: &TestEdge, path: &str, who: &TestUser) -> Value {
+    let (status, body) = kit
+        .call(Method::GET, &format!("/api/v1{path}"), Some(who), json!({}))
+        .await;
+    assert_eq!(status, 200, "{path}: {body}");
+    body
+}
+
+fn staff(kit: &TestEdge, rights: Rights) -> TestUser {
+    let token = kit
+        .edge
+        .tokens()
+        .mint(&Id::parse("olga").unwrap(), "Olga", rights)
+        .unwrap()
+        .0;
+    let id = "olga".into();
+    TestUser { id, token }
+}
+
+#[tokio::test]
+async fn a_follow_counts_once_and_ends_with_the_account() {
+    let kit = TestEdge::new().await;
+    let (ann, eve) = (kit.member("ann"), kit.member("eve"));
+    for _ in 0..2 {
+        assert_eq!(
+            send(&kit, Method::PUT, "/me/following/m-eve", &ann, json!({})).await,
+            204
+        );
+    }
+    assert_eq!(
+        send(&kit, Method::PUT, "/me/following/m-ann", &ann, json!({})).await,
+        422
+    );
+    assert_eq!(
+        send(&kit, Method::PUT, "/me/following/m-nobody", &ann, json!({})).await,
+        404
+    );
+    assert_eq!(
+        send(&kit, Method::PUT, "/me/profile", &eve, json!({"bio": " Tea bowls "})).await,
+        204
+    );
+    assert_eq!(
+        send(&kit, Method::PUT, "/me/handle", &eve, json!({"handle": "teapot"})).await,
+        200
+    );
+    let seller = read(&kit, "/sellers/teapot", &ann).await;
+    let shown = json!([seller["id"], seller["bio"], seller["followers"], seller["following"]]);
+    assert_eq!(shown, json!(["m-eve", "Tea bowls", 1, true]));
+    assert_eq!(read(&kit, "/me/following", &ann).await["items"][0]["id"], "m-eve");
+    assert_eq!(send(&kit, Method::DELETE, "/me", &ann, json!({})).await, 204);
+    assert_eq!(read(&kit, "/sellers/m-eve", &eve).await["followers"], 0);
+    assert_eq!(kit.get("/api/v1/sellers/m-ann").await.0, 404);
+}
+
+#[tokio::test]
+async fn a_follower_is_notified_when_a_show_goes_live() {
+    let kit = TestEdge::new().await;
+    let (ann, eve) = (kit.member("ann"), kit.guest("seller").await);
+    send(&kit, Method::PUT, &format!("/me/following/{}", eve.id), &ann, json!({})).await;
+    let mut ws = kit.authed_socket(&ann).await;
+    ws.send(json!({"t": "watch", "what": "me"})).await;
+    ws.until(&["invalidate"]).await;
+    let (_, show) = kit
+        .call(Method::POST, "/api/v1/shows", Some(&eve), json!({"title": "Tea time"}))
+        .await;
+    let path = format!("/shows/{}", show["id"].as_str().unwrap());
+    kit.draft(&eve, "tea").await;
+    send(
+        &kit,
+        Method::POST,
+        &format!("{path}/lots"),
+        &eve,
+        json!({"auction": "tea"}),
+    )
+    .await;
+    assert_eq!(
+        send(&kit, Method::POST, &format!("{path}/next"), &eve, json!({})).await,
+        200
+    );
+    ws.until(&["invalidate"]).await;
+    let notice = &read(&kit, "/me/notifications", &ann).await["items"][0];
+    assert_eq!((&notice["show"], &notice["title"]), (&show["id"], &json!("Tea time")));
+}
+
+#[tokio::test]
+async fn reports_of_one_item_form_one_case_that_only_staff_see() {
+    let kit = TestEdge::new().await;
+    let (seller, ann, eve) = (kit.guest("seller").await, kit.member("ann"), kit.guest("bidder").await);
+    kit.live(&seller, "tea").await;
+    let report = |id: &str| json!({"kind": "auction", "id": id, "reason": "counterfeit", "note": "Wrong mark"});
+    for who in [&ann, &ann, &eve] {
+        assert_eq!(send(&kit, Method::POST, "/reports", who, report("tea")).await, 204);
+    }
+    assert_eq!(send(&kit, Method::POST, "/reports", &ann, report("none")).await, 404);
+    assert_eq!(send(&kit, Method::GET, "/admin/reports", &ann, json!({})).await, 403);
+    let (auditor, moderator) = (staff(&kit, Rights::AUDITOR), staff(&kit, Rights::MODERATOR));
+    let open = read(&kit, "/admin/reports", &auditor).await["items"].clone();
+    assert_eq!((open.as_array().unwrap().len(), &open[0]["count"]), (1, &json!(2)));
+    let (path, decision) = ("/admin/reports/auction-tea/resolve", json!({"outcome": "dismissed"}));
+    assert_eq!(send(&kit, Method::POST, path, &auditor, decision.clone()).await, 403);
+    assert_eq!(send(&kit, Method::POST, path, &moderator, decision).await, 204);
+    assert_eq!(read(&kit, "/admin/reports", &moderator).await["items"], json!([]));
+    let closed = read(&kit, "/admin/reports?status=closed", &moderator).await;
+    assert_eq!(closed["items"][0]["resolution"]["outcome"], "dismissed");
+}
+
+#[tokio::test]
+async fn staff_find_an_account_by_name_until_it_is_deleted() {
+    let kit = TestEdge::new().await;
+    let (ann, auditor) = (kit.member("ann"), staff(&kit, Rights::AUDITOR));
+    send(&kit, Method::PUT, "/me", &ann, json!({"name": "Ann O'Brien"})).await;
+    assert_eq!(
+        read(&kit, "/admin/users?q=o'bri", &auditor).await["items"][0]["id"],
+        "m-ann"
+    );
+    assert_eq!(
+        send(&kit, Method::GET, "/admin/users?q=ann", &ann, json!({})).await,
+        403
+    );
+    send(&kit, Method::DELETE, "/me", &ann, json!({})).await;
+    assert_eq!(read(&kit, "/admin/users?q=o'bri", &auditor).await["items"], json!([]));
+}
+
+#[tokio::test]
+async fn a_link_preview_escapes_its_title_and_hides_a_draft() {
+    let kit = TestEdge::new().await;
+    let seller = kit.guest("seller").await;
+    for id in ["tea", "draft"] {
+        let mut body = item(id);
+        body["title"] = json!("\"><script>&");
+        assert_eq!(send(&kit, Method::POST, "/auctions", &seller, body).await, 201);
+    }
+    send(&kit, Method::POST, "/auctions/tea/start", &seller, json!({})).await;
+    let page = async |path| kit.http.get(kit.url(path)).send().await.unwrap().text().await.unwrap();
+    let tag = r#"<meta property="og:title" content="&quot;&gt;&lt;script&gt;&amp;" />"#;
+    assert!(page("/a/tea").await.contains(tag));
+    assert_eq!(page("/a/draft").await, page("/").await);
+}
+
+#[tokio::test]
+async fn only_its_owner_sees_a_max_bid_and_only_while_it_leads() {
+    let kit = TestEdge::new().await;
+    let (seller, ann, eve) = (kit.guest("seller").await, kit.member("ann"), kit.member("eve"));
+    kit.live(&seller, "tea").await;
+    let standing = async |who| {
+        let body = read(&kit, "/auctions/tea/standing", who).await;
+        json!([body["status"], body["max_bid"]])
+    };
+    let max = json!({"amount": 50_000, "max": true});
+    assert_eq!(send(&kit, Method::POST, "/auctions/tea/bids", &ann, max).await, 200);
+    assert_eq!(standing(&ann).await, json!(["leading", 50_000]));
+    assert_eq!(standing(&eve).await, json!(["none", null]));
+    assert_eq!(kit.bid("tea", &eve, "high", 60_000).await.0, 200);
+    assert_eq!(standing(&ann).await, json!(["outbid", null]));
+    assert_eq!(standing(&eve).await, json!(["leading", null]));
+}
