@@ -38,6 +38,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tracing::{Instrument as _, field::Empty};
 
 /// Interval at which expired leases and idle hubs are removed.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -201,13 +202,19 @@ impl Media {
 
     /// Answers a WHIP offer. A second publisher for the same auction takes over with its first packet.
     pub async fn publish(&self, auction: &str, offer: &str) -> Result<Answer, MediaError> {
-        count_refusal(self.inner.publish(auction, offer).await)
+        let span = tracing::info_span!("sfu.publish", auction, outcome = Empty);
+        let answer = self.inner.publish(auction, offer).instrument(span.clone()).await;
+        span.record("outcome", outcome(&answer));
+        count_refusal(answer)
     }
 
     /// Answers a WHEP offer. If the stream is not up yet, the viewer connects and waits for it. `origin` is the node
     /// that the auction names as the stream's origin.
     pub async fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {
-        count_refusal(self.inner.watch(auction, origin, offer))
+        let span = tracing::info_span!("sfu.watch", auction, origin, outcome = Empty);
+        let answer = span.in_scope(|| self.inner.watch(auction, origin, offer));
+        span.record("outcome", outcome(&answer));
+        count_refusal(answer)
     }
 
     /// Sets the origin node and stream id that the auction's events report. Earlier streams are fenced off, even if
@@ -616,6 +623,11 @@ impl Inner {
             _ => {}
         }
     }
+}
+
+/// The result of an offer, for its span.
+fn outcome(answer: &Result<Answer, MediaError>) -> &'static str {
+    answer.as_ref().err().map_or("accepted", MediaError::code)
 }
 
 /// An unguessable URL-safe id of `length` characters.

@@ -3,7 +3,7 @@
 //! Recordings are read in small unary calls. With a gRPC stream, a few slow viewers would fill the flow control window
 //! of the connection, which also carries bids.
 
-use super::client::PeerClient;
+use super::{client::PeerClient, trace};
 use crate::storage::recordings::RecordingStorage;
 use auction::AuctionId;
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
+use tracing::Instrument as _;
 
 /// Maximum length of one read of a recording.
 pub(crate) const READ_BYTES_MAX: u64 = 256 << 10;
@@ -48,7 +49,7 @@ impl PeerClient {
     pub(crate) async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
         let auction = auction.into();
         let request = self.request(pb::PublishRequest { auction, offer });
-        let reply = self.media().publish(request).await;
+        let reply = self.media().publish(trace::inject(request)).await;
         self.media_answer(reply)
     }
 
@@ -61,7 +62,7 @@ impl PeerClient {
     ) -> Result<MediaAnswer, PortError> {
         let (auction, origin) = (auction.into(), origin.map(|node| node.0));
         let request = self.request(pb::WatchStreamRequest { auction, offer, origin });
-        let reply = self.media().watch(request).await;
+        let reply = self.media().watch(trace::inject(request)).await;
         self.media_answer(reply)
     }
 
@@ -212,15 +213,17 @@ fn store_status(error: object_store::Error) -> Status {
 #[tonic::async_trait]
 impl PeerMedia for PeerMediaService {
     async fn publish(&self, request: Request<pb::PublishRequest>) -> Result<Response<pb::OfferReply>, Status> {
+        let span = trace::extract(&request, || tracing::info_span!("node.forwarded_offer"));
         let pb::PublishRequest { auction, offer } = request.into_inner();
         let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
-        offer_reply(sfu.publish(&auction, None, offer).await)
+        offer_reply(sfu.publish(&auction, None, offer).instrument(span).await)
     }
 
     async fn watch(&self, request: Request<pb::WatchStreamRequest>) -> Result<Response<pb::OfferReply>, Status> {
+        let span = trace::extract(&request, || tracing::info_span!("node.forwarded_offer"));
         let pb::WatchStreamRequest { auction, offer, origin } = request.into_inner();
         let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
-        offer_reply(sfu.watch(&auction, origin.map(NodeId), None, offer).await)
+        offer_reply(sfu.watch(&auction, origin.map(NodeId), None, offer).instrument(span).await)
     }
 
     async fn get_capture_mapping(

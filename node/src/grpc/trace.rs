@@ -3,6 +3,7 @@
 //! Most bids are not sampled. They carry no context and open no span on the receiving node.
 
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt as _, TraceFlags, TraceId, TraceState};
+use tonic::Request;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
@@ -22,6 +23,30 @@ pub(super) fn current() -> String {
 pub(super) fn set_parent(span: &Span, traceparent: &str) {
     if let Some(remote) = parse(traceparent) {
         let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(remote));
+    }
+}
+
+/// Adds the current span's context to a request's metadata.
+pub(super) fn inject<T>(mut request: Request<T>) -> Request<T> {
+    let traceparent = current();
+    if !traceparent.is_empty()
+        && let Ok(value) = traceparent.parse()
+    {
+        request.metadata_mut().insert("traceparent", value);
+    }
+    request
+}
+
+/// Opens a span below the one in a request's metadata, if it has one.
+pub(super) fn extract<T>(request: &Request<T>, open: impl FnOnce() -> Span) -> Span {
+    let traceparent = request.metadata().get("traceparent");
+    match traceparent.and_then(|value| value.to_str().ok()) {
+        Some(traceparent) => {
+            let span = open();
+            set_parent(&span, traceparent);
+            span
+        }
+        None => Span::none(),
     }
 }
 

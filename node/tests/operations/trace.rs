@@ -1,14 +1,16 @@
 //! A bid produces one trace in a real OTLP collector: from the browser's context through the edge node, the leader on
-//! another node and the Raft log to every replica's feed.
+//! another node and the Raft log to every replica's feed. Video has spans for signalling and for relays.
 //!
 //! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` select a running `.ci/services/otel`. Without them the test
 //! starts its own, which requires `.ci/services/otel install`.
 
-use crate::common::{Cluster, auction, create_users};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, poll_json, publish};
+use client::media::{HttpSignaling, Viewer, ViewerOptions};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
 /// The spans of a bid, from the edge to the feed.
 const BID_SPANS: &[&str] = &[
@@ -68,6 +70,43 @@ impl Collector {
         assert!(response.status().is_success(), "no {min} spans `{name}` arrived");
         serde_json::from_slice(&response.bytes().await.unwrap()).unwrap()
     }
+
+    /// Waits for a span that matches the collector's `query` and `wanted`, in any trace.
+    async fn find(&self, query: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+        let mut min = 1;
+        loop {
+            let url = format!("{}/spans?{query}&min={min}&timeout=30", self.query);
+            let response = reqwest::get(&url).await.unwrap();
+            let is_found = response.status().is_success();
+            let spans: Vec<Value> = response.json().await.unwrap_or_default();
+            assert!(is_found, "no such span for {query}: {spans:#?}");
+            min = spans.len() + 1;
+            if let Some(span) = spans.into_iter().find(&wanted) {
+                return span;
+            }
+        }
+    }
+
+    /// The names and nodes of a span and its ancestors.
+    async fn path_to_root(&self, mut span: Value) -> Vec<String> {
+        let mut path = Vec::new();
+        loop {
+            path.push(format!("{} at {}", text(&span, "name"), node_of(&span)));
+            if span["parent"].is_null() {
+                return path;
+            }
+            span = self.find(&format!("span={}", text(&span, "parent")), |_| true).await;
+        }
+    }
+}
+
+/// A number that the exporter may have written as a string.
+fn number(value: &Value) -> Option<usize> {
+    value.to_string().trim_matches('"').parse().ok()
+}
+
+fn node_of(span: &Value) -> usize {
+    number(&span["resource"]["service.instance.id"]).unwrap()
 }
 
 impl Drop for Collector {
@@ -149,6 +188,60 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
         of("leader.command").is_disjoint(&of("edge.bid")),
         "the bid crossed nodes"
     );
+}
+
+async fn wait_for_frames(viewer: &Viewer, count: u64) {
+    let mut seen = viewer.seen();
+    let target = seen.borrow().frames + count;
+    let arrived = seen.wait_for(|seen| seen.frames >= target);
+    tokio::time::timeout(TIMEOUT, arrived).await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn video_setup_and_relay_failover_have_spans() {
+    let dir = tempfile::tempdir().unwrap();
+    let collector = Collector::get(dir.path());
+    // The longer silence keeps a descheduled relay from being replaced before the test kills it.
+    let settings = format!(
+        "media.trunk_silence_ms = 1000\n[telemetry]\notlp = '{}'\nsample_ppm = 1000000",
+        collector.grpc
+    );
+    let mut cluster = Cluster::start(&settings).await;
+    ADD_EDGE
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
+    // Other runs may share the collector.
+    let id = format!("video-{}", rand::random::<u32>());
+    let selling = cluster.api(0).with_token(&seller.token);
+    selling.create(&auction(&id, 600_000)).await.unwrap();
+    selling.start(&id).await.unwrap();
+    let named = |name: &str| format!("name={name}&attr.auction={id}");
+
+    // The edge, node 4, places the publisher on node 3, the only SFU in its region.
+    let publisher = publish(&cluster, 3, &id, &seller.token);
+    poll_json(&cluster, 0, &id, |auction| auction["stream"]["node"] == 3).await;
+    let is_accepted = |span: &Value| span["attrs"]["outcome"] == "accepted";
+    let published = collector.find(&named("sfu.publish"), is_accepted).await;
+    let path = collector.path_to_root(published).await;
+    assert_eq!(path, ["sfu.publish at 3", "node.forwarded_offer at 3", "edge.whip at 4"]);
+
+    let viewers = [0, 1].map(|index: usize| {
+        let url = format!("{}/whep/{id}", cluster.nodes[index].http);
+        Viewer::start(ViewerOptions::default(), Arc::new(HttpSignaling::new(vec![url], None).unwrap()))
+    });
+    let watched = collector.find(&named("sfu.watch"), |span| node_of(span) == 1).await;
+    assert_eq!(collector.path_to_root(watched).await, ["sfu.watch at 1", "edge.whep at 1"]);
+
+    // In the other region, one node relays for its neighbour.
+    let via_relay = |span: &Value| is_accepted(span) && number(&span["attrs"]["peer"]) != Some(3);
+    let subscribed = collector.find(&named("sfu.relay_subscribe"), via_relay).await;
+    let (child, relay) = (node_of(&subscribed), number(&subscribed["attrs"]["peer"]).unwrap());
+    wait_for_frames(&viewers[child - 1], 20).await;
+    cluster.kill(&[relay - 1]);
+    let to_origin = |span: &Value| number(&span["attrs"]["to"]) == Some(3);
+    let failover = collector.find(&named("sfu.relay_failover"), to_origin).await;
+    assert_eq!((node_of(&failover), number(&failover["attrs"]["from"])), (child, Some(relay)));
+    publisher.stop().await;
+    cluster.assert_no_panic();
 }
 
 /// Fetches a span of the test's trace by id.

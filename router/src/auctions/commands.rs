@@ -6,6 +6,7 @@ use crate::{
     dto::{Amount, AuctionBody, VerdictBody},
     http::{
         AuctionPath, IdempotencyKey, Json,
+        extract::trace_parent,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
@@ -568,22 +569,6 @@ pub(crate) async fn bid(
     } else {
         Ok(axum::Json((&verdict).into()))
     }
-}
-
-/// Extracts the caller's trace context (W3C `traceparent`), if a propagator is installed.
-fn trace_parent(headers: &HeaderMap) -> Option<opentelemetry::Context> {
-    struct Carrier<'a>(&'a HeaderMap);
-    impl opentelemetry::propagation::Extractor for Carrier<'_> {
-        fn get(&self, key: &str) -> Option<&str> {
-            self.0.get(key)?.to_str().ok()
-        }
-        fn keys(&self) -> Vec<&str> {
-            self.0.keys().map(|k| k.as_str()).collect()
-        }
-    }
-    headers
-        .contains_key("traceparent")
-        .then(|| opentelemetry::global::get_text_map_propagator(|propagator| propagator.extract(&Carrier(headers))))
 }
 
 /// Validates an otherwise valid auction in which the field at a JSON pointer, such as `/rush/floor_ms`, is replaced.

@@ -108,6 +108,22 @@ pub(crate) fn has_content_type(headers: &HeaderMap, expected: &str) -> bool {
         .eq_ignore_ascii_case(expected)
 }
 
+/// Extracts the caller's trace context (W3C `traceparent`), if a propagator is installed.
+pub(crate) fn trace_parent(headers: &HeaderMap) -> Option<opentelemetry::Context> {
+    struct Carrier<'a>(&'a HeaderMap);
+    impl opentelemetry::propagation::Extractor for Carrier<'_> {
+        fn get(&self, key: &str) -> Option<&str> {
+            self.0.get(key)?.to_str().ok()
+        }
+        fn keys(&self) -> Vec<&str> {
+            self.0.keys().map(|k| k.as_str()).collect()
+        }
+    }
+    headers
+        .contains_key("traceparent")
+        .then(|| opentelemetry::global::get_text_map_propagator(|propagator| propagator.extract(&Carrier(headers))))
+}
+
 /// Rewrites `5.0` as `5`. JSON treats both as integers and some clients send the former, which serde rejects.
 fn strip_zero_fractions(json: &[u8]) -> Vec<u8> {
     let (mut out, mut rest) = (Vec::with_capacity(json.len()), json);

@@ -13,7 +13,7 @@ use crate::{
     },
     http::{
         AuctionPath, Json, Peer,
-        extract::{body, has_content_type, query},
+        extract::{body, has_content_type, query, trace_parent},
         problem::{EdgeCode, Problem},
     },
     ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
@@ -30,6 +30,8 @@ use axum::{
 };
 use placement::NodeId;
 use std::{net::IpAddr, sync::Arc};
+use tracing::{Instrument as _, field::Empty};
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
 /// A publisher to the auction in the path, authenticated by an access token or by a stream key for that auction.
 pub(crate) struct Publisher(pub(crate) User);
@@ -78,8 +80,31 @@ struct OfferQuery {
     region: Option<String>,
 }
 
-/// Handles a WHIP or WHEP offer: rate limit, authorization, then the SFU.
+/// Handles a WHIP or WHEP offer. Starts a trace, or continues the caller's.
 async fn offer(
+    state: &VideoState,
+    auction: &AuctionId,
+    user: Option<&User>,
+    peer: IpAddr,
+    (action, request): (Access, Request),
+) -> Result<Response, Problem> {
+    let span = if action == Access::Publish {
+        tracing::info_span!("edge.whip", %auction, outcome = Empty)
+    } else {
+        tracing::info_span!("edge.whep", %auction, outcome = Empty)
+    };
+    if let Some(parent) = trace_parent(request.headers()) {
+        // Fails only if no tracing layer is installed, and then there is no trace to continue.
+        let _ = span.set_parent(parent);
+    }
+    let negotiation = negotiate(state, auction, user, peer, (action, request));
+    let response = negotiation.instrument(span.clone()).await;
+    span.record("outcome", response.as_ref().err().map_or("accepted", |problem| problem.code));
+    response
+}
+
+/// Applies the rate limit and authorization, and passes the offer to an SFU.
+async fn negotiate(
     state: &VideoState,
     auction: &AuctionId,
     user: Option<&User>,

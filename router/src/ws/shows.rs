@@ -138,9 +138,8 @@ impl Session {
         } = request;
         self.joined
             .retain(|entry| entry.parent() != Some(&show) || Some(&entry.auction) == previous.as_ref());
-        if self.joined.iter().any(|entry| entry.auction == lot) {
-            return;
-        }
+        // This replaces the client's own join, if any, because the viewer of a show expects a snapshot of each lot.
+        self.leave_room(&lot);
         self.joins += 1;
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let pending = CancellationToken::new();

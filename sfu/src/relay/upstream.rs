@@ -31,6 +31,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
+use tracing::{Instrument as _, Span, field::Empty};
 
 /// Backoff between rounds in which every candidate failed.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
@@ -87,6 +88,7 @@ pub(crate) async fn run(context: Arc<UpstreamContext>, hub: Arc<StreamHub>) {
         starved_since: None,
         backoff: ParentBackoff::default(),
         failures: 0,
+        failover: None,
     };
     let stop = upstream.hub.stop.clone();
     tokio::select! {
@@ -115,6 +117,8 @@ struct Upstream {
     backoff: ParentBackoff,
     /// Consecutive failed attempts.
     failures: usize,
+    /// The span from the loss of a parent until another one delivers.
+    failover: Option<Span>,
 }
 
 impl Upstream {
@@ -192,10 +196,13 @@ impl Upstream {
     /// replaced.
     async fn on_parent_changed(&mut self, parent: Option<u64>) {
         let before = std::mem::replace(&mut self.parent, parent);
+        let planned = parent.is_some() && parent == self.preferred;
+        if before != parent {
+            self.trace_failover(before.filter(|_| !planned), parent);
+        }
         let Some(before) = before.filter(|_| before != parent) else {
             return;
         };
-        let planned = parent.is_some() && parent == self.preferred;
         if !planned {
             self.backoff.record_failure(before, self.context.relay.clock.ms());
         }
@@ -211,10 +218,33 @@ impl Upstream {
         }
     }
 
+    /// Opens the failover span if a parent was `lost`, and closes it once there is a `parent`.
+    fn trace_failover(&mut self, lost: Option<u64>, parent: Option<u64>) {
+        if let Some(from) = lost {
+            let auction = self.hub.auction.as_str();
+            self.failover = Some(tracing::info_span!(parent: None, "sfu.relay_failover", auction, from, to = Empty));
+        }
+        if let Some(span) = self.failover.take_if(|_| parent.is_some()) {
+            span.record("to", parent);
+        }
+    }
+
+    /// Subscribes to the preferred parent. A renewal has no span, because it is a long poll.
+    async fn subscribe_to_parent(&self, peer: &Peer, origin: u64) -> Option<SubscribeReply> {
+        if self.reported.as_ref().is_some_and(|(node, _)| *node == peer.node) {
+            return self.subscribe(peer, origin, true).await;
+        }
+        let (auction, failover) = (self.hub.auction.as_str(), self.failover.as_ref().and_then(Span::id));
+        let span = tracing::info_span!(parent: failover, "sfu.relay_subscribe", auction, peer = peer.node, origin, outcome = Empty);
+        let reply = self.subscribe(peer, origin, true).instrument(span.clone()).await;
+        span.record("outcome", if reply.is_some() { "accepted" } else { "failed" });
+        reply
+    }
+
     /// One round of subscriptions: to `first` as the parent and to `second` as the standby. Returns the parent's
     /// response.
     async fn subscribe_round(&self, first: &Peer, second: Option<&Peer>, origin: u64) -> Option<SubscribeReply> {
-        let parent = self.subscribe(first, origin, true);
+        let parent = self.subscribe_to_parent(first, origin);
         let standby = async {
             match second {
                 Some(peer) => self.renew_standby(peer, origin).await,
@@ -424,6 +454,7 @@ impl Upstream {
 
     /// Releases all leases and clears the relayed stream, when it is no longer wanted or is now published locally.
     async fn release_all(&mut self) {
+        self.failover = None;
         let nodes: Vec<u64> = self.leases.lock().keys().copied().collect();
         join_all(nodes.into_iter().map(|node| self.release(node))).await;
         let is_relayed = self.hub.live.load().as_ref().is_some_and(|live| !live.origin);
