@@ -265,7 +265,7 @@ impl AppState {
             recordings: wire!(RecordingsState: routes, rooms, recordings, show_store; cache: Default::default()),
             redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
             shows: wire!(ShowsState: auctions, show_store, show_directory, show_runner),
-            show_supervisor: wire!(ShowSupervisor: show_runner, accounts),
+            show_supervisor: wire!(ShowSupervisor: show_runner, accounts, social),
             video: wire!(VideoState: options, routes, limits, tokens, accounts, rooms, streams),
             ws: wire!(SocketState:
                 options, routes, limits, tokens, uptime, rooms, live_updates, show_feeds, submitter, chat, streams,

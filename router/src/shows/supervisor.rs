@@ -8,8 +8,10 @@ use crate::{
     account_store::AccountStore,
     http::problem::Problem,
     show_store::{Listing, Show},
+    social::{self, Social},
     util::{ids::is_registered, time::wall_ms},
 };
+use api::ShowPhase;
 use auction::Id;
 use futures_util::{StreamExt as _, future::join3};
 use marketplace::{account::AccountOp, topic::Topic};
@@ -65,6 +67,7 @@ fn listing(show: &Show, now_ms: u64) -> Option<Listing> {
 pub(crate) struct ShowSupervisor {
     pub(crate) show_runner: Arc<ShowRunner>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) social: Arc<Social>,
 }
 
 /// Keeps one task running for each active show that this node leads, until the edge is dropped.
@@ -134,6 +137,15 @@ impl ShowSupervisor {
             };
             return runner.show_store.update(&show.id, end).await;
         }
+        if show.phase() != ShowPhase::Live || show.is_announced {
+            return Ok(show);
+        }
+        let announce = |show: &mut Show| {
+            show.is_announced = true;
+            Ok(())
+        };
+        let show = runner.show_store.update(&show.id, announce).await?;
+        social::notify_followers(&self.social, &show.seller, &show.id, &show.details.title);
         Ok(show)
     }
 

@@ -117,7 +117,7 @@ struct Upstream {
     backoff: ParentBackoff,
     /// Consecutive failed attempts.
     failures: usize,
-    /// The span from the loss of a parent until another one delivers.
+    /// The span from the decision to leave a parent until one delivers.
     failover: Option<Span>,
 }
 
@@ -174,6 +174,7 @@ impl Upstream {
             let second = order[1..].iter().find(is_kept);
             if self.preferred.replace(first.node) != Some(first.node) {
                 self.starved_since = None;
+                self.begin_failover(current.filter(|node| *node != first.node), "reranked");
             }
             let response = tokio::select! {
                 () = changed => continue,
@@ -198,7 +199,8 @@ impl Upstream {
         let before = std::mem::replace(&mut self.parent, parent);
         let planned = parent.is_some() && parent == self.preferred;
         if before != parent {
-            self.trace_failover(before.filter(|_| !planned), parent);
+            self.begin_failover(before.filter(|_| !planned), "no_media");
+            self.end_failover(parent);
         }
         let Some(before) = before.filter(|_| before != parent) else {
             return;
@@ -218,14 +220,18 @@ impl Upstream {
         }
     }
 
-    /// Opens the failover span if a parent was `lost`, and closes it once there is a `parent`.
-    fn trace_failover(&mut self, lost: Option<u64>, parent: Option<u64>) {
-        if let Some(from) = lost {
+    /// Opens the failover span, if there is a parent to leave.
+    fn begin_failover(&mut self, from: Option<u64>, cause: &str) {
+        if let Some(from) = from.filter(|_| self.failover.is_none()) {
             let auction = self.hub.auction.as_str();
-            self.failover = Some(tracing::info_span!(parent: None, "sfu.relay_failover", auction, from, to = Empty));
+            self.failover = Some(tracing::info_span!(parent: None, "sfu.relay_failover", auction, from, cause, to = Empty));
         }
-        if let Some(span) = self.failover.take_if(|_| parent.is_some()) {
-            span.record("to", parent);
+    }
+
+    /// Closes the failover span, if a parent delivers.
+    fn end_failover(&mut self, to: Option<u64>) {
+        if let Some(span) = self.failover.take_if(|_| to.is_some()) {
+            span.record("to", to);
         }
     }
 
@@ -348,10 +354,13 @@ impl Upstream {
             let stream = reply.stream.as_ref();
             (peer.node, stream.map(|s| (s.id.clone(), s.tracks.len() as u32)))
         });
+        let current = self.parent.filter(|node| *node == peer.node);
         if response.is_some_and(|reply| self.adopt(peer, reply)) && !self.is_starved(peer) {
+            self.end_failover(current);
             (self.reported, self.failures) = (reported, 0);
             return;
         }
+        self.begin_failover(current, "subscribe_failed");
         self.reported = None;
         self.backoff.record_failure(peer.node, self.context.relay.clock.ms());
         self.failures += 1;
