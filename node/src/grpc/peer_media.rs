@@ -223,7 +223,11 @@ impl PeerMedia for PeerMediaService {
         let span = trace::extract(&request, || tracing::info_span!("node.forwarded_offer"));
         let pb::WatchStreamRequest { auction, offer, origin } = request.into_inner();
         let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
-        offer_reply(sfu.watch(&auction, origin.map(NodeId), None, offer).instrument(span).await)
+        offer_reply(
+            sfu.watch(&auction, origin.map(NodeId), None, offer)
+                .instrument(span)
+                .await,
+        )
     }
 
     async fn get_capture_mapping(

@@ -207,7 +207,10 @@ async fn video_setup_and_relay_failover_have_spans() {
         collector.grpc
     );
     let mut cluster = Cluster::start(&settings).await;
-    ADD_EDGE
+    let join = format!("join = '{}'", cluster.nodes[0].grpc);
+    cluster.add(4, "d", &join, &settings);
+    cluster.edit_config(3, "[node]", "[node]\nroles = ['edge']");
+    cluster.start_all().await;
     let (seller, _) = create_users(&cluster.api(0), 0).await;
     // Other runs may share the collector.
     let id = format!("video-{}", rand::random::<u32>());
@@ -222,14 +225,23 @@ async fn video_setup_and_relay_failover_have_spans() {
     let is_accepted = |span: &Value| span["attrs"]["outcome"] == "accepted";
     let published = collector.find(&named("sfu.publish"), is_accepted).await;
     let path = collector.path_to_root(published).await;
-    assert_eq!(path, ["sfu.publish at 3", "node.forwarded_offer at 3", "edge.whip at 4"]);
+    assert_eq!(
+        path,
+        ["sfu.publish at 3", "node.forwarded_offer at 3", "edge.whip at 4"]
+    );
 
     let viewers = [0, 1].map(|index: usize| {
         let url = format!("{}/whep/{id}", cluster.nodes[index].http);
-        Viewer::start(ViewerOptions::default(), Arc::new(HttpSignaling::new(vec![url], None).unwrap()))
+        Viewer::start(
+            ViewerOptions::default(),
+            Arc::new(HttpSignaling::new(vec![url], None).unwrap()),
+        )
     });
     let watched = collector.find(&named("sfu.watch"), |span| node_of(span) == 1).await;
-    assert_eq!(collector.path_to_root(watched).await, ["sfu.watch at 1", "edge.whep at 1"]);
+    assert_eq!(
+        collector.path_to_root(watched).await,
+        ["sfu.watch at 1", "edge.whep at 1"]
+    );
 
     // In the other region, one node relays for its neighbour.
     let via_relay = |span: &Value| is_accepted(span) && number(&span["attrs"]["peer"]) != Some(3);
@@ -239,7 +251,10 @@ async fn video_setup_and_relay_failover_have_spans() {
     cluster.kill(&[relay - 1]);
     let to_origin = |span: &Value| number(&span["attrs"]["to"]) == Some(3);
     let failover = collector.find(&named("sfu.relay_failover"), to_origin).await;
-    assert_eq!((node_of(&failover), number(&failover["attrs"]["from"])), (child, Some(relay)));
+    assert_eq!(
+        (node_of(&failover), number(&failover["attrs"]["from"])),
+        (child, Some(relay))
+    );
     publisher.stop().await;
     cluster.assert_no_panic();
 }

@@ -8,7 +8,7 @@ use crate::{
     account_store::AccountStore,
     http::problem::Problem,
     show_store::{Listing, Show},
-    social::{self, Social},
+    social::{Social, notifications::notify_followers},
     util::{ids::is_registered, time::wall_ms},
 };
 use api::ShowPhase;
@@ -145,7 +145,7 @@ impl ShowSupervisor {
             Ok(())
         };
         let show = runner.show_store.update(&show.id, announce).await?;
-        social::notify_followers(&self.social, &show.seller, &show.id, &show.details.title);
+        notify_followers(&self.social, &show.seller, &show.id, &show.details.title);
         Ok(show)
     }
 

@@ -99,7 +99,10 @@ async fn offer(
     }
     let negotiation = negotiate(state, auction, user, peer, (action, request));
     let response = negotiation.instrument(span.clone()).await;
-    span.record("outcome", response.as_ref().err().map_or("accepted", |problem| problem.code));
+    span.record(
+        "outcome",
+        response.as_ref().err().map_or("accepted", |problem| problem.code),
+    );
     response
 }
 

@@ -224,7 +224,8 @@ impl Upstream {
     fn begin_failover(&mut self, from: Option<u64>, cause: &str) {
         if let Some(from) = from.filter(|_| self.failover.is_none()) {
             let auction = self.hub.auction.as_str();
-            self.failover = Some(tracing::info_span!(parent: None, "sfu.relay_failover", auction, from, cause, to = Empty));
+            self.failover =
+                Some(tracing::info_span!(parent: None, "sfu.relay_failover", auction, from, cause, to = Empty));
         }
     }
 
