@@ -76,8 +76,8 @@ export function t(key: Key, values: Record<string, string | number> = {}): strin
 /** An amount in the reader's locale: `₩14,000` or `14,000원`. */
 export const money = (minor: number, currency: string): string => formatMoney(minor, currency, locale.value);
 
-/** A short count: `1.2K` or `1.2만`. */
-export const compact = (n: number): string => new Intl.NumberFormat(locale.value, { notation: 'compact', maximumFractionDigits: 1 }).format(n);
+/** A short count: `1,200`, `12K` or `1.2만`. */
+export const compact = (n: number): string => new Intl.NumberFormat(locale.value, n < 10_000 ? {} : { notation: 'compact', maximumFractionDigits: 1 }).format(n);
 
 /** Keys that come in `.one` and `.other`. */
 type Counted = Key extends infer K ? (K extends `${infer Base}.one` ? Base : never) : never;
@@ -101,6 +101,7 @@ export function seconds(ms: number): string {
 /** A moment people read: today by time, else with the date. */
 export function when(unixMs: number): string {
   const date = new Date(unixMs);
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : 'numeric';
   const today = date.toDateString() === new Date().toDateString();
-  return new Intl.DateTimeFormat(locale.value, today ? { hour: 'numeric', minute: '2-digit' } : { month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit' }).format(date);
+  return new Intl.DateTimeFormat(locale.value, today ? { hour: 'numeric', minute: '2-digit' } : { year, month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit' }).format(date);
 }

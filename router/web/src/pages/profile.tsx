@@ -10,7 +10,7 @@ import { getSeller, listSellerShows, type Seller } from '../net/social';
 import { useTitle } from '../state/chrome';
 import { fetchListing, type Listing } from '../state/home';
 import { useLooks } from '../state/looks';
-import { SkeletonCards } from '../ui/cards';
+import { FeaturedShow, SkeletonCards } from '../ui/cards';
 import { FollowButton } from '../ui/follow';
 import { Flag, Tag } from '../ui/icons';
 import { Avatar } from '../ui/kit/avatar';
@@ -41,15 +41,16 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
   const [listing, , listingFailed] = useLooks(LISTING_POLL_MS, seller ? (signal) => loadListing(seller.id, signal) : undefined, [seller?.id]);
   useTitle(seller ? userName(seller.id, seller.name) : undefined);
   if (seller === null) return <Missing />;
-  const isLive = listing?.shows.some((show) => show.phase === 'live') ?? false;
+  const live = listing?.shows.find((show) => show.phase === 'live');
   return (
     <>
       <section class="profile">
         <div class="profile-banner" style={{ '--hue': hue(seller?.id ?? id) }} />
-        {seller && <ProfileHeader seller={seller} isMine={seller.id === me} isLive={isLive} onFollow={reload} />}
+        {seller && <ProfileHeader seller={seller} isMine={seller.id === me} isLive={live !== undefined} onFollow={reload} />}
       </section>
       {failed || listingFailed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : !listing && <SkeletonCards />}
-      {listing && <ListingSections listing={listing} />}
+      {live && <FeaturedShow show={live} />}
+      {listing && <ListingSections listing={{ ...listing, shows: listing.shows.filter((show) => show !== live) }} />}
       {listing && isEmpty(listing) && <EmptyState icon={<Tag />} title={t('profile.empty')} />}
     </>
   );

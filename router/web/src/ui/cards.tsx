@@ -5,7 +5,7 @@ import { formatClock, type Listed, type Seen, type ShowCard } from '../core/home
 import { href } from '../core/routes';
 import { compact, money, t, tn, when } from '../i18n';
 import { Cover } from './cover';
-import { Calendar, Clock, Eye, Forward } from './icons';
+import { Calendar, Clock, Eye, Forward, Play } from './icons';
 import { Avatar } from './kit/avatar';
 import { userName } from './kit/names';
 import '../styles/list.css';
@@ -38,7 +38,7 @@ export function SkeletonCards(): VNode {
   );
 }
 
-export function LiveBadge({ viewers }: { viewers?: number | null | undefined }): VNode {
+function LiveBadge({ viewers }: { viewers?: number | null | undefined }): VNode {
   return (
     <>
       <span class="badge live"><span class="live-dot" aria-hidden="true" />LIVE</span>
@@ -78,6 +78,24 @@ function ShowTile({ show }: { show: ShowCard }): VNode {
     <Tile url={href({ page: 'show', id: show.id })} title={show.title} seller={show.seller} sellerName={show.seller_name} picture={picture}>
       <p class="card-note truncate">{show.current_title ? t('card.nowSelling', { title: show.current_title }) : tn('card.lots', show.lots)}</p>
     </Tile>
+  );
+}
+
+/** A live show as a banner. */
+export function FeaturedShow({ show }: { show: ShowCard }): VNode {
+  const name = userName(show.seller, show.seller_name);
+  return (
+    <section class="feature" data-theme="dark" data-testid="featured">
+      <div class="feature-glow"><Cover id={show.id} known={show.cover ?? null} /></div>
+      <div class="feature-text">
+        <div class="lever-row"><LiveBadge viewers={show.viewers} /></div>
+        <h2 class="clamp"><a href={href({ page: 'show', id: show.id })}>{show.title}</a></h2>
+        <p class="feature-seller"><Avatar id={show.seller} name={name} size={26} /><span class="truncate">{name}</span></p>
+        <p class="feature-lot truncate">{show.current_title ? t('card.nowSelling', { title: show.current_title }) : tn('card.lots', show.lots)}</p>
+        <span class="button ink" aria-hidden="true"><Play />{t('home.watch')}</span>
+      </div>
+      <div class="feature-picture"><Cover id={show.id} known={show.cover ?? null} /></div>
+    </section>
   );
 }
 

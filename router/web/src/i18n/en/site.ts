@@ -40,8 +40,8 @@ export const site = {
   'user.member': 'Member',
 
   'home.title': 'Live auctions',
-  'home.headline': 'Bid live. Beat the clock.',
-  'home.pitch': 'See it on live video, chat with the seller, and bid. In a rush auction, every bid cuts the clock.',
+  'home.headline': 'Bid live. Beat\u00a0the\u00a0clock.',
+  'home.pitch': 'Watch, chat with the seller, and bid in real time. In a rush auction, higher bids cut the time left.',
   'home.sell': 'Start selling',
   'home.watch': 'Watch live',
   'home.liveShows': 'Live shows',
