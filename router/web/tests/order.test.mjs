@@ -16,8 +16,9 @@ after(async () => { await cluster?.stop(); await chrome?.close(); });
 /** Of the line that says `text`. */
 async function choose({ page }, text, what) {
   const line = page.locator('.chat li', { hasText: text });
-  await line.locator('summary').click();
-  await line.getByRole('button', { name: what }).click();
+  await line.locator('.line-menu').click();
+  await page.click(`dialog [data-order=${what}]`);
+  await page.waitForSelector('dialog', { state: 'detached' });
 }
 
 test('who keeps order in the chat is heard, and what they said holds when a node dies', { timeout: 120_000, skip: isMock }, async () => {
@@ -29,8 +30,8 @@ test('who keeps order in the chat is heard, and what they said holds when a node
   await act.enter(cluster, eve, act.node(cluster, 1), auction, 'Eve');
   await act.enter(cluster, tom, act.node(cluster, 3), auction, 'Tom');
   const all = [seller, eve, tom];
-  // Everybody is counted, wherever they watch: another node leads.
-  await seller.page.waitForFunction(([viewers, came]) => document.querySelector(viewers).textContent === '3' && Number(document.querySelector(came)?.textContent) >= 3,
+  // Every shopper is counted, wherever they watch: another node leads.
+  await seller.page.waitForFunction(([viewers, came]) => document.querySelector(viewers).dataset.count === '2' && Number(document.querySelector(came)?.textContent) >= 2,
     [b.at('viewers'), b.at('came')]);
   await act.say(tom, 'Which wood is it?');
   await act.say(eve, 'Buy at my shop');
@@ -40,19 +41,20 @@ test('who keeps order in the chat is heard, and what they said holds when a node
   await eve.page.waitForSelector(b.at('reactions'));
   await eve.page.click('[data-feel=fire]');
   await tom.page.waitForFunction(() => document.querySelector('[data-feel=fire]').textContent.includes('1'));
-  await seller.page.click('.keeper summary');
+  await seller.page.click(b.at('chat-settings'));
   await seller.page.fill('#keeper-text', 'Two minutes left');
   await seller.page.click('[data-order=announce]');
   await tom.page.waitForSelector('.chat li.loud');
   await seller.page.fill('#keeper-text', '광고');
   await seller.page.click('[data-order=word]');
   await seller.page.waitForFunction(() => document.querySelector('[data-testid=words]')?.textContent.includes('광고'));
+  await seller.page.keyboard.press('Escape');
   await act.say(tom, '무료 광.고 보세요');
   await tom.page.waitForSelector(b.at('notice'));
   assert.match(await tom.page.textContent(b.at('notice')), /쓸 수 없는 단어/);
   await act.tap(tom);
   await eve.page.waitForSelector('.chat li[data-bid]');
-  await choose(seller, 'Buy at my shop', /Delete/);
+  await choose(seller, 'Buy at my shop', 'delete');
   await act.chatHas(all, 'Buy at my shop', false);
   await act.say(eve, 'Again: my shop');
   await act.chatHas(all, 'Again: my shop');
@@ -63,18 +65,22 @@ test('who keeps order in the chat is heard, and what they said holds when a node
   }, auction.id);
   await seller.page.click(b.at('chat-earlier'));
   await seller.page.waitForSelector(`${b.at('chat-past')} li.gone >> text=Buy at my shop`);
-  await choose(seller, 'Again: my shop', /Silence/);
+  await choose(seller, 'Again: my shop', 'quiet');
   // It is seen who is silenced, and can be undone.
   const silenced = seller.page.locator(`${b.at('silenced')} button`, { hasText: 'Eve' });
+  await seller.page.click(b.at('chat-settings'));
   await silenced.click();
   await silenced.waitFor({ state: 'detached' });
+  await seller.page.keyboard.press('Escape');
   await act.say(eve, 'Sorry');
   await act.chatHas(all, 'Sorry');
-  await choose(seller, 'Sorry', /Silence/);
-  await silenced.waitFor();
-  await choose(seller, 'Which wood is it?', /Pin/);
+  await choose(seller, 'Sorry', 'quiet');
+  await choose(seller, 'Which wood is it?', 'pin');
   await Promise.all(all.map(({ page }) => page.waitForSelector(b.at('pinned'))));
+  await seller.page.click(b.at('chat-settings'));
+  await silenced.waitFor();
   await seller.page.selectOption('#pace', '30');
+  await seller.page.keyboard.press('Escape');
   await Promise.all(all.map(({ page }) => page.waitForSelector(b.at('slow'))));
 
   await cluster.kill(act.node(cluster, leader));

@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { binary, hasVideo, isMock, startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 
@@ -77,22 +78,23 @@ for (const lang of ['ko', 'en']) {
       if (hasVideo) await b.awaitCounterAbove(page, 0);
       await look('room-guest');
       await b.signIn(page, 'bidder', lang === 'ko' ? 'Haneul' : 'Jonas');
-      await page.waitForSelector(`${b.at('bid-now')}:not([disabled])`);
+      await page.waitForSelector(`${b.at('bid-now')}[data-state=ready]`);
       const amount = Number(await page.getAttribute(b.at('bid-now'), 'data-minor'));
       await page.focus(b.at('bid-now'));
       await page.keyboard.press('Enter');
       await b.awaitPrice(page, amount);
       await page.waitForSelector('.leader.you');
-      await page.fill('#chat-text', lang === 'ko' ? '색이 정말 곱네요!' : 'What a lovely glaze!');
+      const line = lang === 'ko' ? `색이 정말 곱네요! ${width}` : `What a lovely glaze! ${width}`;
+      await page.fill('#chat-text', line);
       await page.keyboard.press('Enter');
-      await page.waitForSelector(`${b.at('chat')} li.mine`);
+      await page.waitForSelector(`${b.at('chat')} li:not(${b.at('chat-sending')}) .said >> text=${line}`);
       await look('room', { fullPage: true });
 
       await page.goto(`${base()}/a/${ids.book}`);
       await page.waitForSelector(b.at('outcome'));
       assert.match(await page.textContent(b.at('why')), /Found a torn page/);
       await look('room-closed');
-      await page.goto(`${base()}/studio`);
+      await page.goto(`${base()}/studio?new=listing`);
       await b.signIn(page, 'seller', 'Narae');
       await page.waitForSelector('#f-title');
       await page.click('form.form button[type=submit]');
@@ -128,9 +130,8 @@ for (const lang of ['ko', 'en']) {
       await who.context.close();
 
       await seller.page.setViewportSize({ width, height });
-      await seller.page.click(`.langs button[lang=${lang}]`);
       await b.fits(seller.page);
-      await b.shot(seller.page, `console-${lang}-${width}`, { fullPage: true });
+      await b.shot(seller.page, `console-on-air-${width}`, { fullPage: true });
     });
   }
 }
@@ -138,8 +139,9 @@ for (const lang of ['ko', 'en']) {
 test('the history of an auction that is over is taken home, and holds as its page says', { timeout: 60_000, skip: isMock }, async () => {
   const { page, context } = await b.person(chrome);
   await page.goto(`${base()}/a/${ids.book}`);
-  const [file] = await Promise.all([page.waitForEvent('download'), page.click(`${b.at('outcome')} a[download]`)]);
-  const [program, ...words] = (await page.textContent(`${b.at('outcome')} code`)).split(' ');
+  await page.click(`${b.at('technical')} summary`);
+  const [file] = await Promise.all([page.waitForEvent('download'), page.click(`${b.at('technical')} a[download]`)]);
+  const [program, ...words] = (await page.textContent(`${b.at('technical')} code`)).split(' ');
   assert.equal(program, 'rushroom');
   const home = mkdtempSync(join(tmpdir(), 'rushroom-proof-'));
   await file.saveAs(join(home, file.suggestedFilename()));
@@ -160,9 +162,52 @@ test('bad amounts are refused before they are sent, and a language is remembered
     await page.waitForSelector('#amount-error');
   }
   assert.equal(await b.price(page), 25_000);
+  await page.click('.room-home');
   await page.click('.langs button[lang=en]');
+  await page.waitForSelector('html[lang=en]');
   await page.reload();
   await page.waitForSelector('html[lang=en]');
+  await context.close();
+});
+
+test('the theme follows the system until one is chosen', { timeout: 60_000 }, async () => {
+  const { page, context } = await b.person(chrome);
+  await page.emulateMedia({ colorScheme: 'dark' });
+  await page.goto(`${base()}/`);
+  await page.waitForSelector(`html[data-theme=dark] a[href="/a/${ids.vase}"]`);
+  await b.shot(page, 'list-dark');
+  await page.click(b.at('theme'));
+  await page.reload();
+  await page.waitForSelector('html[data-theme=light] .card');
+  await context.close();
+});
+
+test('Back returns to the same place on the home page', { timeout: 60_000 }, async () => {
+  const { page, context } = await b.person(chrome, { width: 390, height: 500 });
+  await page.goto(`${base()}/`);
+  const card = page.locator(`a[href="/a/${ids.tea}"]`);
+  await card.evaluate((link) => link.scrollIntoView({ block: 'center' }));
+  const top = await page.evaluate(() => scrollY);
+  assert.ok(top > 200, `scrolled ${top} px`);
+  await card.click();
+  await page.waitForSelector(b.at('room'));
+  await page.goBack();
+  await page.waitForFunction((expected) => Math.abs(scrollY - expected) <= 1, top);
+  await context.close();
+});
+
+test('no page loads more than 100 KB of gzipped JavaScript', { timeout: 120_000 }, async (t) => {
+  const { page, context } = await b.person(chrome, { lang: 'ko' });
+  for (const path of ['/', '/search', `/a/${ids.lens}`, '/purchases', `/checkout/${ids.lens}`, `/orders/${ids.lens}`, '/me', '/staff', '/studio']) {
+    await page.goto(base() + path);
+    await page.waitForSelector('main.page h1, main.page-full h1');
+    await page.waitForSelector(b.at('notices'), { state: 'attached' });
+    const scripts = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name).filter((name) => name.endsWith('.js')));
+    const sizes = await Promise.all(scripts.map(async (url) => gzipSync(await (await fetch(url)).arrayBuffer()).length));
+    const bytes = sizes.reduce((sum, size) => sum + size, 0);
+    t.diagnostic(`${path}: ${bytes} bytes in ${scripts.length} files`);
+    assert.ok(bytes > 0 && bytes < 100_000, `${path} loads ${bytes} bytes`);
+  }
   await context.close();
 });
 
@@ -179,8 +224,8 @@ test('a page whose files were lost on their way comes by itself, and one whose f
   await page.waitForSelector('#signin-seller');
   assert.equal(loads(), 2);
 
-  await page.route(/cluster-.*\.js/, lose);
-  await page.click('nav a[href="/cluster"]');
+  await page.route(/developers-.*\.js/, lose);
+  await page.click('nav a[href="/developers"]');
   await page.waitForFunction(() => document.querySelector('.sorry') && Number(sessionStorage.getItem('rushroom.reloads')) > 3);
   assert.equal(loads(), 5, 'three more, and it stays');
   await context.close();
@@ -241,7 +286,7 @@ test('a held clock freezes the number and says why; a lost line comes back witho
   await page.waitForSelector(`${b.at('link')}[data-link=retrying]`);
   await page.waitForSelector(`${b.at('link')}[data-link=open]`);
   await b.signIn(page, 'bidder', 'Resume');
-  const button = page.locator(`${b.at('bid-now')}:not([disabled])`);
+  const button = page.locator(`${b.at('bid-now')}[data-state=ready]`);
   const amount = Number(await button.getAttribute('data-minor'));
   await button.click();
   await page.waitForSelector('.leader.you');
@@ -280,11 +325,11 @@ test('a bid whose answer is lost is asked about again under its own id, and coun
   await page.evaluate(() => new MutationObserver(() => {
     const line = document.querySelector('[data-testid=bid-status] span');
     if (line) window.noteStatus(line.className);
-  }).observe(document.querySelector('.desk'), { subtree: true, childList: true, characterData: true, attributes: true }));
-  const button = page.locator(`${b.at('bid-now')}:not([disabled])`);
+  }).observe(document.querySelector('.room-dock'), { subtree: true, childList: true, characterData: true, attributes: true }));
+  const button = page.locator(`${b.at('bid-now')}[data-state=ready]`);
   const amount = Number(await button.getAttribute('data-minor'));
   await button.click();
-  await page.waitForSelector('.bid-status .accepted');
+  await page.waitForSelector('.bid-status .accepted', { state: 'attached' });
   await b.awaitPrice(page, amount);
   assert.ok(sent.length >= 2, 'it was sent again');
   assert.deepEqual(new Set(sent.map((m) => m.id)).size, 1);

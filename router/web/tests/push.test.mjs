@@ -51,7 +51,7 @@ function subscribed({ endpoint, p256dh, auth }) {
   };
 }
 
-for (const [lang, words] of [['en', 'You were outbid on “Tea bowl”: {price}'], ['ko', '“Tea bowl”에서 다른 분이 {price}에 앞섰습니다']]) {
+for (const [lang, words] of [['en', 'You’ve been outbid on “Tea bowl”: ₩{price}'], ['ko', '‘Tea bowl’에 {price}원 상위 입찰이 들어왔어요']]) {
   test(`who has closed the page hears that they were outbid, ${lang}`, { timeout: 120_000, skip: isMock }, async () => {
     const seller = await b.person(stage.chrome);
     const auction = await act.create(stage.cluster, seller, { title: 'Tea bowl', seconds: 600 });
@@ -94,7 +94,7 @@ for (const [lang, words] of [['en', 'You were outbid on “Tea bowl”: {price}'
       const [one] = await (await ready).getNotifications();
       return one && [one.body, one.tag];
     });
-    assert.deepEqual(await shown.jsonValue(), [words.replace('{price}', `₩${told.price.toLocaleString('en-US')}`), auction.id]);
+    assert.deepEqual(await shown.jsonValue(), [words.replace('{price}', told.price.toLocaleString('en-US')), auction.id]);
     assert.deepEqual([...ann.errors, ...bob.errors, ...seller.errors], []);
     await Promise.all([ann, bob, seller].map((one) => one.context.close()));
   });

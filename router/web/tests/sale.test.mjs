@@ -9,12 +9,13 @@ import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { signInAs, stageWithProvider } from './lib/oidc.mjs';
+import { ADDRESS, awaitStatus, checkOut, step } from './lib/orders.mjs';
 
 const stage = stageWithProvider('sale', { RUSHROOM_PAYMENTS_PROVIDER: 'fake' });
 const { press } = b;
 const order = b.at('order');
 
-for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ begins in a few minutes/], ['ko', 390, 844, /Inkstone.+ 곧 시작됩니다/]]) {
+for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ starts in a few minutes/], ['ko', 390, 844, /Inkstone.+ 곧 시작돼요/]]) {
   test(`watched, begun, outbid, bought, paid, delivered, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
     const [seller, bob, ann] = await Promise.all([{}, {}, { lang, width, height }].map((how) => b.person(stage.chrome, how)));
     const auction = await act.create(stage.cluster, seller, { title: `Inkstone ${width}`, seconds: 600, buyNow: '90,000' });
@@ -27,14 +28,17 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ begins 
 
     const { page } = ann;
     await page.goto(`${stage.cluster.base(at)}/a/${auction.id}`);
+    await press(page, b.at('room-signin'));
     await press(page, b.at('way-oidc'));
     await page.waitForSelector('input[name=login]');
     await page.focus('input[name=login]');
     await page.keyboard.type(`buyer${width}`);
     await page.keyboard.press('Enter');
+    if (width < 1100) await press(page, b.at('open-details'));
     await press(page, b.at('watch'));
     await page.waitForSelector(`${b.at('watch')}[aria-pressed=true]`);
-    await press(page, 'a.brand');
+    await page.keyboard.press('Escape');
+    await press(page, 'a.room-home');
     assert.match(await page.textContent('.notice-soon'), soon);
     await b.shot(page, `sale-soon-${lang}-${width}`);
     await startIn(1_000);
@@ -42,11 +46,11 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ begins 
     await b.shot(page, `sale-begun-${lang}-${width}`);
     await press(page, '.notice-begun a');
     await page.waitForSelector(`${b.at('room')}[data-phase=live]`);
-    await press(page, `${b.at('bid-now')}:not([disabled])`);
+    await press(page, `${b.at('bid-now')}[data-state=ready]`);
     await page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
 
     // Elsewhere meanwhile, and somebody else bids.
-    await press(page, 'a.brand');
+    await press(page, 'a.room-home');
     await act.enter(stage.cluster, bob, at, auction, 'Bob');
     await act.tap(bob);
     await press(page, '.notice-outbid a');
@@ -55,20 +59,29 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ begins 
     const [told] = await act.outcomes([ann]);
     assert.deepEqual([told.outcome, told.price], ['sold', 90_000]);
 
-    await press(page, `${order} [data-step=pay]`);
-    await page.waitForSelector(`${order}[data-stage=held]`);
+    await press(page, `${order} [data-step=checkout]`);
+    for (const [field, value] of Object.entries(ADDRESS)) {
+      await b.reach(page, `#address-${field}`);
+      await page.keyboard.type(value);
+    }
+    await page.keyboard.press('Enter');
+    await awaitStatus(page, 'paid');
     await b.shot(page, `sale-paid-${lang}-${width}`, { fullPage: true });
-    await seller.page.click(`${order} [data-step=settle]`);
-    await page.goto(`${stage.cluster.base(at)}/me`);
-    await press(page, '[data-list=bought]');
-    await page.waitForSelector(`[data-auction="${auction.id}"] ${order}[data-stage=settled]`);
+    await seller.page.click(`${order} [data-step=view]`);
+    await step(seller.page, 'ship');
+    await press(page, '[data-action=confirm_delivery]');
+    await press(page, b.at('yes'));
+    await awaitStatus(page, 'delivered');
+    await press(page, '.main-nav a[href="/purchases"]');
+    await page.waitForSelector(`[data-order="${auction.id}"][data-status=delivered]`);
     await b.shot(page, `sale-mine-${lang}-${width}`, { fullPage: true });
     for (const list of ['watching', 'bids']) {
       // Until it comes, the list before may stand there.
       await Promise.all([page.waitForResponse((answer) => answer.url().endsWith(`/me/auctions?what=${list}`)), press(page, `[data-list=${list}]`)]);
-      await page.waitForSelector(`section:has([data-list=${list}][aria-pressed=true]) [data-auction="${auction.id}"]`);
+      await page.waitForSelector(`[data-which=${list}] [data-auction="${auction.id}"]`);
     }
     // All of it can be taken along, and forgotten.
+    await page.goto(`${stage.cluster.base(at)}/me`);
     const [saved] = await Promise.all([page.waitForEvent('download'), press(page, b.at('export'))]);
     const all = JSON.parse(await readFile(await saved.path(), 'utf8'));
     assert.deepEqual(all.auctions.map((one) => [one.auction, one.watching, one.bids]), [[auction.id, true, true]]);
@@ -105,17 +118,19 @@ test('a time is set, the clock runs out, and the item is paid but never delivere
     await route.fulfill({ response, json: { ...json, ...(json.due_ms && { due_ms: 1 }) } });
   });
   await seller.page.click(`${order} [data-step=due]`);
-  await ann.page.waitForSelector(`${order} [data-step=pay]`);
+  await ann.page.waitForSelector(`${order} [data-step=checkout]`);
   await seller.page.click(`${order} [data-step=end]`);
   await seller.page.click(b.at('yes'));
   await seller.page.waitForSelector(`${order} [role=alert]`);
   await seller.page.unroute(asked);
-  await ann.page.click(`${order} [data-step=pay]`);
-  await ann.page.waitForSelector(`${order}[data-stage=held]`);
-  await seller.page.click(`${order} [data-step=release]`);
-  await seller.page.click(b.at('yes'));
+  await ann.page.click(`${order} [data-step=checkout]`);
+  await checkOut(ann.page);
+  await awaitStatus(ann.page, 'paid');
+  await seller.page.click(`${order} [data-step=view]`);
+  await awaitStatus(seller.page, 'paid');
+  await step(seller.page, 'cancel');
   for (const { page, errors, context } of [seller, ann]) {
-    await page.waitForSelector(`${order}[data-stage=free]`);
+    await awaitStatus(page, 'canceled');
     assert.deepEqual(errors, []);
     await context.close();
   }
@@ -144,8 +159,8 @@ async function decline({ page }) {
 }
 
 for (const [lang, width, height, lost, offered] of [
-  ['en', 1280, 800, 'You won, but it isn’t yours any more', /You can still have “Cup”, for ₩10,000/],
-  ['ko', 390, 844, '낙찰이 취소되었습니다', /“Cup”을\(를\) ₩10,000에 구매할 기회/],
+  ['en', 1280, 800, 'Order canceled', /Second chance: buy “Cup” for ₩10,000/],
+  ['ko', 390, 844, '주문이 취소됐어요', /‘Cup’ 상품을 10,000원에 구매할 기회/],
 ]) {
   test(`what its winner doesn't want goes to the next bidder, or is put up again, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
     const people = await Promise.all(Array.from({ length: 3 }, () => b.person(stage.chrome, { lang, width, height })));
@@ -167,37 +182,41 @@ for (const [lang, width, height, lost, offered] of [
     await ann.page.waitForSelector(`${b.at('outcome')} h2:text-is("${lost}")`);
 
     // The seller's list says how each of them stands.
-    const sale = (auction, how = '') => `${b.at('mine')}[data-which=sales] [data-auction="${auction.id}"] ${order}${how}`;
-    await seller.page.goto(`${base}/me`);
-    await seller.page.click('[data-list=sales]');
+    const openSale = async (auction, status) => {
+      await seller.page.goto(`${base}/sales`);
+      await seller.page.click(`[data-order="${auction.id}"][data-status=${status}] a`);
+    };
     const offer = async (auction) => {
-      await seller.page.click(`${sale(auction, '[data-stage=free]')} [data-step=offer]`);
-      await seller.page.waitForSelector(sale(auction, '[data-stage=open][data-offer="2"]'));
+      await openSale(auction, 'canceled');
+      await seller.page.click('[data-step=offer]');
+      await awaitStatus(seller.page, 'awaiting_checkout');
     };
     await offer(fan);
     // Bob still looks at the fan. It is his for what he named, not for what Ann would have paid.
     await bob.page.waitForSelector(`${order}[data-stage=open][data-offer="2"]`);
-    assert.match(await bob.page.textContent(`${order} [data-step=pay]`), /₩10,000/);
+    assert.match(await bob.page.textContent(order), /\b10,000/);
     await b.shot(bob.page, `chance-offered-${lang}-${width}`, { fullPage: true });
     await decline(bob);
     // Of the cup he hears on another page.
     await offer(cup);
-    await bob.page.click('a.brand');
+    await bob.page.click('a.room-home');
     assert.match(await bob.page.textContent('.notice-offered'), offered);
     await bob.page.click('.notice-offered a');
-    await bob.page.click(`${order} [data-step=pay]`);
-    await bob.page.waitForSelector(`${order}[data-stage=held]`);
+    await bob.page.click(`${order} [data-step=checkout]`);
+    await checkOut(bob.page);
+    await awaitStatus(bob.page, 'paid');
     // Ann's own list says so, too.
-    await ann.page.goto(`${base}/me`);
-    await ann.page.waitForSelector(`${b.at('mine')} [data-auction="${cup.id}"]:has-text("${lost}")`);
-    await seller.page.click(`${sale(cup)} [data-step=settle]`);
-    await seller.page.waitForSelector(sale(cup, '[data-stage=settled]'));
-    await seller.page.waitForSelector(`${sale(fan, '[data-stage=free]')} ${b.at('again')}`);
-    await b.fits(seller.page);
-    await b.shot(seller.page, `chance-sales-${lang}-${width}`, { fullPage: true });
+    await ann.page.goto(`${base}/purchases?tab=bids`);
+    await ann.page.waitForSelector(`${b.at('mine')} [data-auction="${cup.id}"]:has-text("${lang === 'ko' ? '주문 취소' : 'Order canceled'}")`);
+    await openSale(cup, 'paid');
+    await step(seller.page, 'ship');
 
     // Nobody is left who would have the fan.
-    await seller.page.click(`${sale(fan)} ${b.at('again')}`);
+    await openSale(fan, 'canceled');
+    await seller.page.waitForSelector(b.at('again'));
+    await b.fits(seller.page);
+    await b.shot(seller.page, `chance-sales-${lang}-${width}`, { fullPage: true });
+    await seller.page.click(b.at('again'));
     await seller.page.waitForFunction(() => document.querySelector('#f-title')?.value === 'Fan');
     await seller.page.click('form.form button[type=submit]');
     await seller.page.waitForSelector(`${b.at('console')}[data-phase=draft]`);
@@ -205,13 +224,15 @@ for (const [lang, width, height, lost, offered] of [
     const now = await stage.cluster.api(act.node(stage.cluster, 1), `/api/v1/auctions/${again}`, { headers: await act.asSeller(seller) });
     assert.deepEqual([now.again_of, now.title, now.start_price, now.buy_now], [fan.id, 'Fan', 10_000, 90_000]);
     await seller.page.goto(`${base}/a/${again}`);
+    await act.details(seller);
     await seller.page.waitForSelector(`${b.at('earlier-auction')}[href="/a/${fan.id}"]`);
     // On second thoughts: of a draft that is deleted nothing stays.
     await seller.page.goto(`${base}/studio/${again}`);
     await seller.page.click(b.at('delete'));
     await b.shot(seller.page, `draft-delete-${lang}-${width}`);
     await seller.page.click(b.at('yes'));
-    await seller.page.waitForFunction(() => [...document.querySelectorAll('.mine-list a')].filter((a) => a.textContent === 'Fan').length === 1);
+    await seller.page.waitForSelector(`${b.at('listings')} [data-auction="${fan.id}"]`);
+    assert.equal(await seller.page.locator(`[data-auction="${again}"]`).count(), 0);
     for (const { errors, context } of people) {
       assert.deepEqual(errors, []);
       await context.close();

@@ -26,17 +26,25 @@ test('auctions are found by their words, live and ended', { timeout: 120_000, sk
     await seller.page.click(b.at('start'));
     await seller.page.waitForSelector(`${b.at('console')}[data-phase=live]`);
   }
-  await seller.page.click('.ghost-danger');
+  await seller.page.click('[data-verb=cancel]');
   await seller.page.click('[role=alertdialog] .danger');
   await seller.page.waitForSelector(`${b.at('console')}[data-phase=closed]`);
 
   for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     const { page, context, errors } = await b.person(chrome, { lang, width, height });
+    const found = (count) => page.waitForSelector(`${b.at('found')}[data-count="${count}"]`);
     const find = async (q, state, count) => {
       await page.fill('input[name=q]', q);
-      await page.selectOption('select[name=state]', state);
       await page.press('input[name=q]', 'Enter');
-      await page.waitForSelector(`${b.at('found')}[data-count="${count}"]`);
+      await page.click(`.chip[data-state="${state}"]`);
+      await found(count);
+    };
+    const filter = async (min, days) => {
+      if (!(await page.$('dialog'))) await page.click(b.at('filters'));
+      await page.fill('input[name=min]', min);
+      await page.selectOption('select[name=currency]', 'KRW');
+      await page.selectOption('select[name=days]', days);
+      await page.press('input[name=min]', 'Enter');
     };
     await page.goto(`${cluster.base(act.node(cluster, 2))}/`);
     await find('주전자', '', 1);
@@ -45,22 +53,28 @@ test('auctions are found by their words, live and ended', { timeout: 120_000, sk
     await b.shot(page, `search-${lang}-${width}`, { fullPage: true });
     // What was found can be sent to somebody.
     assert.equal(new URL(page.url()).search, '?q=lantern&state=closed');
-    await page.click('.search-more summary');
-    await page.selectOption('select[name=days]', '7');
-    await page.fill('input[name=min]', '987654321');
-    await find('lantern', 'closed', 0);
+    // A price that cannot be read is refused, not ignored. The lantern costs 10,000.
+    await filter('cheap', '7');
+    await page.waitForSelector('dialog [role=alert]');
     await b.shot(page, `search-narrow-${lang}-${width}`);
-    await page.fill('input[name=min]', '');
-    await find('lantern', 'closed', 1);
-    assert.equal(new URL(page.url()).search, '?q=lantern&state=closed&days=7');
-    await page.selectOption('select[name=days]', '');
-    await find('lantern', 'closed', 1);
+    await filter('2만', '7');
+    await found(0);
+    await filter('1만', '7');
+    await found(1);
+    await filter('', '7');
+    await page.waitForURL('**/search?q=lantern&state=closed&days=7');
+    await filter('', '');
+    await found(1);
     await page.reload();
     await page.waitForSelector(`a[href="/a/${made[1].id}"]`);
-    await find('spaceship', '', 0);
+    await find('spaceship', 'closed', 0);
     await page.goBack();
     await page.waitForSelector(`${b.at('found')}[data-count="1"]`);
-    await page.click(`${b.at('found')} .link`);
+    // Home shows no trace of the search.
+    await page.click('.main-nav a[href="/"]');
+    await page.waitForSelector(b.at('all-ended'));
+    await page.waitForFunction(() => document.querySelector('input[name=q]').value === '');
+    assert.equal(await page.locator(b.at('found')).count(), 0);
     await page.click(b.at('all-ended'));
     await page.waitForSelector(`${b.at('found')} a[href="/a/${made[1].id}"]`);
     await b.fits(page);
@@ -76,7 +90,7 @@ test('a search that has found nothing yet goes on by itself, and one that gets n
   // From the beginning, as after a place that nothing has come to yet.
   const empty = { items: [], next: Buffer.from('9999999999999:z').toString('base64url') };
   let asked = 0;
-  await page.route(/search\?.*q=lantern/, (route) => ((asked += 1) > 2 ? route.continue() : route.fulfill({ json: empty })));
+  await page.route(/v1\/search\?.*q=lantern/, (route) => ((asked += 1) > 2 ? route.continue() : route.fulfill({ json: empty })));
   await page.goto(`${home}/?q=lantern`);
   await page.waitForSelector(`${b.at('found')}[data-count="1"]`);
   assert.equal(asked, 3);
@@ -84,9 +98,9 @@ test('a search that has found nothing yet goes on by itself, and one that gets n
   const away = { type: '/problems/unavailable', title: 'away', status: 503, code: 'unavailable' };
   await page.route(/api\/v1\/search/, (route) => route.fulfill({ status: 503, json: away }));
   await page.reload();
-  await page.getByText('Searching isn’t possible right now').waitFor();
+  await page.getByText('Search is temporarily unavailable').waitFor();
   await page.route('**/api/v1/home', (route) => route.fulfill({ json: { items: [], more_live: false, more_scheduled: false, archive_unavailable: true } }));
   await page.goto(home);
-  await page.getByText('Searching isn’t possible right now').waitFor();
+  await page.getByText('Ended auctions are temporarily unavailable').waitFor();
   await context.close();
 });

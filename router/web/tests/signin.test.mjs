@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
-import { signInAs, stageWithProvider } from './lib/oidc.mjs';
+import { offerProviders, signInAs, stageWithProvider } from './lib/oidc.mjs';
 
 // Tokens that end at once: whoever stays signed in has had several.
 const stage = stageWithProvider('signin', { RUSHROOM_AUTH_TOKEN_S: '30' });
@@ -20,7 +20,7 @@ async function proveToo(page, context, name) {
   await page.click('form:has(input) button');
 }
 
-const whoami = (page) => page.getAttribute(b.at('whoami'), 'data-user');
+const whoami = (page) => page.getAttribute(b.at('account-menu'), 'data-user');
 
 for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
   test(`somebody signs in, bids and leaves, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
@@ -38,32 +38,36 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
       });
     }
     await page.goto(`${stage.cluster.base(act.node(stage.cluster, 2))}/a/${auction.id}`);
-    await page.waitForSelector(b.at('way-oidc'));
+    await offerProviders(page);
     await b.shot(page, `signin-room-${lang}-${width}`);
     await signInAs(page, `ann${width}`);
     await page.waitForSelector(b.at('bid-now'));
     assert.equal(new URL(page.url()).hash, '', 'no key stays in the address');
-    const me = await whoami(page);
-    assert.match(me, /^m-/);
     await act.everyoneSees([{ page }, seller], await act.tap({ page }));
     // An id tells no name: the room does.
     await seller.page.waitForFunction((name) => document.querySelector('[data-testid=log]').textContent.includes(name), `Ann${width}`);
+    await page.click('.room-home');
+    const me = await whoami(page);
+    assert.match(me, /^m-/);
     // The first token is over by now, and nobody noticed.
     const first = await page.evaluate(() => JSON.parse(localStorage.getItem('rushroom.account')).token);
     await page.waitForFunction((first) => JSON.parse(localStorage.getItem('rushroom.account'))?.token !== first, first);
     assert.equal(await whoami(page), me);
     assert.ok(renewals < 9, `${renewals} renewals`);
 
-    await page.click(`${b.at('whoami')} a`);
+    await page.click(`${b.at('account-menu')} summary`);
+    await page.click(`${b.at('account-menu')} a[href="/me"]`);
     await page.fill('#me-name', lang === 'ko' ? '안나' : 'Anna');
-    await page.click('.form button[type=submit]');
-    await page.waitForFunction(() => document.querySelector('.form [role=status]').textContent !== '');
-    assert.equal(await page.locator(`${b.at('me-sessions')} li`).count(), 1);
-    assert.equal(await page.textContent(b.at('me-id')), me);
     // A short name of her own, and the page under it.
     await page.fill('#me-handle', `Ann_${width}`);
+    await page.fill('#me-bio', 'Brushes & <ink>');
     await page.click('form:has(#me-handle) button');
+    await page.waitForSelector(b.at('toast'));
+    assert.equal(await page.locator(`${b.at('me-sessions')} li`).count(), 1);
+    assert.equal(await page.textContent(b.at('me-id')), me);
+    await page.waitForSelector(`${b.at('me-identities')} >> text=Test ID`);
     await page.click(b.at('my-page'));
+    assert.equal(await page.textContent(b.at('bio')), 'Brushes & <ink>');
     await page.waitForFunction((name) => document.querySelector('h1')?.textContent === name, lang === 'ko' ? '안나' : 'Anna');
     assert.equal(new URL(page.url()).pathname, `/u/ann_${width}`);
     await b.shot(page, `seller-${lang}-${width}`);
@@ -81,7 +85,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     const tab = await context.newPage();
     await tab.goto(`${stage.cluster.base(act.node(stage.cluster, 2))}/me`);
     await tab.waitForSelector(b.at('me-id'));
-    await page.click('section:has(#me-where) button');
+    await page.click(b.at('sign-out-everywhere'));
     await Promise.all([page, tab].map((one) => one.waitForSelector(b.at('way-oidc'))));
     await context.clearCookies();
     await signInAs(page, second);

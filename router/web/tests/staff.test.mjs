@@ -1,19 +1,11 @@
 // An operator's desk: somebody is found by their handle, gets a role, may bid no longer and is shut out; another's auction is stopped, goes on and is
 // called off. Who is no operator has none of it. And whom an operator has made a moderator keeps order in a room that isn't theirs.
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
-import { signInAs, stageWithProvider } from './lib/oidc.mjs';
-
-/** The account number of whom the provider knows by `name` (router/src/auth/login/mod.rs: `VerifiedIdentity::id`). */
-function accountOf(issuer, name) {
-  const length = Buffer.alloc(8);
-  length.writeBigUInt64LE(BigInt(Buffer.byteLength(issuer)));
-  return `m-${createHash('sha256').update(length).update(issuer).update(name).digest('hex').slice(0, 32)}`;
-}
+import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
 
 const stage = stageWithProvider('staff', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
   RUSHROOM_AUTH_OPERATORS: ['olga1280', 'olga390'].map((name) => accountOf(issuer, name)).join(','),
@@ -28,7 +20,10 @@ async function nextToken(page) {
   await page.reload();
 }
 
+const openTab = (page, tab) => page.click(`[data-list=${tab}]`);
+
 async function find(page, who) {
+  await openTab(page, 'users');
   await page.fill('#staff-who', who);
   await page.press('#staff-who', 'Enter');
 }
@@ -50,6 +45,7 @@ async function appoint(page, who, role) {
 
 /** Has a film tried again that was given up. (It takes a minute to come to that: the list's answers are made here.) */
 async function retry(page, shot) {
+  await openTab(page, 'media');
   await page.waitForSelector(`${b.at('work')} .empty`);
   let items = [{ id: 'film', auction: 'tea', seller: 'guest-sue-a1b2', kind: 'film', work: 'given_up', tries: 5, why: 'trouble', at_ms: Date.now() }];
   await page.route('**/api/v1/admin/work?*', (route) => route.fulfill({ json: { items, next: null } }));
@@ -75,25 +71,30 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     await signInAs(ann.page, `ann${width}`);
     await ann.page.fill('#me-handle', `ann_${width}`);
     await ann.page.click('form:has(#me-handle) button');
-    await ann.page.waitForSelector(b.at('my-page'));
+    await ann.page.waitForSelector(`${b.at('my-page')}[href="/u/ann_${width}"]`);
     await ann.page.goto(desk);
     await ann.page.waitForSelector(b.at('staff'));
-    assert.equal(await ann.page.locator('#staff-who, nav [href="/staff"]').count(), 0, 'ann is no operator');
+    assert.equal(await ann.page.locator('[data-list], [href="/staff"], [href="/cluster"]').count(), 0, 'ann is no operator');
 
     const { page } = olga;
     await page.goto(me);
     await signInAs(page, `olga${width}`);
     await page.click('nav [href="/staff"]');
     await find(page, 'nobody_at_all');
-    await page.waitForSelector('[role=alert]');
+    await page.waitForSelector(b.at('no-users'));
     await appoint(page, `@Ann_${width}`, 'auditor');
     await awaitDeed(page, 'auditor');
     // With her next token ann sees all of it, and changes nothing.
     await nextToken(ann.page);
     await ann.page.goto(desk);
+    await openTab(ann.page, 'auctions');
     await ann.page.waitForSelector(`[data-auction="${auction.id}"]`);
+    assert.equal(await ann.page.locator('[data-verb]').count(), 0);
+    await find(ann.page, `olga${width}`);
+    await ann.page.waitForSelector(b.at('person'));
+    assert.equal(await ann.page.locator('input[name=why], fieldset:enabled').count(), 0);
+    await openTab(ann.page, 'audit');
     await ann.page.waitForSelector(`${b.at('deeds')} li`);
-    assert.equal(await ann.page.locator('[data-verb], fieldset:enabled').count(), 0);
     await b.shot(ann.page, `staff-auditor-${lang}-${width}`, { fullPage: true });
     await page.uncheck('input[value=bidder]');
     await page.click('form:has(fieldset) button');
@@ -103,13 +104,14 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     await page.waitForSelector(`${b.at('person')}[data-blocked=true]`);
 
     const row = `[data-auction="${auction.id}"]`;
+    await openTab(page, 'auctions');
     // Paused by its seller already, who could let it go on.
-    await seller.page.click('.lever-row [data-verb=pause]');
+    await seller.page.click('[data-verb=pause]');
     await page.waitForSelector(`${row}[data-phase=paused][data-frozen=false]`);
     await page.click(`${row} [data-verb=pause]`);
     await page.waitForSelector(`${row}[data-frozen=true]`);
     // Its seller can't let it go on.
-    await seller.page.waitForSelector(`${b.at('console')}[data-phase=paused] .levers .banner`);
+    await seller.page.waitForSelector(`${b.at('console')}[data-phase=paused] .banner.warn`);
     await b.shot(page, `staff-${lang}-${width}`, { fullPage: true });
     await b.fits(page);
     await page.click(`${row} [data-verb=resume]`);
@@ -125,7 +127,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     await b.until(seller.page, () => document.querySelector('[data-testid=why]')?.textContent.includes('a fake'));
     // It is written down, and why.
     await awaitDeed(page, 'a fake');
-    await page.reload();
+    await openTab(page, 'audit');
     await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`);
     await b.shot(page, `staff-deeds-${lang}-${width}`, { fullPage: true });
     await retry(page, `staff-work-${lang}-${width}`);
@@ -165,20 +167,21 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
       page.waitForResponse((answer) => answer.ok() && answer.request().method() !== 'GET' && /\/(chat\/orders|bidders\/[^/]+)$/.test(answer.url())),
       b.press(page, selector, key),
     ]);
-    const menu = (name) => `summary[aria-label*="${name}"]`;
-    await b.press(page, menu('Eve'));
-    await order(`${menu('Eve')} ~ [data-order=delete]`);
+    const onLine = async (name, action) => {
+      await b.press(page, `.line-menu[aria-label*="${name}"]`);
+      await order(`dialog [data-order=${action}]`);
+      await page.waitForSelector('dialog', { state: 'detached' });
+    };
+    await onLine('Eve', 'delete');
     await act.chatHas([sora, eve, mia], 'Buy at my shop', false);
-    await b.press(page, menu('Sora'));
-    await order(`${menu('Sora')} ~ [data-order=pin]`);
+    await onLine('Sora', 'pin');
     await eve.page.waitForSelector(b.at('pinned'));
     await act.say(eve, 'Again: my shop');
-    await b.press(page, menu('Eve'));
-    await order(`${menu('Eve')} ~ [data-order=quiet]`);
+    await onLine('Eve', 'quiet');
     await act.say(eve, 'Does anybody read this?');
     await eve.page.waitForSelector(b.at('notice'));
 
-    await b.press(page, '.keeper summary');
+    await b.press(page, b.at('chat-settings'));
     for (const [kind, text] of [['word', '짝퉁'], ['announce', 'Be kind to each other']]) {
       await b.reach(page, '#keeper-text');
       await page.keyboard.type(text);
@@ -187,19 +190,21 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     await Promise.all([eve, sora].map((one) => one.page.waitForSelector('.chat li.loud')));
     await order('#pace', 'ArrowDown');
     await eve.page.waitForSelector(b.at('slow'));
+    await page.keyboard.press('Escape');
 
     // Shut out, she is so in the page that she has open, and at once.
-    await order(`${menu('Eve')} ~ [data-order=bar]`);
+    await onLine('Eve', 'bar');
     await act.tap(eve);
     await eve.page.waitForSelector(`${b.at('bid-status')} .refused`);
-    assert.match(await eve.page.textContent(b.at('bid-status')), /can’t take part/);
+    assert.match(await eve.page.textContent(b.at('bid-status')), /banned from this auction/);
     const barred = `${b.at('bidders')} [data-standing=barred]`;
+    if (width < 1100) await b.press(page, b.at('open-details'));
     await page.waitForSelector(barred);
     await b.fits(page);
     await b.shot(page, `moderator-${lang}-${width}`, { fullPage: true });
     await order(`${barred} .link`);
     await act.tap(eve);
-    await eve.page.waitForSelector(`${b.at('bid-status')} .accepted`);
+    await eve.page.waitForSelector(`${b.at('bid-status')} .accepted`, { state: 'attached' });
     assert.equal(eve.loads(), 1, 'nobody had to reload');
     for (const { errors, context } of people) {
       assert.deepEqual(errors, []);

@@ -125,7 +125,7 @@ test('the home page makes no request per card, and works with a node that lacks 
   };
   await visit();
   await page.waitForResponse('**/api/v1/home');
-  assert.deepEqual([new Set(traffic.requests), traffic.sockets], [new Set(['/api/v1/home']), 0]);
+  assert.deepEqual([new Set(traffic.requests), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
   await page.route('**/api/v1/home', (route) => route.fulfill({ status: 404, json: { code: 'no_such_path', title: '', status: 404 } }));
   await visit();
   assert.deepEqual(errors, []);

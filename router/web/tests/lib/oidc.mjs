@@ -1,8 +1,16 @@
 // A real identity provider for a test, as `.ci/services/oidc` starts it: `env` has a node's settings to sign people in by it.
+import { createHash } from 'node:crypto';
 import { after, afterEach, before } from 'node:test';
 import * as b from './browser.mjs';
 import { isMock, startCluster } from './cluster.mjs';
 import { startService } from './service.mjs';
+
+/** The account number of whom the provider knows by `name` (router/src/auth/login/mod.rs: `VerifiedIdentity::id`). */
+export function accountOf(issuer, name) {
+  const length = Buffer.alloc(8);
+  length.writeBigUInt64LE(BigInt(Buffer.byteLength(issuer)));
+  return `m-${createHash('sha256').update(length).update(issuer).update(name).digest('hex').slice(0, 32)}`;
+}
 
 export function startProvider() {
   const { says, stop } = startService('oidc');
@@ -17,8 +25,16 @@ export function startProvider() {
   };
 }
 
+/** Brings the providers' buttons on screen. A room has them in its sign-in dialog. */
+export async function offerProviders(page) {
+  await page.waitForSelector(`${b.at('way-oidc')}, ${b.at('room-signin')}`);
+  if (!(await page.$(`${b.at('way-oidc')}, dialog[open]`))) await page.locator(b.at('room-signin')).first().click();
+  await page.waitForSelector(b.at('way-oidc'));
+}
+
 /** By the provider's own form, as a person does. */
 export async function signInAs(page, name) {
+  await offerProviders(page);
   await page.click(b.at('way-oidc'));
   await page.fill('input[name=login]', name);
   await page.click('form:has(input) button');

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { seenOf } from '../home';
+import { formatClock, seenOf } from '../home';
 import type { AuctionCard } from '../types';
 
 const card: AuctionCard = { id: 'lot', title: 'Cup', seller: 'sue', phase: 'live', currency: 'KRW', start_price: 5, price: 5, bids: 0, has_video: false };
@@ -14,3 +14,5 @@ it.each([
 it('says that a card has no cover, so that none is requested', () => {
   expect(seenOf([card], 0, [])[0]?.auction).toMatchObject({ cover: null, ends_at: null });
 });
+
+it.each([[1, '0:01'], [45_000, '0:45'], [59_001, '1:00'], [3_723_000, '1:02:03']])('shows %i ms as %s', (ms, text) => expect(formatClock(ms)).toBe(text));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { hasLost, isSecondChance } from '../order';
+import { hasLost, isSecondChance, milestones } from '../order';
 import type { Order } from '../types';
 
 it.each<[string, Partial<Order> | null | undefined, boolean, boolean]>([
@@ -15,4 +15,14 @@ it.each<[string, Partial<Order> | null | undefined, boolean, boolean]>([
 ])('%s', (_, order, lost, chance) => {
   expect(hasLost(order as Order, 'me')).toBe(lost);
   expect(isSecondChance(order as Order, 'me')).toBe(chance);
+});
+
+it.each([
+  [{ status: 'payment_reported' }, ['won']],
+  [{ status: 'shipped', paid_ms: 2, shipped_ms: 3 }, ['won', 'paid', 'shipped']],
+  [{ status: 'delivered' }, ['won', 'paid', 'shipped', 'delivered']],
+  [{ status: 'canceled' }, ['won', 'canceled']],
+  [{ status: 'canceled', paid_ms: 2 }, ['won', 'paid', 'canceled']],
+] as const)('the timeline of %o has reached %o', (order, reached) => {
+  expect(milestones({ created_ms: 1, ...order }).filter(({ isDone }) => isDone).map(({ name }) => name)).toEqual(reached);
 });

@@ -1,0 +1,195 @@
+// The site around the room, with direct payments: a guest's wins from checkout to delivery, following a seller, and reports.
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { test } from 'node:test';
+import * as b from './lib/browser.mjs';
+import { isMock } from './lib/cluster.mjs';
+import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
+import { ADDRESS, awaitStatus, checkOut, step } from './lib/orders.mjs';
+import * as act from './lib/people.mjs';
+
+const stage = stageWithProvider('shop', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
+  RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga'),
+  RUSHROOM_PAYMENTS_PROVIDER: 'direct',
+  RUSHROOM_SITE_TERMS_URL: 'https://shop.example/terms',
+  RUSHROOM_SITE_CONTACT_URL: 'mailto:help@shop.example',
+}));
+const options = { timeout: 120_000, skip: isMock };
+const PHONE = { lang: 'ko', width: 390, height: 844 };
+const url = (path) => stage.cluster.base(act.node(stage.cluster, 1)) + path;
+
+async function member(name, how) {
+  const who = await b.person(stage.chrome, how);
+  await who.page.goto(url('/me'));
+  await signInAs(who.page, name);
+  return { ...who, id: await who.page.textContent(b.at('me-id')) };
+}
+
+async function post({ page }, path, body = {}) {
+  const token = await page.evaluate(() => JSON.parse(localStorage.getItem('rushroom.account') ?? localStorage.getItem('rushroom.session.bidder')).token);
+  const headers = { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json', 'Idempotency-Key': randomUUID() };
+  return stage.cluster.api(act.node(stage.cluster, 1), `/api/v1${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
+}
+
+async function createShow(seller, title, lotTitles) {
+  const show = await post(seller, '/shows', { title });
+  const lots = [];
+  for (const lotTitle of lotTitles) {
+    const lot = await post(seller, '/auctions', { title: lotTitle, currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000, guests: true });
+    await post(seller, `/shows/${show.id}/lots`, { auction: lot.id });
+    lots.push(lot.id);
+  }
+  return { id: show.id, lots };
+}
+
+const awaitTotal = (page, minor) => page.waitForSelector(`${b.at('total')}[data-minor="${minor}"]`);
+
+async function look(page, name) {
+  await b.fits(page);
+  await b.shot(page, `shop-${name}`, { fullPage: true });
+}
+
+async function leave(...people) {
+  for (const { errors, context } of people) {
+    assert.deepEqual(errors, []);
+    await context.close();
+  }
+}
+
+async function saveSettings({ page }) {
+  await page.goto(url('/sales?tab=settings'));
+  await page.selectOption('select[name=currency]', 'KRW');
+  await page.fill('input[name=fee]', 'a lot');
+  await page.fill('input[name=additional_fee]', '500');
+  await page.fill('#payment-instructions', 'Test Bank 123-456\n<b>Sora</b>');
+  await page.press('input[name=fee]', 'Enter');
+  await page.waitForSelector('input[name=fee][aria-invalid=true]');
+  await look(page, 'settings');
+  await page.fill('input[name=fee]', '3,000');
+  await page.press('input[name=fee]', 'Enter');
+  await page.waitForSelector(b.at('toast'));
+}
+
+test('a guest combines two wins, keeps them at sign-in, and the order is paid, shipped and delivered', options, async () => {
+  const [seller, buyer] = await Promise.all([member('sora'), b.person(stage.chrome, PHONE)]);
+  const { page } = buyer;
+  await saveSettings(seller);
+  const show = await createShow(seller, 'Teaware', ['Teapot', '=1+1 cups']);
+  await page.goto(url('/'));
+  await page.click(b.at('sign-in'));
+  await b.signIn(page, 'bidder', '민지');
+  await page.waitForSelector(b.at('account-menu'));
+  for (const [index, lot] of show.lots.entries()) {
+    await post(seller, `/shows/${show.id}/next`, { after: show.lots[index - 1] ?? null });
+    await post(buyer, `/auctions/${lot}/bids`, { amount: 20_000 });
+  }
+
+  await page.goto(url(`/checkout/${show.lots[0]}`));
+  await awaitTotal(page, 43_500);
+  await page.click('#combine');
+  await awaitTotal(page, 23_000);
+  await page.click('#combine');
+  await awaitTotal(page, 43_500);
+  await page.click(`${b.at('checkout')} button[type=submit]`);
+  await page.waitForSelector('#address-name[aria-invalid=true]:focus');
+  // Only the server knows the format of a postal code.
+  for (const [field, value] of Object.entries({ ...ADDRESS, postal_code: '12' })) await page.fill(`#address-${field}`, value);
+  await page.click(`${b.at('checkout')} button[type=submit]`);
+  await page.waitForSelector('#address-postal_code[aria-invalid=true]:focus');
+  await look(page, 'checkout');
+  await checkOut(page);
+  await awaitStatus(page, 'awaiting_payment');
+  assert.equal(await page.textContent(b.at('instructions')), 'Test Bank 123-456\n<b>Sora</b>');
+  await look(page, 'pay');
+
+  await page.click(`${b.at('account-menu')} summary`);
+  await page.click(b.at('sign-out'));
+  await page.waitForSelector(`[role=alertdialog] ${b.at('way-oidc')}`);
+  await b.shot(page, 'shop-sign-out');
+  await signInAs(page, 'minji');
+  await page.waitForSelector(`${b.at('account-menu')}[data-user^="m-"]`);
+  await awaitStatus(page, 'awaiting_payment');
+  assert.equal(await page.evaluate(() => localStorage.getItem('rushroom.session.bidder')), null);
+
+  await page.fill('input[name=note]', '김민지');
+  await step(page, 'report_payment');
+  await seller.page.goto(url('/sales'));
+  await seller.page.click(`[data-order="${show.lots[1]}"][data-status=payment_reported] a`);
+  assert.equal(await seller.page.textContent(b.at('payment-note')), '김민지');
+  assert.equal(await seller.page.locator('[data-milestone=paid].done, [data-action=ship]').count(), 0, 'a reported payment is not a payment');
+  await look(seller.page, 'confirm');
+  await step(seller.page, 'reject_payment');
+  await awaitStatus(page, 'awaiting_payment');
+  await step(page, 'report_payment');
+  await step(seller.page, 'confirm_payment');
+  assert.match(await seller.page.textContent(b.at('address')), /김민지.*010-1234-5678.*04524.*세종대로 110/);
+  await step(seller.page, 'ship');
+  assert.match(await page.textContent(b.at('tracking')), /CJ대한통운6889-1234-5678/);
+  await look(page, 'shipped');
+  await step(page, 'confirm_delivery');
+
+  await page.click('.main-nav a[href="/purchases"]');
+  for (const lot of show.lots) await page.waitForSelector(`[data-order="${lot}"][data-status=delivered]`);
+  await look(page, 'purchases');
+  await seller.page.click('.main-nav a[href="/sales"]');
+  const [download] = await Promise.all([seller.page.waitForEvent('download'), seller.page.click(b.at('export-sales'))]);
+  const csv = await readFile(await download.path(), 'utf8');
+  assert.match(csv, /Teapot.*세종대로 110/);
+  assert.match(csv, /'=1\+1 cups/);
+
+  const [stranger, operator] = await Promise.all([member('eve'), member('olga')]);
+  await stranger.page.goto(url(`/orders/${show.lots[0]}`));
+  await stranger.page.getByText('Order not found').waitFor();
+  await operator.page.goto(url('/staff?tab=orders'));
+  const row = operator.page.locator(`[data-sold="${show.lots[0]}"][data-status=delivered]`);
+  assert.match(await row.textContent(), /Teapot.*Sora.*(민지|Minji)/);
+  await look(operator.page, 'staff-orders');
+  await row.locator('[data-verb=manage]').click();
+  await operator.page.waitForSelector(`${b.at('order-page')}[data-role=operator]`);
+  await leave(seller, buyer, stranger, operator);
+});
+
+test('a follower is told when the seller goes live, and a report reaches the staff', options, async () => {
+  const [seller, fan, operator] = await Promise.all([member('narae'), member('finn'), member('olga', PHONE)]);
+  const { page } = fan;
+  const show = await createShow(seller, 'Friday lamps', ['Lamp']);
+  await fan.context.grantPermissions(['clipboard-read', 'clipboard-write']);
+  await page.goto(url(`/u/${seller.id}`));
+  await page.click(b.at('follow'));
+  await page.waitForSelector(`${b.at('followers')}:text-is("1 follower")`);
+  await page.click(b.at('share'));
+  await page.waitForSelector(b.at('toast'));
+  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), url(`/u/${seller.id}`));
+  const links = await page.$$eval('footer [data-site]', (all) => all.map((link) => link.href));
+  assert.deepEqual(links, ['https://shop.example/terms', 'mailto:help@shop.example']);
+
+  await page.click(b.at('report-user'));
+  await page.check('input[value=fraud]');
+  await page.fill(`${b.at('report')} textarea`, 'Asks for <cash>');
+  await b.shot(page, 'shop-report');
+  await page.click(`${b.at('report')} button[type=submit]`);
+  await page.waitForSelector(b.at('report'), { state: 'detached' });
+
+  await page.click('a.brand');
+  await post(seller, `/shows/${show.id}/next`, { after: null });
+  assert.equal(await page.textContent(`.notice-live a[href="/s/${show.id}"]`), 'Narae is live: Friday lamps');
+  await page.waitForSelector(`main a[href="/s/${show.id}"]`);
+  assert.equal(await page.locator(`main a[href="/a/${show.lots[0]}"]`).count(), 0, 'the running lot has no card of its own');
+  await look(page, 'home');
+
+  const staff = operator.page;
+  const reported = `[data-case="${seller.id}"]`;
+  await staff.goto(url('/staff'));
+  assert.match(await staff.textContent(reported), /Narae.*사기 의심.*Finn.*Asks for <cash>/);
+  await look(staff, 'reports');
+  await staff.click(`${reported} [data-verb=dismiss]`);
+  await staff.waitForSelector(reported, { state: 'detached' });
+  await staff.click('[data-filter=closed]');
+  await staff.waitForSelector(reported);
+  await staff.click('[data-list=users]');
+  await staff.fill('#staff-who', 'nara');
+  await staff.press('#staff-who', 'Enter');
+  await staff.waitForSelector(`[data-person="${seller.id}"]`);
+  await leave(seller, fan, operator);
+});
