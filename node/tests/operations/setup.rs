@@ -85,7 +85,7 @@ fn a_refused_init_names_the_cause_and_writes_nothing() {
         ("192.0.2.1,192.0.2.1", "already in the cluster"),
         ("a=192.0.2.1,b=192.0.2.1", "same address"),
         ("a=127.0.1.1,b=192.0.2.2", "could not reach each other"),
-        ("127.0.0.1,127.0.0.2", "must contain {host}"),
+        ("127.0.0.1,127.0.0.2 --data-dir /data", "must contain {host}"),
         ("../a=192.0.2.1", "expected an IP address"),
         ("192.0.2.1:443", "without a port"),
         ("0.0.0.0", "not the address of a host"),
@@ -107,11 +107,10 @@ fn a_refused_init_names_the_cause_and_writes_nothing() {
 #[test]
 fn generated_hosts_start_and_the_doctor_finds_their_faults() {
     let temporary = tempfile::tempdir().unwrap();
-    let (dir, root) = (temporary.path(), temporary.path().display());
+    let dir = temporary.path();
     // The ports are fixed, so each run takes its own loopback addresses.
     let net = format!("127.{}.{}", rand::random_range(1..255), rand::random_range(0..255));
-    let dirs = format!("--dir c --config-dir {root}/c/hosts/{{host}} --data-dir {root}/{{host}}");
-    let init = format!("cluster init --hosts a={net}.1 --port 8443 --shards 1 --set chat.banned_words=\"\\ {dirs}");
+    let init = format!("cluster init --hosts a={net}.1 --shards 1 --set chat.banned_words=\"\\ --dir c");
     expect(dir, &init, true, "8443/tcp");
     expect(
         dir,

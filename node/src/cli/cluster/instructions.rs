@@ -24,7 +24,8 @@ pub(super) fn after_init(dir: &Path, inventory: &Inventory, warnings: &[String])
         .get("auth.url")
         .cloned()
         .unwrap_or_else(|| inventory.url(first));
-    let _ = writeln!(out, "4. Open {url}. The operator console is at {url}/cluster.\n");
+    let _ = writeln!(out, "4. Open {url}. To sign in to the operator console at {url}/cluster, create a token:\n\n    \
+         rushroom admin token create console --scope cluster:write,audit:read --expires-in 12h\n");
     if inventory.https == Https::ClusterCa {
         let _ = writeln!(
             out,
@@ -85,7 +86,7 @@ fn host_steps(dir: &Path, inventory: &Inventory, hosts: &[Host]) -> String {
     let Some(first) = hosts.first() else { return out };
     let _ = write!(out, "\n1. Open these ports:\n\n{}\n", ports(inventory, first));
     if inventory.config_dir != CONFIG_DIR {
-        out += "2. Put each host's files in its configuration directory, then check and start it:\n\n";
+        out += "2. With each host's files in its configuration directory, check and start it:\n\n";
         for host in hosts {
             let config = shell_word(&Path::new(&inventory.config_dir(host)).join("rushroom.toml"));
             let _ = writeln!(

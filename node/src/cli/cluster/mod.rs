@@ -63,7 +63,7 @@ pub(super) struct InitArgs {
     /// Serve plain HTTP, for a load balancer that terminates TLS.
     #[arg(long, conflicts_with = "https_cert")]
     plain_http: bool,
-    /// The port for browsers. The default is 443, or 8080 with --plain-http.
+    /// The port for browsers. The default is 443, 8443 for loopback hosts, and 8080 with --plain-http.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
     /// The name of the first operator, who gets a certificate for `rushroom admin`.
@@ -72,12 +72,13 @@ pub(super) struct InitArgs {
     /// Validity period of the certificates, in days.
     #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
-    /// Where a host keeps its files. {host} stands for its name.
-    #[arg(long, value_name = "DIR", default_value = inventory::CONFIG_DIR)]
-    config_dir: String,
-    /// Where a host keeps its data. {host} stands for its name.
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/rushroom")]
-    data_dir: String,
+    /// Where a host keeps its files; {host} stands for its name. The default is /etc/rushroom, and hosts/{host} in --dir
+    /// for loopback hosts.
+    #[arg(long, value_name = "DIR")]
+    config_dir: Option<String>,
+    /// Where a host keeps its data. The default is /var/lib/rushroom, and data/{host} in --dir for loopback hosts.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<String>,
     /// A setting for all hosts, as in `--set redis.url=redis://cache:6379`. Repeatable.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
@@ -128,23 +129,35 @@ fn init(args: &InitArgs) -> Result<String> {
         let opened = HttpsCertificate::open(cert, key).and_then(|pair| pair.check_expiry());
         opened.context("reading --https-cert and --https-key")?;
     }
+    let mut hosts = Vec::new();
+    for (index, spec) in args.hosts.iter().enumerate() {
+        hosts.push(spec.resolve(index as u64 + 1, args.zones.get(index).cloned(), &args.region)?);
+    }
+    // Loopback hosts are a trial on this machine, which should need neither root nor copying.
+    let is_local = hosts.iter().all(|host| host.ip.is_loopback());
+    let (config_dir, data_dir, https_port) = if is_local {
+        let dir = std::path::absolute(dir)?.components().collect::<PathBuf>();
+        let dir = dir.display();
+        (format!("{dir}/hosts/{{host}}"), format!("{dir}/data/{{host}}"), 8443)
+    } else {
+        (inventory::CONFIG_DIR.to_owned(), "/var/lib/rushroom".to_owned(), 443)
+    };
     let (https, default_port) = match own_certificate {
-        Some(_) => (Https::Provided, 443),
+        Some(_) => (Https::Provided, https_port),
         None if args.plain_http => (Https::Off, 8080),
-        None => (Https::ClusterCa, 443),
+        None => (Https::ClusterCa, https_port),
     };
     let mut inventory = Inventory {
         operator: args.operator.clone(),
         days: args.days,
         https,
         port: args.port.unwrap_or(default_port),
-        config_dir: args.config_dir.clone(),
-        data_dir: args.data_dir.clone(),
+        config_dir: args.config_dir.clone().unwrap_or(config_dir),
+        data_dir: args.data_dir.clone().unwrap_or(data_dir),
         settings: shared_settings(args)?,
         hosts: Vec::new(),
     };
-    for (index, spec) in args.hosts.iter().enumerate() {
-        let mut host = spec.resolve(index as u64 + 1, args.zones.get(index).cloned(), &args.region)?;
+    for mut host in hosts {
         host.is_initial_member = true;
         inventory.add(host)?;
     }
