@@ -20,7 +20,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, Registry};
 
 /// The crates whose spans are traced.
-const TRACED_CRATES: &[&str] = &["rushroom", "node", "raft_store", "router", "sfu", "client"];
+const TRACED_CRATES: &[&str] = &["rushroom", "raft_store", "router", "sfu", "client"];
 
 /// Owns the trace exporter, which must be flushed at exit.
 pub(crate) struct Telemetry {

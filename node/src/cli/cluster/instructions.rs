@@ -24,8 +24,11 @@ pub(super) fn after_init(dir: &Path, inventory: &Inventory, warnings: &[String])
         .get("auth.url")
         .cloned()
         .unwrap_or_else(|| inventory.url(first));
-    let _ = writeln!(out, "4. Open {url}. To sign in to the operator console at {url}/cluster, create a token:\n\n    \
-         rushroom admin token create console --scope cluster:write,audit:read --expires-in 12h\n");
+    let _ = writeln!(
+        out,
+        "4. Open {url}. To sign in to the operator console at {url}/cluster, create a token:\n\n    \
+         rushroom admin token create console --scope cluster:write,audit:read --expires-in 12h\n"
+    );
     if inventory.https == Https::ClusterCa {
         let _ = writeln!(
             out,
