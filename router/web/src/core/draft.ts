@@ -65,7 +65,7 @@ type Amounts = Pick<Form, 'currency' | 'start' | 'step' | 'ladder' | 'reserve' |
 
 /** The amounts that a form starts with. They are never carried over from another currency. */
 export function defaultAmounts(currency: string): Amounts {
-  const [start, step] = currency === 'KRW' ? ['10000', '1000'] : ['10.00', '1.00'];
+  const [start, step] = currency === 'KRW' ? ['10,000', '1,000'] : ['10.00', '1.00'];
   return { currency, start, step, ladder: [], reserve: '', buyNow: '' };
 }
 

@@ -2,8 +2,9 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { type Body, checkForm, nextLotForm, TITLE_MAX, type Wrong } from '../../core/draft';
+import { parseMoney } from '../../core/money';
 import type { Show } from '../../core/show';
-import { t } from '../../i18n';
+import { money, t } from '../../i18n';
 import { createAuction, deleteAuction, listAuctions } from '../../net/api';
 import { addLot, listOwnShows } from '../../net/studio';
 import { useAction } from '../../state/action';
@@ -58,6 +59,7 @@ interface QuickFormProps { draft: ListingDraft; media: VNode; onSubmit: (body: B
 
 function QuickForm({ draft: { form, setForm }, media, onSubmit, onHiddenError }: QuickFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
+  const step = parseMoney(form.step, form.currency);
   const action = useAction();
   const submit = (event: Event) => {
     event.preventDefault();
@@ -76,6 +78,7 @@ function QuickForm({ draft: { form, setForm }, media, onSubmit, onHiddenError }:
         <AmountField name="start" label="studio.field.start" error={wrong.start && 'studio.err.price'} currency={form.currency} value={form.start} onInput={(start) => setForm({ ...form, start })} />
         <DurationField name="duration" value={form.durationMs} onChange={(durationMs) => setForm({ ...form, durationMs })} />
       </div>
+      <p class="hint">{t('studio.add.inherited', { format: t(`studio.preset.${form.preset}`), step: step.ok ? money(step.minor, form.currency) : form.step })}</p>
       {media}
       <ErrorBanner text={action.error} />
       <button type="submit" class="button big" disabled={action.isBusy}>{t('studio.add.submit')}</button>

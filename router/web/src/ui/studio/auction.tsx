@@ -4,17 +4,18 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import type { Auction } from '../../core/types';
 import { locale, t, when } from '../../i18n';
-import { command, deleteAuction, schedule } from '../../net/api';
+import { command, deleteAuction, listGoods, schedule } from '../../net/api';
 import { showOfLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
+import { useLooks } from '../../state/looks';
 import { go, navigate } from '../../state/navigation';
 import { Room } from '../../state/room';
 import { uploads } from '../../state/uploads';
 import { Bidders, useRequestCount } from '../admission';
 import { Again } from '../again';
-import { Cover } from '../cover';
+import { Cover, coverOf } from '../cover';
 import { Calendar, Edit, Gavel } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
 import { BidLog } from '../log';
@@ -28,6 +29,7 @@ import { MediaEditor } from './media';
 
 /** The receipt's video clip runs for 3 s past the close. */
 const STOP_AFTER_CLOSE_MS = 5_000;
+const COVER_POLL_MS = 3_000;
 
 /** A lot is run from its show's studio until the show ends. */
 function useShowRedirect(id: string): void {
@@ -56,7 +58,7 @@ export function AuctionStudio({ id }: { id: string }): VNode {
   if (room.me.value?.id !== auction.seller) return <NotYours />;
   const { phase, title } = auction;
   const isPrivate = phase === 'draft';
-  const audience = t(isPrivate ? 'studio.audience.draft' : isOver ? 'studio.audience.closed' : 'studio.audience.public');
+  const audience = t(isPrivate ? 'studio.audience.draft' : isOver ? 'studio.audience.closed' : auction.stream ? 'studio.audience.public' : 'studio.audience.noVideo');
   const hasUploadError = uploads.value.some(({ owner, problem }) => owner === id && problem);
   return (
     <StudioFrame room={room} title={title} publicPath={isPrivate ? undefined : href({ page: 'room', id })} isBroadcasting={!isOver && isPublishing(broadcaster.onAir.value)}
@@ -92,6 +94,7 @@ function BeforeStart({ room, auction, broadcaster }: { room: Room; auction: Auct
   const [dialog, setDialog] = useState<'edit' | 'schedule' | 'delete' | undefined>(undefined);
   const action = useAction();
   const { id, start_at_ms: startAtMs } = auction;
+  const [media = []] = useLooks(COVER_POLL_MS, (signal) => listGoods(id, 'seller', signal), [id]);
   const close = () => setDialog(undefined);
   const remove = async () => {
     close();
@@ -102,7 +105,7 @@ function BeforeStart({ room, auction, broadcaster }: { room: Room; auction: Auct
   return (
     <>
       <div class="desk-next">
-        <UpcomingLot lot={auction} label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })} cover={<Cover id={id} draft />} />
+        <UpcomingLot lot={auction} label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })} cover={<Cover id={id} known={coverOf(media) ?? null} />} />
         <button type="button" class="button big" disabled={action.isBusy} data-testid="start" onClick={() => action.run(() => command(id, 'start'))}><Gavel />{t('studio.start')}</button>
       </div>
       <ErrorBanner text={action.error} />

@@ -72,7 +72,7 @@ export function CameraStage(props: CameraProps): VNode {
       <video ref={video} autoPlay playsInline muted aria-label={t('studio.air')} />
       <div class="camera-notes">
         <StreamStatus broadcaster={broadcaster} isExternal={isExternal} isPrivate={isPrivate} />
-        <p class="camera-note" data-testid="audience">{audience}</p>
+        {state !== 'preview' && <p class="camera-note" data-testid="audience">{audience}</p>}
         {stream && broadcaster.isMuted.value && <p class="camera-note alert" role="status">{t('studio.muted')}</p>}
         {isExternal && <EncoderWarnings id={id} />}
       </div>

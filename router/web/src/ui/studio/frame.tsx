@@ -83,7 +83,7 @@ export function StudioFrame({ room, title, publicPath, isBroadcasting, camera, p
           <List />{panel.title}{panel.count > 0 && <span class="count">{panel.count}</span>}
         </button>
       )}
-      <div class="console-chat"><Chat room={room} overlay={!isWide} /></div>
+      <div class="console-chat">{isWide && <h2 aria-hidden="true">{t('studio.chat')}</h2>}<Chat room={room} overlay={!isWide} /></div>
       {!isWide && isPanelOpen && <Sheet title={panel.title} class="console-sheet" onClose={() => setIsPanelOpen(false)}>{panel.content}</Sheet>}
       {isBroadcasting && <LeaveWarning />}
     </div>

@@ -47,11 +47,11 @@ export function ListingForm({ form, onChange, original, media, submitLabel, onSu
       <div class="listing-column">
         <fieldset class="form-section"><legend>{t('goods.title')}</legend>{media}</fieldset>
         <Details {...section} />
-        <Options {...section} />
+        <Pricing {...section} hasHiddenReserve={original?.reserve_met != null && original.reserve == null} />
       </div>
       <div class="listing-column">
-        <Pricing {...section} hasHiddenReserve={original?.reserve_met != null && original.reserve == null} />
         <Format {...section} />
+        <Options {...section} />
       </div>
       <div class="form-footer">
         <ErrorBanner text={action.error} />

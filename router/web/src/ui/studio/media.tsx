@@ -106,7 +106,7 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
         {items.map((item, index) => (
           <li key={item.id} data-good={item.id} data-work={item.work}>
             <Tile name={item.name} onRemove={() => action.run(() => dropGood(owner, item.id).then(setItems))} order={{ index, count: items.length, move: (by) => move(item.id, index + by) }}>
-              {item.shown && <Picture good={item} sizes="120px" label={item.name} />}
+              {item.shown && <Picture good={item} sizes="120px" label="" />}
               {(item.work === 'working' || item.work === 'waiting') && <progress value={item.done_ppm} max={1_000_000} aria-label={t('goods.working')} />}
               {(item.work === 'refused' || item.work === 'given_up') && <Warning />}
             </Tile>
