@@ -107,6 +107,8 @@ test('the delay that is shown is the delay since the picture was drawn', { timeo
   assert.ok(whole.filter((ms) => ms < LIVE_MS).length >= whole.length * SHARE, 'it is live');
   assert.ok(line.counts.lost > SAMPLES, 'the way led over the line');
 
+  await act.details(viewer);
+  await viewer.page.click(`${b.at('technical')} summary`);
   await viewer.page.click(b.at('delay-show'));
   await viewer.page.waitForSelector(b.at('delay'), { state: 'detached' });
   const end = viewer.page.locator(b.at('outcome'));

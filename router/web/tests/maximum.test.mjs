@@ -12,11 +12,7 @@ before(async () => { [chrome, cluster] = await Promise.all([b.launch(), startClu
 afterEach((t) => b.wreckage(t));
 after(async () => { await cluster?.stop(); await chrome?.close(); });
 
-async function upTo({ page }, amount) {
-  await page.check('#max');
-  await page.fill('#amount', String(amount));
-  await page.press('#amount', 'Enter');
-}
+const upTo = (bidder, amount) => act.custom(bidder, amount, { max: true });
 
 const leads = ({ page }) => page.waitForSelector(`${b.at('leader')}.you`);
 
@@ -48,9 +44,10 @@ test('the highest maximum leads, at one step above the next', { timeout: 120_000
   await act.everyoneSees(all, 86_000);
   await leads(cho);
   // Each reads of themselves in words of their own.
-  assert.match(await bob.page.textContent(b.at('log')), /You bid, and Ann.* answered with ₩31,000/);
-  assert.match(await ann.page.textContent(b.at('log')), /bid, and you answered with ₩31,000/);
-  assert.match(await cho.page.textContent(b.at('log')), /내가 ₩86,000\(으\)로 앞섬.*내 최대 금액을 올렸습니다/);
+  assert.match(await bob.page.textContent(b.at('log')), /Ann.*’s max bid outbid you at ₩31,000/);
+  assert.match(await ann.page.textContent(b.at('log')), /Your max bid outbid Bob.* at ₩31,000/);
+  await act.details(cho);
+  assert.match(await cho.page.textContent(b.at('log')), /내 자동 입찰이 86,000원으로 .*자동 입찰 한도를 올렸어요/);
   const told = await cluster.api(act.node(cluster, 2), `/api/v1/auctions/${auction.id}/events?after=0&limit=50`);
   assert.ok(!JSON.stringify(told).includes('90000'), 'no event tells a maximum that stands');
   for (const { errors } of [seller, ...all]) assert.deepEqual(errors, []);
@@ -63,7 +60,7 @@ test('a Korean bidder enters 만 with only a numeric keyboard', { timeout: 120_0
   await seller.page.click(b.at('start'));
   const cho = await b.person(chrome, { lang: 'ko', width: 320, height: 640 });
   await act.enter(cluster, cho, act.node(cluster, 1), auction, 'Cho');
-  await cho.page.uncheck('#max');
+  await cho.page.click(b.at('custom-bid'));
   await cho.page.fill('#amount', '3');
   await cho.page.click(b.at('ten-thousand'));
   // The field keeps the focus.
@@ -72,6 +69,7 @@ test('a Korean bidder enters 만 with only a numeric keyboard', { timeout: 120_0
   await b.fits(cho.page);
   await b.shot(cho.page, 'amount-ko-320');
   await cho.page.keyboard.press('Enter');
+  await cho.page.getByRole('alertdialog', { name: '35,000원으로 입찰할까요?' }).getByTestId('yes').click();
   await b.awaitPrice(cho.page, 35_000);
   await Promise.all([seller, cho].map(({ context }) => context.close()));
 });

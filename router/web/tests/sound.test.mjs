@@ -79,7 +79,7 @@ test('a clap is heard when it is seen', { timeout: 120_000, skip: !hasVideo }, a
     const viewer = await b.person(chrome);
     const wire = await through(viewer, ({ ssrc }, { pairs: [pictures] }) => (Object.values(pictures).includes(ssrc) ? 0 : late));
     await act.enter(cluster, viewer, act.node(cluster, 3), auction, 'Lea');
-    await viewer.page.getByRole('button', { name: 'Turn sound on' }).click();
+    await viewer.page.getByRole('button', { name: 'Unmute' }).click();
     await viewer.page.waitForFunction(() => document.querySelector('[data-testid=video]').videoWidth > 0);
     await viewer.page.evaluate(writeDownClaps);
     await viewer.page.waitForFunction((n) => Math.min(window.__seen.length, window.__heard.length) > n, CLAPS, { timeout: 60_000 });

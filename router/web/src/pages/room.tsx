@@ -13,7 +13,7 @@ import { Room } from '../state/room';
 import { coverOf } from '../ui/cover';
 import { OrderCard } from '../ui/order';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
-import { LotDock, studioPathOf } from '../ui/room/dock';
+import { LotDock } from '../ui/room/dock';
 import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { Player, ReplayButtons, SaleRecord, useRecordings, type Watched } from '../ui/room/replay';
 import { Celebration, Outcome } from '../ui/room/result';
@@ -71,7 +71,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
       <ReplayButtons found={found} watched={watched} onWatch={watch} />
       {showLink}
     </div>
-  ) : <LotDock room={room} auction={auction} cover={cover} studioPath={studioPathOf(auction.id, false)} onDetails={() => setPanel('details')} />;
+  ) : <LotDock room={room} auction={auction} cover={cover} studioPath={href({ page: 'studio', id: auction.id })} onDetails={() => setPanel('details')} />;
   const details = (
     <>
       <ItemDetails room={room} auction={auction}>{me !== auction.seller && <WatchStar id={auction.id} />}</ItemDetails>

@@ -1,6 +1,7 @@
 /** The room of a show: the lobby, lot after lot with the results between them, and the replay once it has ended. */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { href } from '../core/routes';
 import { lastClosed, listedLots, type Lot, type Show, upcoming, wonBy } from '../core/show';
 import { t, tn, when } from '../i18n';
 import { ShowRoom } from '../state/show';
@@ -8,7 +9,7 @@ import { announce } from '../ui/announce';
 import { coverOf } from '../ui/cover';
 import { Trophy } from '../ui/icons';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
-import { LotDock, SignInButton, studioPathOf } from '../ui/room/dock';
+import { LotDock, SignInButton } from '../ui/room/dock';
 import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { LotList, UpNext } from '../ui/room/lots';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
@@ -42,7 +43,7 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
     : <Video room={room} title={show.title} cover={current?.cover ?? show.cover} isUp={show.stream != null && !isEnded}>{show.phase === 'upcoming' && <Lobby show={show} />}</Video>;
   const dock = isEnded ? <Ended show={show} wins={wins} onLots={openLots}><ReplayButtons found={found} watched={watched} onWatch={watch} /></Ended>
     : lot && current && auction?.id === current.auction ? (
-      <LotDock key={lot.id} room={lot} auction={auction} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={studioPathOf(show.id, true)}
+      <LotDock key={lot.id} room={lot} auction={auction} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={href({ page: 'studioShow', id: show.id })}
         position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })} onDetails={() => setPanel('details')} />
     ) : <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} onLots={openLots} />;
   const details = (
@@ -85,7 +86,7 @@ function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undef
       {last && me !== undefined && last.winner === me && <CheckoutLink lot={last} newTab />}
       {next && <UpNext lot={next} isFirst={!last} onOpen={onLots} />}
       {me === undefined ? <SignInButton />
-        : me === show.seller ? <a class="button big soft" href={studioPathOf(show.id, true)}>{t('room.toStudio')}</a>
+        : me === show.seller ? <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>{t('room.toStudio')}</a>
           : <p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p>}
     </div>
   );

@@ -53,15 +53,11 @@ export class ShowRoom extends Channel {
   }
 
   #receiveShow(show: Show): void {
-    const isFirst = this.#isRejoining;
-    this.#isRejoining = false;
     // After a restore the version can go back, so the answer to a join always applies.
-    if (isFirst) this.#report(show);
+    if (this.#isRejoining) this.#report(show);
     else this.changed(show);
-    const lot = this.lot.peek();
-    if (show.current != null && show.current !== lot?.id) this.#follow(show.current);
-    // The edge resumes only a running lot, and this one closed while we were disconnected.
-    else if (isFirst && show.current == null && lot && !lot.isOver.peek()) this.#follow(undefined);
+    this.#isRejoining = false;
+    if (show.current != null && show.current !== this.lot.peek()?.id) this.#follow(show.current);
   }
 
   #report(show: Show): void {
@@ -71,9 +67,9 @@ export class ShowRoom extends Channel {
     this.#reported.value = show;
   }
 
-  #follow(id: string | undefined): void {
+  #follow(id: string): void {
     this.lot.peek()?.end();
-    this.lot.value = id === undefined ? undefined : new Room(id, this.hat, {
+    this.lot.value = new Room(id, this.hat, {
       meter: this.meter,
       rejoin: () => this.join(),
       announce: (lines) => (this.feed.value = feed.withLines(this.feed.peek(), lines)),

@@ -1,7 +1,7 @@
 /** The chat of an auction or show. It follows the newest message unless the reader has scrolled up. */
 import { Fragment, type VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { hue } from '../core/names';
+import { hue, nameTail } from '../core/names';
 import type { AuctionEvent, ChatLine } from '../core/types';
 import { money, reason, t, when } from '../i18n';
 import { pastChat } from '../net/api';
@@ -19,6 +19,8 @@ const FOLLOW_PX = 40;
 const REFUSAL_VISIBLE_MS = 8_000;
 /** Archive pages to skip through in search of a message that is not on screen yet. */
 const ARCHIVE_PAGES = 5;
+/** Over the video, the link to the archive appears only once it has scrolled out of sight. */
+const OVERLAY_ARCHIVE_LINES = 10;
 
 const lineKey = (line: { chat_epoch: number; cseq: number }): string => `${line.chat_epoch}/${line.cseq}`;
 
@@ -31,7 +33,12 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
   const [selected, select] = useState<ChatLine | undefined>(undefined);
   const canBan = me !== undefined && (me.id === room.seller.value || isModerator.value);
   const canModerate = canBan || (me !== undefined && house?.hosts.includes(me.id) === true);
-  const scrollToEnd = () => list.current?.scrollTo(0, list.current.scrollHeight);
+  const scrolledTo = useRef({ top: 0, height: 0 });
+  const scrollToEnd = () => {
+    if (!list.current) return;
+    list.current.scrollTop = list.current.scrollHeight;
+    scrolledTo.current = { top: list.current.scrollTop, height: list.current.clientHeight };
+  };
   useLayoutEffect(() => void (isFollowing && scrollToEnd()), [chat, outbox, isFollowing]);
   useLayoutEffect(() => {
     if (!isFollowing || !list.current) return undefined;
@@ -39,17 +46,17 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
     resizes.observe(list.current);
     return () => resizes.disconnect();
   }, [isFollowing]);
-  const scrolledTo = useRef(0);
   const onScroll = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement) => {
     if (scrollHeight - scrollTop - clientHeight < FOLLOW_PX) setFollowing(true);
-    else if (scrollTop < scrolledTo.current) setFollowing(false);
-    scrolledTo.current = scrollTop;
+    // A resize also moves the scroll position.
+    else if (scrollTop < scrolledTo.current.top && clientHeight === scrolledTo.current.height) setFollowing(false);
+    scrolledTo.current = { top: scrollTop, height: clientHeight };
   };
   return (
     <section class={overlay ? 'chat-panel overlay' : 'chat-panel'} aria-label={t('room.chat')}>
       {house?.pinned && <p class="chat-pinned" data-testid="pinned"><strong>{t('chat.pinned')}</strong> {house.pinned}</p>}
       <div class="chat" role="log" aria-live="off" aria-label={t('chat.messages')} tabIndex={0} ref={list} data-testid="chat" onScroll={(event) => onScroll(event.currentTarget)}>
-        <Archive room={room} onOpen={() => setFollowing(false)} />
+        <Archive room={room} minLines={overlay ? OVERLAY_ARCHIVE_LINES : 1} onOpen={() => setFollowing(false)} />
         <ol>
           {chat.length === 0 && outbox.length === 0 && !room.isOver.value && <li class="chat-note">{t('room.chatEmpty')}</li>}
           {chat.map((line) => (line.bid ? <BidLine key={`${line.id}/${line.cseq}`} bid={line.bid} currency={line.currency ?? ''} me={me?.id} /> : (
@@ -74,9 +81,11 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
 }
 
 function Message({ from, name, text, isSeller = false }: { from: string; name: string; text: string; isSeller?: boolean }): VNode {
+  // Guests may take any name, so theirs carry the same suffix as in the bid history.
+  const suffix = isSeller ? '' : nameTail(from);
   return (
     <>
-      <bdi class="who" style={{ '--hue': hue(from) }}>{name}</bdi>
+      <bdi class="who" style={{ '--hue': hue(from) }}>{name}{suffix && <small>·{suffix}</small>}</bdi>
       {isSeller && <span class="chat-host">{t('room.seller')}</span>}
       <bdi class="said">{text}</bdi>
     </>
@@ -131,7 +140,7 @@ function Composer({ room, canModerate, onSend }: { room: Channel; canModerate: b
 type ArchivedLine = Awaited<ReturnType<typeof pastChat>>['items'][number];
 
 /** Messages from before the live list, fetched from the archive a page at a time. */
-function Archive({ room, onOpen }: { room: Channel; onOpen: () => void }): VNode {
+function Archive({ room, minLines, onOpen }: { room: Channel; minLines: number; onOpen: () => void }): VNode {
   const [lines, setLines] = useState<ArchivedLine[]>([]);
   /** The next page's cursor, or `null` after the last page. */
   const [next, setNext] = useState<string | null | undefined>(undefined);
@@ -148,7 +157,7 @@ function Archive({ room, onOpen }: { room: Channel; onOpen: () => void }): VNode
       if (older.length > 0 || cursor === undefined) return;
     }
   };
-  const mayHaveMore = next !== null && (room.isOver.value || room.feed.value.chat.some((line) => !line.bid));
+  const mayHaveMore = next !== null && (room.isOver.value || room.feed.value.chat.filter((line) => !line.bid).length >= minLines);
   return (
     <div class="chat-archive">
       {mayHaveMore && <button type="button" class="link" data-testid="chat-earlier" onClick={() => void loadMore().catch(() => undefined)}>{t('chat.earlier')}</button>}

@@ -13,11 +13,12 @@ describe('money in', () => {
   it.each([
     ['12000', 'KRW', 12_000], ['12,000', 'KRW', 12_000], ['₩12,000', 'KRW', 12_000], ['12000원', 'KRW', 12_000], ['\\12,000', 'KRW', 12_000], ['krw 12000', 'KRW', 12_000], ['１２０００', 'KRW', 12_000],
     [' 7 ', 'KRW', 7], ['0012', 'KRW', 12], ['12.0', 'KRW', 12], ['12.5', 'USD', 1_250], ['$12.50', 'USD', 1_250], ['1,234.5', 'USD', 123_450],
+    ['US$17', 'USD', 1_700], ['us$ 17.50', 'USD', 1_750], ['\u200B12,000', 'KRW', 12_000], ['2만5천', 'KRW', 25_000],
     ['12,50', 'USD', 1_250], ['12.505', 'KWD', 12_505], ['12,5', 'USD', 1_250], ['1,234,567', 'KRW', 1_234_567], ['12.', 'USD', 1_200], ['0.01', 'USD', 1], ['1000000000000000', 'KRW', MAX_MINOR],
   ])('%s %s is %d', (text, currency, minor) => expect(parseMoney(text, currency)).toEqual({ ok: true, minor }));
 
   it.each([
-    ['', 'KRW', 'empty'], ['₩', 'KRW', 'empty'], ['abc', 'KRW', 'format'], ['50000원', 'USD', 'format'], ['₩500', 'USD', 'format'], ['$100', 'KRW', 'format'], ['5 USD', 'KRW', 'format'], ['-5', 'KRW', 'format'], ['1e5', 'KRW', 'format'], ['.5', 'USD', 'format'],
+    ['', 'KRW', 'empty'], ['₩', 'KRW', 'empty'], ['abc', 'KRW', 'format'], ['50000원', 'USD', 'format'], ['₩500', 'USD', 'format'], ['$100', 'KRW', 'format'], ['CA$17', 'USD', 'format'], ['5 USD', 'KRW', 'format'], ['-5', 'KRW', 'format'], ['1e5', 'KRW', 'format'], ['.5', 'USD', 'format'],
     ['1.2.3', 'USD', 'format'], ['12,50', 'KRW', 'format'], ['1,2345', 'USD', 'format'], ['1.234,50', 'USD', 'format'], ['10.000', 'KRW', 'precision'], ['12.5', 'KRW', 'precision'], ['12.505', 'USD', 'precision'],
     ['1000000000000001', 'KRW', 'too_big'], ['99999999999999999999999', 'KRW', 'too_big'],
   ])('%s %s is refused: %s', (text, currency, why) => expect(parseMoney(text, currency)).toEqual({ ok: false, why }));

@@ -25,6 +25,7 @@ export const room = {
   'room.reserve.met': 'Reserve met',
   'room.reserve.not': 'Reserve not met',
   'room.bidNow': 'Bid {amount}',
+  'room.yourBid': 'Your bid: {amount}',
   'room.bidCut': 'Cuts {time}',
   'room.custom': 'Custom',
   'room.customLabel': 'Custom bid',

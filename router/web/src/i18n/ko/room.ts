@@ -27,6 +27,7 @@ export const room: Record<keyof typeof english, string> = {
   'room.reserve.met': '최저 낙찰가 도달',
   'room.reserve.not': '최저 낙찰가 미달',
   'room.bidNow': '{amount} 입찰',
+  'room.yourBid': '내 입찰가 {amount}',
   'room.bidCut': '{time} 단축',
   'room.custom': '직접 입력',
   'room.customLabel': '입찰 금액 직접 입력',

@@ -94,7 +94,7 @@ function BidButton({ room, auction, state, onBid }: LotProps & { state: 'ready' 
   return (
     <button type="button" class="button bid-now" aria-disabled={state !== 'ready' || !isSteady} data-testid="bid-now" data-state={state} data-minor={least} onClick={tap}>
       {state === 'busy' && <span class="spinner" aria-hidden="true" />}
-      {state === 'leading' ? <><Check />{t('room.leader.you')}</> : (
+      {state === 'leading' ? <><Check /><span class="money">{t('room.yourBid', { amount: money(auction.price, auction.currency) })}</span></> : (
         <span class="bid-now-text">
           <span class="money">{t('room.bidNow', { amount: money(least, auction.currency) })}</span>
           {auction.rush && <CutPreview room={room} auction={auction} />}

@@ -1,7 +1,6 @@
 /** The dock of an auction that has not closed: the lot, its price and countdown, the user's standing, and the bid controls. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { href } from '../../core/routes';
 import type { Auction } from '../../core/types';
 import { money, reason, t, tn } from '../../i18n';
 import { openSignIn } from '../../state/chrome';
@@ -32,7 +31,7 @@ export function LotDock({ room, auction, cover, position, studioPath, onDetails 
   const { bids, currency, reserve_met: isReserveMet } = auction;
   const facts = [position, bids > 0 && tn('room.bids', bids), isReserveMet != null && t(isReserveMet ? 'room.reserve.met' : 'room.reserve.not')];
   return (
-    <div class="dock-lot" data-standing={room.standing.value.is}>
+    <div class="dock-lot" data-running={auction.phase === 'live'}>
       <button type="button" class="dock-item" onClick={onDetails}>
         <span class="thumb"><Cover id={auction.id} known={cover ?? null} /></span>
         <span class="dock-item-text">
@@ -47,6 +46,7 @@ export function LotDock({ room, auction, cover, position, studioPath, onDetails 
       <CountdownView room={room} />
       <Standing room={room} auction={auction} />
       <div class="dock-controls"><Controls room={room} auction={auction} studioPath={studioPath} /></div>
+      <p class="bid-status" role="status" data-testid="bid-status"><BidStatus room={room} currency={currency} /></p>
     </div>
   );
 }
@@ -61,8 +61,6 @@ function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'aucti
 
 export const SignInButton = (): VNode => <button type="button" class="button big" data-testid="room-signin" onClick={() => openSignIn()}>{t('room.signinToBid')}</button>;
 
-export const studioPathOf = (id: string, isShow: boolean): string => href(isShow ? { page: 'studioShow', id } : { page: 'studio', id });
-
 function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
   const { is, max } = room.standing.value;
   const { leader, currency } = auction;
@@ -74,7 +72,6 @@ function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
         <span class="truncate">{is === 'leading' ? t('room.leader.you') : is === 'outbid' ? t('room.outbid', { name }) : leader ? t('room.leader.other', { name }) : t('room.leader.none')}</span>
       </p>
       {max !== undefined && <p class="dock-max money" data-testid="maximum">{t('room.maxHeld', { amount: money(max, currency) })}</p>}
-      <p class="bid-status" role="status" data-testid="bid-status"><BidStatus room={room} currency={currency} /></p>
     </div>
   );
 }

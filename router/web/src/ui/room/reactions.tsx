@@ -46,7 +46,7 @@ export function Reactions({ room }: { room: Channel }): VNode {
     <div class="reactions" role="group" aria-label={t('feel.title')} data-testid="reactions" data-open={taps > 0}>
       {FEELINGS.map((kind) => (
         <button key={kind} type="button" class="rail-button" data-again data-feel={kind} onClick={() => react(kind)}>
-          <span class="rail-icon" aria-hidden="true">{EMOJI[kind]}</span><span class="quiet">{t(`feel.${kind}`)}</span><span class="money">{compact(felt?.[kind] ?? 0)}</span>
+          <span class="rail-icon" aria-hidden="true">{EMOJI[kind]}</span><span class="quiet">{t(`feel.${kind}`)}</span><span class="money">{felt?.[kind] ? compact(felt[kind]) : ''}</span>
         </button>
       ))}
       <div class="floaters" aria-hidden="true">

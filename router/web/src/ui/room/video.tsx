@@ -59,10 +59,10 @@ export function Video({ room, title, isUp, cover, children }: VideoProps): VNode
   };
   const isOver = room.isOver.value;
   const isPlaying = picture === 'playing' && !isOver;
-  const { frames } = watcher.stats.value;
+  const { frames, width, height } = watcher.stats.value;
   const status = isOver ? 'ended' : picture === 'playing' ? undefined : picture;
   return (
-    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit}>
+    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit} data-portrait={height > width}>
       {fit === 'whole' && <Glow video={video} isOn={isPlaying} />}
       {frames === 0 && cover && <img class="video-backdrop" src={cover} alt="" />}
       <video ref={video} autoPlay playsInline muted={isMuted} aria-label={t('video.label', { title })} data-testid="video" />
