@@ -24,6 +24,9 @@ const OPTIONAL: Record<string, string[]> = {
   'css.properties.backdrop-filter': ['src/styles/'],
   // The rule also sets the prefixed property.
   'css.properties.line-clamp': ['src/styles/'],
+  'css.properties.mask-image': ['src/styles/chat.css'],
+  // The selector has a rule of its own, and iPhones use their native player.
+  'css.selectors.fullscreen': ['src/styles/room.css'],
   // Touch screens have no cursor.
   'css.properties.cursor': ['src/styles/'],
 };

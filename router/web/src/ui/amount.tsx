@@ -10,9 +10,9 @@ interface AmountInputProps extends Pick<InputHTMLAttributes, 'id' | 'name' | 'pl
 }
 
 export function AmountInput({ value, currency, onValue, inputRef, ...rest }: AmountInputProps): VNode {
-  const edit = (input: HTMLInputElement, { data, inputType = '', isComposing }: InputEvent) => {
+  const edit = (input: HTMLInputElement, { data, inputType = '' }: InputEvent) => {
     // Changing the text would end an IME composition.
-    if (isComposing) return onValue(input.value);
+    if (inputType === 'insertCompositionText') return onValue(input.value);
     const isKeystroke = inputType.startsWith('delete') || /^[\d.]$/.test(data ?? '');
     const next = regroup({ before: value, text: input.value, caret: input.selectionStart ?? input.value.length, isKeystroke });
     if (next.text !== input.value) {

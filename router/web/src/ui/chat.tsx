@@ -33,6 +33,9 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
   const [selected, select] = useState<ChatLine | undefined>(undefined);
   const canBan = me !== undefined && (me.id === room.seller.value || isModerator.value);
   const canModerate = canBan || (me !== undefined && house?.hosts.includes(me.id) === true);
+  // The overlay has space for a few lines, and the dock already shows the price.
+  const newestBid = chat.findLast((line) => line.bid);
+  const lines = overlay ? chat.filter((line) => !line.bid || line === newestBid) : chat;
   const scrolledTo = useRef({ top: 0, height: 0 });
   const scrollToEnd = () => {
     if (!list.current) return;
@@ -59,7 +62,7 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
         <Archive room={room} minLines={overlay ? OVERLAY_ARCHIVE_LINES : 1} onOpen={() => setFollowing(false)} />
         <ol>
           {chat.length === 0 && outbox.length === 0 && !room.isOver.value && <li class="chat-note">{t('room.chatEmpty')}</li>}
-          {chat.map((line) => (line.bid ? <BidLine key={`${line.id}/${line.cseq}`} bid={line.bid} currency={line.currency ?? ''} me={me?.id} /> : (
+          {lines.map((line) => (line.bid ? <BidLine key={`${line.id}/${line.cseq}`} bid={line.bid} currency={line.currency ?? ''} me={me?.id} /> : (
             <Fragment key={lineKey(line)}>
               {chatBreaks.includes(lineKey(line)) && <li class="chat-note">{t('room.chatBreak')}</li>}
               <li class={line.loud ? 'loud' : ''}>

@@ -49,13 +49,13 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const bidNext = () => (buysNow(least) ? setUnconfirmed : place)({ amount: least, isMax: false });
   return (
     <div class="bid-form" data-custom={isCustomOpen}>
-      <CustomBid room={room} auction={auction} isOpen={isCustomOpen} isBusy={isBusy} text={text} onText={setText} onSubmit={submit} />
       <div class="bid-row">
         <button type="button" class="button soft custom-toggle" aria-expanded={isCustomOpen} data-testid="custom-bid" onClick={() => setCustomOpen(!isCustomOpen)}>
           {isCustomOpen ? <><Close /><span class="quiet">{t('ui.close')}</span></> : t(isLeading ? 'room.maxShort' : 'room.custom')}
         </button>
         <BidButton room={room} auction={auction} state={isBusy ? 'busy' : isLeading ? 'leading' : 'ready'} onBid={bidNext} />
       </div>
+      <CustomBid room={room} auction={auction} isOpen={isCustomOpen} isBusy={isBusy} text={text} onText={setText} onSubmit={submit} />
       {buyNow != null && (
         <button type="button" class="button outline buy-now" disabled={isBusy} data-testid="buy-now" onClick={() => setUnconfirmed({ amount: buyNow, isMax: false })}>
           {t('room.buyNow', { amount: money(buyNow, currency) })}
@@ -83,7 +83,8 @@ function ConfirmBid({ auction, offer, ...answers }: { auction: Auction; offer: O
 /** It uses `aria-disabled`, because a disabled button would lose the keyboard focus between bids. */
 function BidButton({ room, auction, state, onBid }: LotProps & { state: 'ready' | 'busy' | 'leading'; onBid: () => void }): VNode {
   const { least } = auction;
-  const [seenLeast, setSeenLeast] = useState(least);
+  // A button that has just appeared is unsteady too: the tap was aimed at what stood in its place.
+  const [seenLeast, setSeenLeast] = useState(-Infinity);
   // The timer is not cancelled by the next change, so `seenLeast` trails the price even while it keeps moving.
   useEffect(() => void window.setTimeout(() => setSeenLeast(least), REACTION_MS), [least]);
   const isSteady = least - seenLeast <= JUMP_INCREMENTS * increment(auction.increments, auction.price);

@@ -46,8 +46,8 @@ interface LayoutProps {
 
 export function RoomLayout({ room, title, seller, kind, state, stage, dock, details, lots, panel, onPanel, children }: LayoutProps): VNode {
   const frame = useRef<HTMLDivElement>(null);
-  const isPhone = useMediaQuery('(max-width: 720px) and (min-height: 361px), (max-width: 540px)');
-  const isWide = useMediaQuery('(min-width: 1100px)');
+  const isPhone = useMediaQuery('(max-width: 720px) and (min-height: 480px), (max-width: 540px)');
+  const isWide = useMediaQuery('(min-width: 1100px) and (min-height: 560px)');
   const [isReporting, setReporting] = useState(false);
   useImmersive();
   useTitle(title);
