@@ -143,6 +143,10 @@ impl CommandSubmitter {
     pub(crate) async fn submit(&self, mut command: Command) -> Result<Verdict, Problem> {
         let shard = self.routes.shard_of(&command.auction);
         self.prepare(shard, &mut command)?;
+        if matches!(command.action, Action::Start { .. } | Action::Schedule { .. }) {
+            // Boxed, so that it does not enlarge a bid's future.
+            Box::pin(self.webhooks.watch(&command.auction)).await?;
+        }
         let admission = bid_amount(&command.action).map(|_| self.admit(shard, &command));
         let _permit = match admission.transpose()? {
             None => None,
@@ -167,10 +171,6 @@ impl CommandSubmitter {
         if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
             return Err(problem.with_detail("this feature needs cluster version 4"));
-        }
-        if matches!(command.action, Action::Start { .. } | Action::Schedule { .. }) {
-            // Boxed, so that it does not enlarge a bid's future.
-            Box::pin(self.webhooks.watch(&command.auction)).await?;
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         command.first_sent = self.first_sent(shard, command);
