@@ -8,7 +8,7 @@ use crate::{
     account_store::AccountStore,
     http::problem::Problem,
     show_store::{Listing, Show},
-    social::{Social, notifications::notify_followers},
+    social::{Social, notify_followers},
     util::{ids::is_registered, time::wall_ms},
 };
 use api::ShowPhase;

@@ -15,7 +15,6 @@ use crate::{
     util::{frame_buffer::FrameBuffer, ids::is_show},
 };
 use auction::{AuctionId, FeedPosition, Id, Reason};
-use std::sync::Arc;
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
