@@ -240,12 +240,6 @@ export const studio = {
   'admission.is.barred': 'Banned',
 
   'goods.title': 'Photos and videos',
-  'goods.picture': 'Photo {n}',
-  'goods.film': 'Video {n}',
-  'goods.before': 'Previous',
-  'goods.next': 'Next',
-  'goods.close': 'Close',
-  'goods.cant': 'This video can’t be played in your browser.',
   'goods.cover': 'Cover',
   'goods.working': 'Processing…',
   'goods.sending': 'Uploading…',
