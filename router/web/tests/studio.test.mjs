@@ -91,15 +91,16 @@ test('on a phone, flipping and muting keep the session, and leaving asks first',
   const seller = await b.person(chrome, { width: 390, height: 844 });
   const { page } = seller;
   await watchPeers(seller);
+  await page.addInitScript('window.peers = () => window.__connections');
   await studio.createShow(cluster, seller, 'Camera');
   await page.click(b.at('preview'));
   await page.waitForSelector(`${b.at('air')}[data-air=preview]`);
-  assert.equal(await page.evaluate(() => window.__connections.length), 0, 'a preview sends nothing');
+  assert.equal(await page.evaluate(() => window.peers().length), 0, 'a preview sends nothing');
   await page.click(b.at('go-live'));
   await page.waitForSelector(`${b.at('console')}[data-show=live] [data-air=live]`);
   await studio.onOneScreen(page, ['.camera', '#chat-text', b.at('add-first'), b.at('flip'), b.at('mute')]);
   await page.evaluate(() => {
-    const [connection] = window.__connections;
+    const [connection] = window.peers();
     window.sent = (kind) => connection.getSenders().find(({ track }) => track.kind === kind).track;
     window.framesSent = async () => [...(await connection.getStats()).values()].reduce((sum, row) => sum + (row.framesSent ?? 0), 0);
     connection.addEventListener('negotiationneeded', () => { window.renegotiated = true; });
@@ -114,7 +115,7 @@ test('on a phone, flipping and muting keep the session, and leaving asks first',
   await page.selectOption('#device-audio', { index: 1 });
   await page.waitForFunction((label) => window.sent('audio').label !== label, microphone);
   await page.keyboard.press('Escape');
-  assert.deepEqual(await page.evaluate(() => [window.sent('audio').enabled, window.__connections.length, window.renegotiated]), [false, 1, undefined]);
+  assert.deepEqual(await page.evaluate(() => [window.sent('audio').enabled, window.peers().length, window.renegotiated]), [false, 1, undefined]);
 
   for (const leave of [() => page.click(b.at('back')), () => page.evaluate(() => history.back())]) {
     await leave();

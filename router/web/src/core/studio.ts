@@ -39,6 +39,5 @@ export function moveTo<T>(items: readonly T[], item: T, index: number): T[] {
 
 /** Applies an order that the server has not confirmed yet. As on the server, lots that it does not name follow the others. */
 export function inOrder<T extends Pick<Lot, 'auction'>>(lots: readonly T[], order: readonly string[]): T[] {
-  const rank = ({ auction }: T) => (order.includes(auction) ? order.indexOf(auction) : order.length);
-  return [...lots].sort((a, b) => rank(a) - rank(b));
+  return [...order.flatMap((id) => lots.filter(({ auction }) => auction === id)), ...lots.filter(({ auction }) => !order.includes(auction))];
 }

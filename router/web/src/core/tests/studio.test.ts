@@ -16,8 +16,9 @@ it.each([
   expect(groupOf(status)).toBe(group);
 });
 
+const sold = (currency: string, price: number) => ({ currency, price, outcome: 'sold' as const });
+
 it('totals sold lots by currency', () => {
-  const sold = (currency: string, price: number) => ({ currency, price, outcome: 'sold' as const });
   expect(salesTotals([sold('KRW', 5), { currency: 'EUR', outcome: 'unsold' }, sold('USD', 7), sold('KRW', 6)])).toEqual([['KRW', 11], ['USD', 7]]);
 });
 

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import type { Auction } from '../../core/types';
-import { locale, t, when } from '../../i18n';
+import { t, when } from '../../i18n';
 import { command, deleteAuction, listGoods, schedule } from '../../net/api';
 import { showOfLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
@@ -75,13 +75,12 @@ function Details({ room, auction }: { room: Room; auction: Auction }): VNode {
   const { events } = room.feed.value;
   const newest = events.at(-1)?.ct ?? 0;
   const bidsPerMinute = events.filter(({ ty, ct }) => ty === 'bid' && newest - ct < 60_000).length;
-  const format = (count: number) => count.toLocaleString(locale.value);
   return (
     <>
       <Stats items={[
-        { label: t('studio.came'), value: format(totalViewers(room)), testId: 'came' },
-        { label: t('studio.bids'), value: format(auction.bids) },
-        { label: t('studio.bidsPerMin'), value: format(bidsPerMinute) },
+        { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
+        { label: t('studio.bids'), value: auction.bids },
+        { label: t('studio.bidsPerMin'), value: bidsPerMinute },
       ]} />
       <Bidders auction={auction} />
       <section class="field"><h2>{t('goods.title')}</h2><MediaEditor owner={auction.id} canAdd={auction.phase !== 'closed'} /></section>

@@ -4,7 +4,7 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { compact, t } from '../../i18n';
+import { compact, locale, t } from '../../i18n';
 import type { Room } from '../../state/room';
 import { useImmersive, useTitle } from '../../state/chrome';
 import { guardNavigation } from '../../state/navigation';
@@ -90,8 +90,8 @@ export function StudioFrame({ room, title, publicPath, isBroadcasting, camera, p
   );
 }
 
-export function Stats({ items }: { items: { label: string; value: string; testId?: string }[] }): VNode {
-  return <dl class="studio-stats">{items.map(({ label, value, testId }) => <div key={label}><dt>{label}</dt><dd class="money" data-testid={testId}>{value}</dd></div>)}</dl>;
+export function Stats({ items }: { items: { label: string; value: string | number; testId?: string }[] }): VNode {
+  return <dl class="studio-stats">{items.map(({ label, value, testId }) => <div key={label}><dt>{label}</dt><dd class="money" data-testid={testId}>{value.toLocaleString(locale.value)}</dd></div>)}</dl>;
 }
 
 /** Everyone who has visited. Anonymous viewers behind one address count as one visitor, so it is at least the current audience. */

@@ -18,6 +18,7 @@ import { ShowEditor } from './editors';
 const POLL_MS = 5_000;
 const ENDED_SHOWN = 50;
 const SHOWS_COLLAPSED = 6;
+const SHOW_ORDER = ['live', 'upcoming', 'ended'] as const;
 const FILTERS = ['all', 'drafts', 'active', 'sold', 'unsold'] as const;
 const TONES: Partial<Record<ListingStatus, string>> = {
   live: 'live', paused: 'warn', scheduled: 'accent', queued: 'accent', sold: 'good', payment_reported: 'warn', paid: 'warn', shipped: 'good', delivered: 'good',
@@ -64,8 +65,7 @@ export function StudioHome({ seller }: { seller: string }): VNode {
 function Shows({ shows }: { shows: Show[] }): VNode {
   const [isExpanded, setIsExpanded] = useState(false);
   if (shows.length === 0) return <div class="panel"><EmptyState icon={<Camera />} title={t('studio.show.none')} text={t('studio.show.noneText')} /></div>;
-  const rank = ({ phase }: Show) => ['live', 'upcoming', 'ended'].indexOf(phase);
-  const shown = [...shows].sort((a, b) => rank(a) - rank(b)).slice(0, isExpanded ? undefined : SHOWS_COLLAPSED);
+  const shown = SHOW_ORDER.flatMap((phase) => shows.filter((show) => show.phase === phase)).slice(0, isExpanded ? undefined : SHOWS_COLLAPSED);
   return (
     <>
       <ul class="studio-shows">{shown.map((show) => <ShowCard key={show.id} show={show} />)}</ul>

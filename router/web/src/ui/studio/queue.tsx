@@ -61,7 +61,7 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
   });
   const waiting = inOrder(show.lots.filter(isWaiting), order);
   const ids = waiting.map(({ auction }) => auction);
-  const started = show.lots.filter((lot) => !isWaiting(lot)).reverse();
+  const started = show.lots.filter((lot) => !isWaiting(lot)).toReversed();
   const change = (request: () => Promise<Show>) => action.run(async () => room.changed(await request()));
   const move = (lot: Lot, index: number, control: HTMLElement) => {
     const next = moveTo(ids, lot.auction, index);

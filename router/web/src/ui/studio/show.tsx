@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import { lastClosed, type Show, upcoming } from '../../core/show';
 import { salesTotals } from '../../core/studio';
-import { locale, money, t, tn } from '../../i18n';
+import { money, t, tn } from '../../i18n';
 import { changeLot, endShow, startNextLot } from '../../net/studio';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
@@ -124,7 +124,7 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
       <Stats items={[
         { label: t('studio.sales'), value: salesText(show) || '–', testId: 'sales' },
         { label: t('outcome.sold'), value: `${soldCount(show)}/${show.lots.length}` },
-        { label: t('studio.came'), value: totalViewers(room).toLocaleString(locale.value), testId: 'came' },
+        { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
       ]} />
       {auction?.approval && auction.phase !== 'closed' && <Bidders auction={auction} />}
       <div class="panel-tabs">
