@@ -47,7 +47,7 @@ test('the highest maximum leads, at one step above the next', { timeout: 120_000
   assert.match(await bob.page.textContent(b.at('log')), /Ann.*’s max bid outbid you at ₩31,000/);
   assert.match(await ann.page.textContent(b.at('log')), /Your max bid outbid Bob.* at ₩31,000/);
   await act.details(cho);
-  assert.match(await cho.page.textContent(b.at('log')), /내 자동 입찰이 86,000원으로 .*자동 입찰 한도를 올렸어요/);
+  assert.match(await cho.page.textContent(b.at('log')), /님이 입찰해 86,000원으로 자동 입찰했어요.*자동 입찰 한도를 올렸어요/);
   const told = await cluster.api(act.node(cluster, 2), `/api/v1/auctions/${auction.id}/events?after=0&limit=50`);
   assert.ok(!JSON.stringify(told).includes('90000'), 'no event tells a maximum that stands');
   for (const { errors } of [seller, ...all]) assert.deepEqual(errors, []);

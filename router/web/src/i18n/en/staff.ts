@@ -24,7 +24,7 @@ export const staff = {
   'staff.outcome.dismissed': 'Dismissed',
   'staff.note': 'Note (optional)',
   'staff.dismiss': 'Dismiss',
-  'staff.resolve': 'Mark as actioned',
+  'staff.resolve': 'Mark as resolved',
   'staff.manageAuction': 'Manage auction',
   'staff.manageUser': 'Manage user',
   'staff.manageSeller': 'Manage seller',
@@ -53,7 +53,7 @@ export const staff = {
   'staff.frozen': 'Paused by staff',
   'staff.cancel': 'Cancel auction',
   'staff.cancelAsk': 'Cancel this auction?',
-  'staff.cancelText': 'All bids will be void. This can’t be undone.',
+  'staff.cancelText': 'All bids will be voided. This can’t be undone.',
   'staff.cancelReason': 'Reason shown to bidders',
 
   'staff.column.order': 'Order',

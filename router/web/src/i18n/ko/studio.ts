@@ -31,7 +31,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.status.awaiting_checkout': '주문서 작성 대기',
   'studio.status.awaiting_payment': '결제 대기',
   'studio.status.payment_reported': '입금 확인 필요',
-  'studio.status.paid': '발송 대기',
+  'studio.status.paid': '배송 준비 중',
   'studio.status.shipped': '배송 중',
   'studio.status.delivered': '배송 완료',
   'studio.status.canceled': '주문 취소',

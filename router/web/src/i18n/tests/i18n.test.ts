@@ -28,6 +28,15 @@ it.each([
   ['{a}', '{b}{이/가}', '{b}{이/가}'],
 ])('chooses the particle in %s after %s', (text, a, expected) => expect(fill(text, { a, b: 'x' })).toBe(expected));
 
+it('leaves the choice of every particle after a value to `fill`', () => {
+  const fixedParticle = /\([은는이가을를과와으]\)|\{\w+\}[’”]?(?:은|는|이|가|을|를|과|와|로|으로|예요|이에요)(?![가-힣])/;
+  expect(Object.values(ko).filter((text) => fixedParticle.test(text))).toEqual([]);
+});
+
+it('has no particle pairs in notifications, which the push worker fills without `fill`', () => {
+  expect(Object.entries(ko).filter(([key, text]) => key.startsWith('notice.') && /\{[가-힣]+\//.test(text))).toEqual([]);
+});
+
 it('fills blanks and leaves unknown ones', () => {
   expect(fill('{a} and {b} and {a}', { a: 1 })).toBe('1 and {b} and 1');
 });
