@@ -192,7 +192,6 @@ pub(crate) struct Features {
     pub(crate) item_media: Arc<ItemMediaState>,
     pub(crate) probe: Arc<DependencyProbe>,
     pub(crate) search: Arc<SearchState>,
-    pub(crate) show_directory: Arc<ShowDirectory>,
     pub(crate) ws: Arc<SocketState>,
     accounts: Arc<AccountsState>,
     pub(crate) admin: Arc<AdminState>,
@@ -276,7 +275,6 @@ impl AppState {
             history,
             item_media,
             search,
-            show_directory,
             social,
             services,
         }))

@@ -76,22 +76,13 @@ async fn read_with_retries(store: &ShowStore, id: &Id) -> Show {
     }
 }
 
-/// Replaces the show in `latest` if this one is newer.
-fn keep_newest(latest: &watch::Sender<Show>, show: Show) {
-    latest.send_if_modified(|known| {
-        let is_newer = show.revision > known.revision;
-        if is_newer {
-            *known = show;
-        }
-        is_newer
-    });
-}
-
 /// Keeps `latest` up to date. Never returns.
 async fn follow_record(routes: &Arc<ShardRouter>, store: &ShowStore, latest: &watch::Sender<Show>) {
     let id = latest.borrow().id.clone();
     let mut changes = routes.changes(Topic::Records(id.clone()));
     while changes.next().await.is_some() {
-        keep_newest(latest, read_with_retries(store, &id).await);
+        // The revision is not compared, because a restore from a backup lowers it.
+        let show = read_with_retries(store, &id).await;
+        latest.send_if_modified(|known| std::mem::replace(known, show) != *known);
     }
 }

@@ -3,7 +3,7 @@
 //! It completes interrupted requests, records results and stream changes, lists the show on the home page, notifies
 //! followers, and ends a show that is abandoned or whose seller is banned.
 
-use super::{RETRY_DELAY, follow_record, keep_newest, read_with_retries, runner::ShowRunner};
+use super::{RETRY_DELAY, follow_record, read_with_retries, runner::ShowRunner};
 use crate::{
     account_store::AccountStore,
     http::problem::Problem,
@@ -112,10 +112,13 @@ impl ShowSupervisor {
     async fn drive(&self, latest: &watch::Sender<Show>) {
         loop {
             let show = latest.borrow().clone();
-            let (id, has_ended) = (show.id.clone(), show.ended_at_ms.is_some());
+            let (id, revision, has_ended) = (show.id.clone(), show.revision, show.ended_at_ms.is_some());
             match self.step(show).await {
                 Ok(show) if has_ended && show.running().is_none() => return,
-                Ok(show) => keep_newest(latest, show),
+                Ok(show) if show.revision > revision && latest.borrow().revision == revision => {
+                    latest.send_replace(show);
+                }
+                Ok(_) => {}
                 Err(problem) => tracing::debug!(show = %id, code = problem.code, "failed to advance a show"),
             }
             time::sleep(POLL_INTERVAL).await;
