@@ -116,6 +116,32 @@ async fn assert_order_archived(node: &str, seller: &str, buyer: &str, who_declin
     assert_eq!(sold(buyer, "?who=all").await.0, 403);
 }
 
+fn address() -> Value {
+    json!({"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Road"})
+}
+
+/// Sells `lot` for 5,000 and checks it out. Returns the tokens of the seller and the buyer.
+async fn sell_and_check_out(cluster: &Cluster) -> (Value, Value) {
+    let api = cluster.api(0);
+    let (seller, bidders) = create_users(&api, 1).await;
+    let (selling, buyer) = (api.with_token(&seller.token), json!(bidders[0].token));
+    let mut lot = auction("lot", 600_000);
+    lot.buy_now = Some(5_000);
+    selling.create(&lot).await.unwrap();
+    selling.start("lot").await.unwrap();
+    assert!(
+        api.with_token(&bidders[0].token)
+            .bid("lot", 5_000, "k")
+            .await
+            .unwrap()
+            .ok
+    );
+    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": address()}));
+    let (status, body) = call_api(node, "PUT", "/api/v1/orders/lot/checkout", &buyer, checkout).await;
+    assert_eq!(status, 200, "{body}");
+    (json!(seller.token), buyer)
+}
+
 /// A webhook receiver on loopback. It reports each event's type, and fails until `is_up` is set.
 async fn start_receiver(is_up: Arc<AtomicBool>) -> (String, mpsc::UnboundedReceiver<(String, bool)>) {
     let (sender, events) = mpsc::unbounded_channel();
@@ -142,25 +168,7 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
     let is_up = Arc::new(AtomicBool::new(false));
     let (url, mut events) = start_receiver(is_up.clone()).await;
     let mut cluster = Cluster::start(&format!("[webhooks]\nendpoints = '{url} whsec_{}'", "A".repeat(32))).await;
-    let api = cluster.api(0);
-    let (seller, bidders) = create_users(&api, 1).await;
-    let (selling, buyer) = (api.with_token(&seller.token), json!(bidders[0].token));
-    let mut lot = auction("lot", 600_000);
-    lot.buy_now = Some(5_000);
-    selling.create(&lot).await.unwrap();
-    selling.start("lot").await.unwrap();
-    assert!(
-        api.with_token(&bidders[0].token)
-            .bid("lot", 5_000, "k")
-            .await
-            .unwrap()
-            .ok
-    );
-    let address =
-        json!({"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Road"});
-    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": address}));
-    let (status, body) = call_api(node, "PUT", "/api/v1/orders/lot/checkout", &buyer, checkout).await;
-    assert_eq!(status, 200, "{body}");
+    let (seller, _) = sell_and_check_out(&cluster).await;
     let mut next_event = async || tokio::time::timeout(TIMEOUT, events.recv()).await.unwrap().unwrap();
     next_event().await;
 
@@ -171,17 +179,10 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
     is_up.store(true, Ordering::SeqCst);
     let node = &cluster.nodes[(leader + 1) % 3].http;
     let confirm = json!({"action": "confirm_payment"});
-    let (_, order) = call_api(
-        node,
-        "POST",
-        "/api/v1/orders/lot/actions",
-        &json!(seller.token),
-        confirm,
-    )
-    .await;
+    let (_, order) = call_api(node, "POST", "/api/v1/orders/lot/actions", &seller, confirm).await;
     assert_eq!(
         (&order["status"], &order["address"]),
-        (&json!("paid"), &address),
+        (&json!("paid"), &address()),
         "{order}"
     );
     let mut missing = vec![
@@ -196,4 +197,32 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
         missing.retain(|expected| !was_accepted || *expected != kind);
     }
     cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_api_token_marks_an_order_paid_and_is_audited() {
+    let cluster = Cluster::start("").await;
+    let (_, buyer) = sell_and_check_out(&cluster).await;
+    let create = ["token", "create", "billing", "--scope", "orders:mark-paid,audit:read"];
+    let (node, token) = (&cluster.nodes[2].http, &admin_json(&cluster.nodes[0], &create)["token"]);
+    let payment = json!({"reference": "tx-1", "amount": 5_000});
+    let (_, order) = call_api(node, "POST", "/api/v1/admin/orders/lot/mark-paid", token, payment).await;
+    assert_eq!(
+        (&order["status"], &order["address"]),
+        (&json!("paid"), &Value::Null),
+        "{order}"
+    );
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let (_, audit) = call_api(node, "GET", "/api/v1/admin/audit", token, json!({})).await;
+        let (_, purchases) = call_api(node, "GET", "/api/v1/me/purchases", &buyer, json!({})).await;
+        let mut entries = audit["items"].as_array().into_iter().flatten();
+        if entries.any(|entry| entry["who"] == "token-billing" && entry["why"] == "tx-1")
+            && purchases["items"][0]["status"] == "paid"
+        {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{audit:#} {purchases:#}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }

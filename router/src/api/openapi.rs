@@ -157,7 +157,14 @@ fn postprocess(api: &mut Value) {
     for schema in ["Auction", "NewAuction"] {
         api["components"]["schemas"][schema]["properties"]["increments"]["items"] = pair.clone();
     }
-    for request in ["BidInput", "ModerationAction", "JoiningNode", "MapChange"] {
+    for request in [
+        "BidInput",
+        "ModerationAction",
+        "JoiningNode",
+        "MapChange",
+        "Checkout",
+        "ExternalPayment",
+    ] {
         mark_unsigned(&mut api["components"]["schemas"][request]);
     }
     let roles = crate::auth::ROLES.map(|(value, _)| value);

@@ -260,3 +260,37 @@ async fn a_late_payment_is_accepted_or_released() {
     late(true).await;
     late(false).await;
 }
+
+#[tokio::test]
+async fn the_provider_holds_the_shipping_fee_too_and_refunds_it() {
+    let (provider, kit, [seller, _, bob]) = sold(true, options()).await;
+    let rate = json!({"currency": "KRW", "fee": 3_000, "additional_fee": 0});
+    let settings = json!({"shipping": [rate], "payment_instructions": ""});
+    let checkout = json!({"address": super::checkout::address()});
+    for (who, path, body) in [
+        (&seller, "me/seller-settings", settings),
+        (&bob, "orders/lot/checkout", checkout),
+    ] {
+        assert_eq!(
+            kit.call(Method::PUT, &format!("/api/v1/{path}"), Some(who), body)
+                .await
+                .0,
+            200
+        );
+    }
+    for (who, action, status) in [
+        (&bob, "report_payment", 409),
+        (&seller, "confirm_payment", 409),
+        (&bob, "pay", 503),
+        (&bob, "pay", 200),
+        (&seller, "cancel", 503),
+    ] {
+        let request = json!({"action": action});
+        let (got, body) = kit
+            .call(Method::POST, "/api/v1/orders/lot/actions", Some(who), request)
+            .await;
+        assert_eq!(got, status, "{action}: {body}");
+    }
+    let expected = [(format!("lot.1 {} 4100", bob.id), Money::Refunded)];
+    assert_eq!(*provider.holds.lock(), expected.into());
+}
