@@ -95,7 +95,7 @@ export class Broadcaster {
   /** A disabled track sends silence, so the session is unaffected. */
   setMuted(isMuted: boolean): void {
     this.isMuted.value = isMuted;
-    for (const track of this.#taken?.media.getAudioTracks() ?? []) track.enabled = !isMuted;
+    for (const track of this.#taken?.media.getTracks() ?? []) if (track.kind === 'audio') track.enabled = !isMuted;
   }
 
   /** Changes the camera or microphone without renegotiation. Returns false if the device could not be opened. */
