@@ -91,14 +91,8 @@ pub struct Options {
     pub proxies: Proxies,
     /// WebSocket: allowed origins besides the cluster's own. `*` allows any.
     pub origins: Vec<String>,
-    /// Base URL of a CDN that fetches `/goods/…` from any node. Empty means that nodes serve item media directly.
-    pub media_cdn_url: String,
-    /// Link to the terms of service. Empty if there is none.
-    pub terms_url: String,
-    /// Link to the privacy policy. Empty if there is none.
-    pub privacy_url: String,
-    /// Link for contacting the operator. Empty if there is none.
-    pub contact_url: String,
+    /// Addresses outside the cluster that pages use.
+    pub urls: ExternalUrls,
     /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
     pub signed_url_hours: u32,
     /// HTTP: maximum connections, excluding WebSockets. Further ones get 503.
@@ -233,10 +227,7 @@ impl Default for Options {
             shard_bids_max: 1_024,
             proxies: Proxies::default(),
             origins: Vec::new(),
-            media_cdn_url: String::new(),
-            terms_url: String::new(),
-            privacy_url: String::new(),
-            contact_url: String::new(),
+            urls: ExternalUrls::default(),
             signed_url_hours: 0,
             connections_max: 4_000,
             descriptors_max: 19_000,
@@ -283,6 +274,19 @@ impl Default for Options {
             loopback_unlimited: true,
         }
     }
+}
+
+/// Addresses outside the cluster. Each is empty if it is not configured.
+#[derive(Clone, Debug, Default)]
+pub struct ExternalUrls {
+    /// Base URL of a CDN that fetches item media from any node.
+    pub media_cdn: String,
+    /// The terms of service.
+    pub terms: String,
+    /// The privacy policy.
+    pub privacy: String,
+    /// A page or `mailto:` link for contacting the operator.
+    pub contact: String,
 }
 
 /// A string that is redacted in `Debug` output.

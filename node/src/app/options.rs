@@ -117,10 +117,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         keep_alive_ms: config.http_keep_alive_ms,
         proxies: config.http_proxies.clone(),
         origins: split_list(&config.http_origins).map(Into::into).collect(),
-        media_cdn_url: config.items_url.clone(),
-        terms_url: config.site_terms_url.clone(),
-        privacy_url: config.site_privacy_url.clone(),
-        contact_url: config.site_contact_url.clone(),
+        urls: external_urls(config),
         signed_url_hours: config.items_signed_url_hours,
         providers: providers(config),
         public_url: config.auth_url.clone(),
@@ -200,6 +197,15 @@ pub(crate) fn providers(config: &Config) -> Vec<ProviderOptions> {
             secret: SecretString(secret.clone()),
         };
     offered.map(provider).collect()
+}
+
+fn external_urls(config: &Config) -> router::ExternalUrls {
+    router::ExternalUrls {
+        media_cdn: config.items_url.clone(),
+        terms: config.site_terms_url.clone(),
+        privacy: config.site_privacy_url.clone(),
+        contact: config.site_contact_url.clone(),
+    }
 }
 
 pub(super) fn webhooks(config: &Config) -> router::WebhookConfig {

@@ -476,7 +476,7 @@ fn extra_origins(state: &AppState) -> Vec<String> {
         origins = vec!["http:".into(), "https:".into()];
     }
     origins.truncate(LISTED_MAX);
-    origins.extend(Some(options.media_cdn_url.clone()).filter(|url| !url.is_empty()));
+    origins.extend(Some(options.urls.media_cdn.clone()).filter(|url| !url.is_empty()));
     origins
 }
 

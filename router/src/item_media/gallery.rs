@@ -79,7 +79,7 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
             let node = map.nodes.values().find(is_remote_holder);
             let host = match node {
                 Some(node) => node.http.as_str(),
-                None if shared => state.options.media_cdn_url.as_str(),
+                None if shared => state.options.urls.media_cdn.as_str(),
                 None => "",
             };
             let is_ready = media.status == JobStatus::Ready;

@@ -142,8 +142,8 @@ pub(crate) struct SiteLinks {
 pub(crate) async fn site(State(state): State<Arc<Social>>) -> axum::Json<SiteLinks> {
     let link = |url: &String| Some(url.clone()).filter(|url| !url.is_empty());
     axum::Json(SiteLinks {
-        terms_url: link(&state.options.terms_url),
-        privacy_url: link(&state.options.privacy_url),
-        contact_url: link(&state.options.contact_url),
+        terms_url: link(&state.options.urls.terms),
+        privacy_url: link(&state.options.urls.privacy),
+        contact_url: link(&state.options.urls.contact),
     })
 }
