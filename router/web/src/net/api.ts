@@ -11,6 +11,12 @@ export const problemOf = (caught: unknown): Problem => (caught instanceof Refuse
 /** Whether repeating the request would only get the same refusal. */
 export const isFinalRefusal = (caught: unknown): boolean => [400, 401, 403, 404, 405, 410, 422].includes(problemOf(caught).status);
 
+/** For `catch`: turns a 404 into `undefined`, and rethrows anything else. */
+export function ignoreNotFound(caught: unknown): undefined {
+  if (problemOf(caught).status !== 404) throw caught;
+  return undefined;
+}
+
 const { ask, call } = client({
   base: origin,
   token: async (hat) => {

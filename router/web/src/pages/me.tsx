@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { href } from '../core/routes';
 import type { Account, User } from '../core/types';
 import { t } from '../i18n';
-import { getMe } from '../net/api';
+import { getMe, ignoreNotFound } from '../net/api';
 import { arriving, hasAccount, isModerator, oversees, users } from '../net/session';
 import { getSeller } from '../net/social';
 import { useSingleAction } from '../state/action';
@@ -47,8 +47,8 @@ function Member({ user }: { user: User }): VNode {
   const [loaded, setLoaded] = useState<{ me: Account; bio: string } | undefined>(undefined);
   const { problem, run } = useSingleAction();
   const load = () => run(async () => {
-    const [me, seller] = await Promise.all([getMe(), getSeller(user.id)]);
-    setLoaded({ me, bio: seller.bio });
+    const [me, seller] = await Promise.all([getMe(), getSeller(user.id).catch(ignoreNotFound)]);
+    setLoaded({ me, bio: seller?.bio ?? '' });
   });
   useEffect(load, []);
   if (problem) return <div class="page-end"><ErrorLine problem={problem} /><button type="button" class="button soft" onClick={load}>{t('ui.retry')}</button></div>;

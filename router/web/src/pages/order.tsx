@@ -6,7 +6,7 @@ import { isUnpaid, milestones, type OrderPage } from '../core/order';
 import { href } from '../core/routes';
 import type { Order } from '../core/types';
 import { money, t, when } from '../i18n';
-import { getOrder, problemOf } from '../net/api';
+import { getOrder, ignoreNotFound } from '../net/api';
 import { getOrderPage, getSellerSettings } from '../net/orders';
 import { arriving, hasAccount, type Hat, users } from '../net/session';
 import { useTitle } from '../state/chrome';
@@ -34,9 +34,9 @@ interface Loaded { order: OrderPage; hat: Hat; sale?: Order | undefined }
 async function loadOrder(id: string, signal: AbortSignal): Promise<Loaded | null> {
   const preferred: Hat[] = new URLSearchParams(query.value).get('as') === 'seller' ? ['seller', 'bidder'] : ['bidder', 'seller'];
   for (const hat of hasAccount.value ? preferred.slice(0, 1) : preferred.filter((one) => users[one].value)) {
-    const order = await getOrderPage(id, hat, signal).catch((caught: unknown) => (problemOf(caught).status === 404 ? undefined : Promise.reject(caught)));
+    const order = await getOrderPage(id, hat, signal).catch(ignoreNotFound);
     if (!order) continue;
-    const needsSale = order.role === 'seller' && (isUnpaid(order.status) || order.status === 'canceled');
+    const needsSale = order.role === 'seller' && ['awaiting_checkout', 'awaiting_payment', 'canceled'].includes(order.status);
     return { order, hat, sale: needsSale ? await getOrder(id, hat) : undefined };
   }
   return null;

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { hue, isMember } from '../core/names';
 import { href } from '../core/routes';
 import { locale, t, tn } from '../i18n';
-import { problemOf } from '../net/api';
+import { ignoreNotFound } from '../net/api';
 import { users } from '../net/session';
 import { getSeller, listSellerShows, type Seller } from '../net/social';
 import { useTitle } from '../state/chrome';
@@ -36,7 +36,7 @@ async function loadListing(seller: string, signal: AbortSignal): Promise<Listing
 
 export default function Profile({ id = '' }: { id?: string }): VNode {
   const me = users.bidder.value?.id;
-  const load = (signal: AbortSignal) => getSeller(id, signal).catch((caught: unknown) => (problemOf(caught).status === 404 ? null : Promise.reject(caught)));
+  const load = async (signal: AbortSignal) => (await getSeller(id, signal).catch(ignoreNotFound)) ?? null;
   const [seller, , failed, reload] = useLooks(PROFILE_POLL_MS, load, [me]);
   const [listing, , listingFailed] = useLooks(LISTING_POLL_MS, seller ? (signal) => loadListing(seller.id, signal) : undefined, [seller?.id]);
   useTitle(seller ? userName(seller.id, seller.name) : undefined);

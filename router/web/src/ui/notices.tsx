@@ -9,7 +9,7 @@ import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
 import type { Auction, AuctionEvent, ServerMessage } from '../core/types';
 import { money, t } from '../i18n';
-import { listMine, problemOf } from '../net/api';
+import { ignoreNotFound, listMine } from '../net/api';
 import { claimGuest } from '../net/orders';
 import { keepListening } from '../net/push';
 import { hasAccount, users } from '../net/session';
@@ -82,7 +82,7 @@ function tell({ key, kind, auction, title, price, currency }: Notice): void {
 
 /** Announces the followed sellers who have just gone live. */
 async function announceShows(stopped: AbortSignal): Promise<void> {
-  const all = await listNotifications(stopped).catch((caught: unknown) => (problemOf(caught).status === 404 ? [] : Promise.reject(caught)));
+  const all = (await listNotifications(stopped).catch(ignoreNotFound)) ?? [];
   for (const { show, seller_name: seller, title } of all.filter(({ at_ms }) => Date.now() - at_ms < LIVE_NEWS_MS).slice(0, SHOWN_MAX)) {
     const notice = { key: `live/${show}`, kind: 'live', url: href({ page: 'show', id: show }), text: t('notice.live', { seller, title }) } as const;
     // A viewer who is already there is not told on leaving.
