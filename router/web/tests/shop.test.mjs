@@ -111,6 +111,8 @@ test('a guest combines two wins, keeps them at sign-in, and the order is paid, s
   await page.waitForSelector(`${b.at('account-menu')}[data-user^="m-"]`);
   await awaitStatus(page, 'awaiting_payment');
   assert.equal(await page.evaluate(() => localStorage.getItem('rushroom.session.bidder')), null);
+  await page.click(`[data-lot="${show.lots[0]}"] a`);
+  await page.click('[data-step=view]');
 
   await page.fill('input[name=note]', '김민지');
   await step(page, 'report_payment');

@@ -1,15 +1,42 @@
 /** API calls for checkout, orders and the seller's shipping and payment settings. */
+import { signal as createSignal } from '@preact/signals';
 import type { OrderActionRequest, OrderDetails, OrderPage, Quote, SellerSettings, ShippingAddress } from '../core/order';
 import type { Page } from '../state/paged';
 import { call, problemOf } from './api';
-import { guestToken, hasAccount, type Hat, ready, signedIn } from './session';
+import { guestSession, hasAccount, type Hat, ready, type Session, signedIn, users } from './session';
 
 const EXPORT_TIMEOUT_MS = 120_000;
+const CLAIMED_STORE = 'rushroom.claimed';
+const CLAIMED_MAX = 50;
+
+function storedClaims(): string[] {
+  try {
+    return localStorage.getItem(CLAIMED_STORE)?.split(',') ?? [];
+  } catch {
+    return [];
+  }
+}
+
+/** `account guest` pairs claimed in this browser. An auction's history keeps the guest's id, so its room cannot tell otherwise. */
+const claims = createSignal(storedClaims());
+
+export const isClaimedBy = (account: string, guest: string): boolean => claims.value.includes(`${account} ${guest}`);
+
+function rememberClaim(account: string, guest: string): void {
+  claims.value = [...claims.value, `${account} ${guest}`].slice(-CLAIMED_MAX);
+  try {
+    localStorage.setItem(CLAIMED_STORE, claims.value.join(','));
+  } catch {
+    // The order is still listed under Purchases.
+  }
+}
+
 let claim: Promise<void> | undefined;
 
-async function sendClaim(token: string): Promise<void> {
+async function sendClaim({ token, user }: Session, account: string): Promise<void> {
   try {
     await call('/api/v1/me/guests', { method: 'POST', body: { token }, hat: 'bidder' });
+    rememberClaim(account, user.id);
   } catch (caught) {
     // Unless another account already has this guest, the token is kept for the next attempt.
     if (problemOf(caught).code !== 'taken') return;
@@ -20,8 +47,8 @@ async function sendClaim(token: string): Promise<void> {
 /** Moves the wins of this browser's guest into the signed-in account. Does nothing unless there are both. */
 export async function claimGuest(): Promise<void> {
   await ready();
-  const token = guestToken();
-  if (token && hasAccount.peek()) await (claim ??= sendClaim(token).finally(() => (claim = undefined)));
+  const [guest, me] = [guestSession(), users.bidder.peek()];
+  if (guest && me && hasAccount.peek()) await (claim ??= sendClaim(guest, me.id).finally(() => (claim = undefined)));
 }
 
 /** Waits for the claim, so that the first page after sign-in already sees the guest's orders. */

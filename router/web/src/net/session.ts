@@ -79,8 +79,8 @@ export const session = (hat: Hat) => sessions[hat];
 export const users = { bidder: computed(() => sessions.bidder.value?.user), seller: computed(() => sessions.seller.value?.user) };
 /** What says which session of an account this is; none: a guest's. */
 export const sessionKey = () => account.peek()?.key;
-/** The token of the guest who bid in this browser, which is kept beside an account until the account has claimed it. */
-export const guestToken = (): string | undefined => guests.bidder.peek()?.token;
+/** The session of the guest who bid in this browser, which is kept beside an account until the account has claimed it. */
+export const guestSession = (): Session | undefined => guests.bidder.peek();
 export const hasAccount = computed(() => Boolean(account.value?.token));
 export const isOperator = computed(() => account.value?.user.roles.includes('operator') ?? false);
 /** Whether they keep order in everybody's room. */

@@ -5,7 +5,7 @@ import { isMember } from '../core/names';
 import { isUnpaid, milestones, type OrderPage } from '../core/order';
 import { href } from '../core/routes';
 import type { Order } from '../core/types';
-import { money, t, when } from '../i18n';
+import { locale, money, t, when } from '../i18n';
 import { getOrder, ignoreNotFound } from '../net/api';
 import { getOrderPage, getSellerSettings } from '../net/orders';
 import { arriving, hasAccount, type Hat, users } from '../net/session';
@@ -52,7 +52,7 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
       <div>
         {loaded && <a class="back" href={listUrl}><Back />{t(listName)}</a>}
         <h1 tabIndex={-1}>{t('order.title')}</h1>
-        {loaded && <p class="faint small"><span class="digits" data-testid="order-number">{t('order.number', { number: loaded.order.number })}</span> · {when(loaded.order.created_ms)}</p>}
+        {loaded && <p class="faint small"><span class="digits" data-testid="order-number">{t('order.number', { number: loaded.order.number })}</span>{loaded.order.created_ms > 0 && ` · ${when(loaded.order.created_ms)}`}</p>}
       </div>
       {failed && <p class="banner warn" role="status">{t('order.loadFailed')}</p>}
       {!me && !arriving.value ? <SignInFirst hat="bidder" text={t('order.signIn')} /> : loaded === undefined && <SkeletonRows />}
@@ -115,7 +115,7 @@ function Timeline({ order }: { order: OrderPage }): VNode {
         <li key={name} class={isDone ? 'done' : undefined} data-milestone={name}>
           <span class="timeline-dot">{isDone && (name === 'canceled' ? <Close /> : <Check />)}</span>
           <span>{t(`order.step.${name}`)}{!isDone && <span class="quiet"> {t('order.step.pending')}</span>}</span>
-          {isDone && atMs !== undefined && <span class="hint">{when(atMs)}</span>}
+          {isDone && atMs ? <time class="hint" dateTime={new Date(atMs).toISOString()} title={when(atMs)}>{new Date(atMs).toLocaleDateString(locale.value, { month: 'short', day: 'numeric' })}</time> : null}
         </li>
       ))}
     </ol>

@@ -96,7 +96,7 @@ function Result({ room, auction }: { room: Room; auction: Auction }): VNode {
     <>
       <Outcome lot={asLot(auction)} me={me} isForfeited={me !== undefined && hasLost(order, me)} />
       {auction.cancel_reason && <p class="muted small" data-testid="why">{t('room.cancelledWhy', { why: auction.cancel_reason })}</p>}
-      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} role={role} onChange={setOrder} />}
+      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} role={role} winner={auction.leader} onChange={setOrder} />}
       {role !== 'party' && !order && <a class="button" href="/">{t('room.browse')}</a>}
     </>
   );

@@ -7,6 +7,7 @@ import { href } from '../core/routes';
 import type { Order } from '../core/types';
 import { money, t, when } from '../i18n';
 import { getOrder, problemOf, takeOrder } from '../net/api';
+import { isClaimedBy } from '../net/orders';
 import { type Hat, users } from '../net/session';
 import { watch } from '../net/watch';
 import { useSingleAction } from '../state/action';
@@ -22,11 +23,13 @@ interface OrderCardProps {
   hat: Hat;
   /** Only the seller and the winner (`party`) fetch the order at once. Others do when the edge says that it concerns them. */
   role?: 'party' | 'bidder' | 'viewer';
+  /** The auction's winner, who may be a guest that this account has claimed. */
+  winner?: string | null | undefined;
   onChange?: (order: Order | null) => void;
 }
 
 /** Renders nothing for a user who is not a party to the order. */
-export function OrderCard({ auction, hat, role = 'party', onChange }: OrderCardProps): VNode | null {
+export function OrderCard({ auction, hat, role = 'party', winner, onChange }: OrderCardProps): VNode | null {
   const [order, setOrder] = useState<Told>(undefined);
   const me = users[hat].value?.id;
   const isShown = useRef(false);
@@ -56,6 +59,7 @@ export function OrderCard({ auction, hat, role = 'party', onChange }: OrderCardP
   useEffect(() => {
     if (order !== undefined) onChange?.(order);
   }, [order]);
+  if (!order && me && winner && isClaimedBy(me, winner)) return <a class="button" data-step="view" href={href({ page: 'order', id: auction })}>{t('order.view')}</a>;
   if (!order || (order.to !== me && order.seller !== me)) return null;
   const { stage } = order;
   const isBuyer = order.to === me;

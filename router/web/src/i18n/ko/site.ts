@@ -42,7 +42,7 @@ export const site: Record<keyof typeof english, string> = {
   'user.member': '회원',
 
   'home.title': '라이브 경매',
-  'home.headline': '보면서 입찰하는 라이브 경매',
+  'home.headline': '보면서 입찰하는 라이브\u00a0경매',
   'home.pitch': '라이브로 상품을 보고 판매자와 대화하며 입찰하세요. 러시 경매는 입찰할수록 마감이 빨라져요.',
   'home.sell': '판매 시작하기',
   'home.watch': '라이브 보기',

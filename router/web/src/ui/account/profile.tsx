@@ -58,7 +58,7 @@ export function ProfileForm({ me, bio, onSaved }: { me: Account; bio: string; on
 export function FollowedSellers(): VNode {
   const list = usePaged(listFollowing);
   return (
-    <section class="panel" data-testid="following">
+    <section class="panel followed">
       <h2>{t('follow.following')}</h2>
       {list.items?.length === 0 && <p class="muted small">{t('me.followingNone')}</p>}
       <ul>

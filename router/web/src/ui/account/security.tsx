@@ -66,10 +66,11 @@ export function Devices({ me }: { me: Account }): VNode {
   );
 }
 
+const download = async (): Promise<void> => saveFile('rushroom-account.json', new Blob([JSON.stringify(await exportMe(), null, 2)], { type: 'application/json' }));
+
 export function PersonalData({ me }: { me: Account }): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [isAsking, setAsking] = useState(false);
-  const download = async () => saveFile('rushroom-account.json', new Blob([JSON.stringify(await exportMe(), null, 2)], { type: 'application/json' }));
   const erase = () => {
     setAsking(false);
     run(() => eraseMe().then(() => signOut('bidder')));

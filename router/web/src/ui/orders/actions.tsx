@@ -44,7 +44,8 @@ export function OrderActions({ order, hat, onChange }: { order: OrderPage; hat: 
   const isRefund = asking === 'cancel' && order.role !== 'buyer' && (order.paid_ms ?? order.reported_ms) != null;
   return (
     <>
-      {can('report_payment') && <PaymentForm order={order} send={send} />}
+      {(can('report_payment') || (order.role === 'buyer' && order.payment_instructions)) && <Instructions order={order} />}
+      {can('report_payment') && <PaymentForm send={send} />}
       {can('ship') && order.status === 'paid' && <ShipForm order={order} send={send} />}
       <div class="order-buttons">
         {can('checkout') && order.status === 'awaiting_checkout' && <a class="button" data-action="checkout" href={href({ page: 'checkout', id: order.auction })}>{t('order.action.checkout')}</a>}
@@ -65,20 +66,25 @@ export function OrderActions({ order, hat, onChange }: { order: OrderPage; hat: 
   );
 }
 
-function PaymentForm({ order, send }: { order: OrderPage; send: Send }): VNode {
+function Instructions({ order }: { order: OrderPage }): VNode {
+  return (
+    <div class="pay-box">
+      <div class="panel-head">
+        <h3>{t('order.instructions')}</h3>
+        {order.payment_instructions && <CopyButton text={order.payment_instructions} label={t('order.instructions')} />}
+      </div>
+      <p data-testid="instructions">{order.payment_instructions || t('order.noInstructions')}</p>
+    </div>
+  );
+}
+
+function PaymentForm({ send }: { send: Send }): VNode {
   const submit = (event: Event) => {
     const note = submitted(event)('note');
     send({ action: 'report_payment', ...(note && { note }) });
   };
   return (
     <form class="stack" onSubmit={submit}>
-      <div class="pay-box">
-        <div class="panel-head">
-          <h3>{t('order.instructions')}</h3>
-          {order.payment_instructions && <CopyButton text={order.payment_instructions} label={t('order.instructions')} />}
-        </div>
-        <p data-testid="instructions">{order.payment_instructions || t('order.noInstructions')}</p>
-      </div>
       <label class="field">{t('order.noteLabel')}<input name="note" maxLength={200} autocomplete="name" /></label>
       <button type="submit" class="button big" data-action="report_payment">{t('order.action.report_payment')}</button>
     </form>

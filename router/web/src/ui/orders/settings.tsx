@@ -45,7 +45,7 @@ export function SellerSettingsForm({ settings, onSaved }: { settings: SellerSett
     });
   };
   return (
-    <form class="stack" data-testid="seller-settings" onSubmit={submit} noValidate>
+    <form class="stack seller-settings" onSubmit={submit} noValidate>
       <section class="panel stack">
         <div><h2>{t('settings.shipping')}</h2><p class="muted small">{t('settings.shippingText')}</p></div>
         {rates.map((rate, index) => (

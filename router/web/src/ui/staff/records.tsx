@@ -39,10 +39,10 @@ export function Orders(): VNode {
   const columns = ['order', 'seller', 'buyer', 'total', 'status', ...(isOperator.value ? (['actions'] as const) : [])] as const;
   return (
     <section data-testid="sales">
-      <h2 class="quiet" id="staff-orders">{t('staff.tab.orders')}</h2>
+      <h2 class="quiet">{t('staff.tab.orders')}</h2>
       {list.items?.length === 0 && <EmptyState icon={<Box />} title={t('sales.empty')} />}
       {Boolean(list.items?.length) && (
-        <div class="table-scroll" role="region" aria-labelledby="staff-orders" tabIndex={0}>
+        <div class="table-scroll">
           <table class="table staff-table">
             <thead><tr>{columns.map((name) => <th key={name} scope="col">{t(`staff.column.${name}`)}</th>)}</tr></thead>
             <tbody>
