@@ -128,6 +128,7 @@ async function handle(me, request, response) {
   const user = users.get((request.headers.authorization ?? '').replace('Bearer ', ''));
   const parts = url.pathname.split('/').filter(Boolean);
   if (url.pathname === '/api/v1/auth/guest') return send(200, sign(body.name ?? 'guest', body.role ?? 'bidder'));
+  if (url.pathname === '/api/v1/admin/access') return send(200, { who: 'demo', scopes: ['cluster:read'], enabled: false, demo: true });
   if (url.pathname === '/api/v1/cluster') return send(200, cluster(me));
   if (url.pathname.startsWith('/api/v1/admin/nodes/')) {
     setTimeout(() => stop(Number(parts[4])), 20);

@@ -165,4 +165,3 @@ export const getMissing = async (): Promise<string[]> => {
   const said = (await (await fetch(`${origin()}/readyz`)).json()) as { reasons: string[]; warnings: string[] };
   return [...said.reasons, ...said.warnings];
 };
-export const stopNode = (id: number) => ask('post', '/api/v1/admin/nodes/{id}/stop', { at: { id }, hat: 'seller', once: true });

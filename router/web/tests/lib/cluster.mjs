@@ -67,7 +67,7 @@ export async function startCluster(name, env = {}) {
   const read = () => {
     try {
       const { nodes } = JSON.parse(readFileSync(ports, 'utf8'));
-      return nodes?.length === 3 ? nodes : undefined;
+      return nodes?.length >= 3 ? nodes : undefined;
     } catch {
       return undefined;
     }
@@ -133,7 +133,7 @@ function handle(nodes, child, dir, name) {
         return panics(readFileSync(log, 'utf8')).map((line) => `node ${id}: ${line}`);
       });
       rmSync(dir, { recursive: true, force: true });
-      if (!isMock) assert.equal(logs.length, 3, 'every node has a log');
+      if (!isMock) assert.equal(logs.length, Math.max(3, nodes().length), 'every node has a log');
       assert.deepEqual(found, [], 'no node panicked');
     },
   };

@@ -1,0 +1,127 @@
+/** Requests to the admin API, as the signed-in account or with an API token that the operator has entered. */
+import { signal } from '@preact/signals';
+import { withTimeout } from '../core/abort';
+import type { Activity, AuditEntry, MapNode, Overview, PlannedMove, RosterEntry } from '../core/cluster';
+import type { Problem } from '../core/types';
+import { elsewhere, origin } from './origins';
+import { lapsed, ready, session } from './session';
+
+const TOKEN_KEY = 'rushroom.api-token';
+const READ_TIMEOUT_MS = 6_000;
+const WRITE_TIMEOUT_MS = 20_000;
+const BACKUP_TIMEOUT_MS = 900_000;
+
+function storedToken(): string {
+  try {
+    return sessionStorage.getItem(TOKEN_KEY) ?? '';
+  } catch {
+    return '';
+  }
+}
+
+/** Kept in session storage, so that it is gone when the tab closes. */
+export const apiToken = signal(storedToken());
+
+export function setApiToken(token: string): void {
+  apiToken.value = token;
+  try {
+    if (token) sessionStorage.setItem(TOKEN_KEY, token);
+    else sessionStorage.removeItem(TOKEN_KEY);
+  } catch {
+    // Without storage, the token lasts until the page is reloaded.
+  }
+}
+
+interface Refusal { code: string; why: string; may_be_forced: boolean; leader?: { http: string } | null }
+
+/** A problem response, a guard rail's refusal, or with `status` 0 a network failure. */
+export class AdminError extends Error {
+  constructor(readonly status: number, readonly refusal: Refusal) {
+    super(refusal.why);
+  }
+}
+
+export const adminError = (caught: unknown): AdminError =>
+  caught instanceof AdminError ? caught : new AdminError(0, { code: 'unreachable', why: '', may_be_forced: false });
+
+interface RequestOptions { method?: string; body?: unknown; base?: string; timeoutMs?: number }
+
+/** Never retries, because a change is not idempotent. */
+async function send(path: string, { method = 'GET', body, base, timeoutMs }: RequestOptions = {}): Promise<Response> {
+  await ready();
+  const token = apiToken.peek() || session('bidder').peek()?.token;
+  const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
+  if (body !== undefined) headers.set('Content-Type', 'application/json');
+  const edge = base ?? origin();
+  const abort = withTimeout(timeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS));
+  const response = await fetch(`${edge}/api/v1/${path}`, { method, headers, signal: abort, body: body === undefined ? null : JSON.stringify(body) }).catch((caught: unknown) => {
+    if (edge === origin()) elsewhere();
+    throw adminError(caught);
+  });
+  if (response.ok) return response;
+  if (response.status === 401 && token && !apiToken.peek()) lapsed('bidder');
+  const reply: Partial<Problem> & { refused?: Refusal } = await response.json().catch(() => ({}));
+  throw new AdminError(response.status, reply.refused ?? { code: reply.code ?? 'unavailable', why: reply.detail ?? reply.title ?? '', may_be_forced: false });
+}
+
+const json = async <T>(path: string, options?: RequestOptions): Promise<T> => (await send(path, options)).json();
+
+export interface Access { who: string; scopes: string[]; manages_tokens: boolean; enabled: boolean; demo: boolean; starts_nodes: boolean }
+export const getAccess = (): Promise<Access> => json('admin/access');
+export const getOverview = (): Promise<Overview> => json('admin/overview');
+export const getActivity = (seconds: number): Promise<Activity> => json(`cluster/activity?seconds=${seconds}`);
+
+export interface ShardStatus { id: number; leader: number | null; replicas: number[]; term: number | null; applied: number | null; held_total_ms: number | null }
+interface Status { me: number; nodes: Omit<MapNode, 'standing'>[]; roster?: RosterEntry[]; shards: ShardStatus[] }
+export const getStatus = (): Promise<Status> => json('cluster');
+
+/** As much of the overview as is available while the admin API is disabled. */
+export async function getBasicOverview(): Promise<Overview> {
+  const status = await getStatus();
+  const nodes = status.nodes.map((node): MapNode => ({ ...node, standing: 'active' }));
+  const shards = status.shards.map((shard) => ({ ...shard, goal: null }));
+  const none = { warnings: [], moves: [], waits: [], sealed: [], overrides: [], history: [], audit: [] };
+  return { ...none, node: status.me, version: 0, paused: false, may_be_old: false, nodes, shards, roster: status.roster ?? [] };
+}
+
+export interface Versions { cluster_version: number; nodes: { id: number; build: string }[] }
+export const getVersions = (): Promise<Versions> => json('admin/versions');
+
+export type MapChange =
+  | { kind: 'rebalance' | 'pause' | 'resume_rebalance' }
+  | { kind: 'drain' | 'resume' | 'decommission'; node: number }
+  | { kind: 'move'; shard: number; from: number; to: number }
+  | { kind: 'clear_override'; shard: number; node: number }
+  | { kind: 'cancel'; shard?: number };
+
+/** `version` is that of the map which the plan starts from. */
+export interface Plan { version: number; moves: PlannedMove[]; leaders: PlannedMove[]; warnings: string[] }
+export interface ChangeOptions { dry_run?: boolean; force?: string | undefined; version?: number | undefined }
+
+export const changeMap = (change: MapChange, options: ChangeOptions = {}): Promise<Plan> => json('admin/changes', { method: 'POST', body: { change, ...options } });
+
+export const transferLeader = (shard: number, to: number, options: Omit<ChangeOptions, 'version'>): Promise<unknown> =>
+  json(`admin/shards/${shard}/leader`, { method: 'POST', body: { to, ...options } });
+
+export const addNode = (): Promise<Response> => send('admin/nodes', { method: 'POST' });
+export const signalNode = (id: number, action: 'start' | 'stop'): Promise<Response> => send(`admin/nodes/${id}/${action}`, { method: 'POST' });
+
+/** Only a shard's leader serves its backup, so this follows the address in a `not_leader` refusal. */
+export async function downloadBackup(shard: number): Promise<Blob> {
+  const [path, timeoutMs] = [`admin/shards/${shard}/backup`, BACKUP_TIMEOUT_MS];
+  const response = await send(path, { timeoutMs }).catch((caught: unknown) => {
+    const base = adminError(caught).refusal.leader?.http.replace(/\/$/, '');
+    if (!base) throw caught;
+    return send(path, { timeoutMs, base }).catch((again: unknown) => Promise.reject(adminError(again).status === 0 ? caught : again));
+  });
+  return response.blob();
+}
+
+export interface AuditPage { items: AuditEntry[]; next: string | null }
+export const getAudit = (cursor?: string): Promise<AuditPage> => json(`admin/audit?limit=100${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`);
+
+export interface TokenInfo { name: string; scopes: string[]; created_by: string; created_ms: number; expires_ms: number | null }
+export const listTokens = async (): Promise<TokenInfo[]> => (await json<{ items: TokenInfo[] }>('admin/tokens')).items;
+export const revokeToken = (name: string): Promise<Response> => send(`admin/tokens/${encodeURIComponent(name)}`, { method: 'DELETE' });
+export const createToken = async (body: { name: string; scopes: string[]; expires_in_s: number | null }): Promise<string> =>
+  (await json<{ token: string }>('admin/tokens', { method: 'POST', body })).token;
