@@ -7,7 +7,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # A target that others need takes ARGS only when it was asked for by name.
 own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full test test-full web demo-build build fix lint api alerts bench bench-peers bench-audience bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## this list (ARGS: only the lines with that word)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
@@ -21,7 +21,7 @@ demo-full: demo-build ## the same with Redis, Cassandra, an S3 server and an OID
 test: ## the default suite: web, lint, unit, compat, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)
 
-test-full: ## the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, install (ARGS: stages)
+test-full: ## the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, deploy, install (ARGS: stages)
 	.ci/stages --full $(ARGS)
 
 web: router/web/dist/favicon.svg ## the web app in router/web/dist; cargo builds its own copy to embed (ARGS go to vite: "--sourcemap")
@@ -39,6 +39,12 @@ demo-build: ## rushroom alone, in the profile that compiles fastest
 
 build: ## the two binaries, optimised
 	$(CARGO) build --release --locked -p node -p chaos $(own)
+
+dist: ## a stripped tarball and a Debian package in out/dist (ARGS go to cargo)
+	$(CARGO) build --profile dist --locked -p node $(own)
+	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
+	rm -rf out/dist
+	node/deploy/package $(TARGET)/dist/rushroom out/dist
 
 lint: ## what CI's first stage says
 	.ci/stages lint $(ARGS)
