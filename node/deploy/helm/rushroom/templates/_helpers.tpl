@@ -1,0 +1,38 @@
+{{- define "rushroom.name" -}}
+{{- ternary .Release.Name (printf "%s-rushroom" .Release.Name) (contains "rushroom" .Release.Name) | trunc 45 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "rushroom.shardDomain" -}}
+{{ include "rushroom.name" . }}-shard.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{/* These take a dict with `root` (the chart's context) and `role`. */}}
+{{- define "rushroom.selector" -}}
+app.kubernetes.io/name: rushroom
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+app.kubernetes.io/component: {{ .role }}
+{{- end -}}
+
+{{- define "rushroom.metadata" -}}
+name: {{ include "rushroom.name" .root }}-{{ .role }}
+labels:
+  {{- include "rushroom.selector" . | nindent 2 }}
+  app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
+  app.kubernetes.io/managed-by: {{ .root.Release.Service }}
+{{- end -}}
+
+{{/* The node's configuration file. A JSON scalar or array of strings is also valid TOML. */}}
+{{- define "rushroom.config" -}}
+{{- $settings := dict "auth.url" .Values.url "http.url" .Values.url "node.dir" "/var/lib/rushroom" "tls.ca" "/run/rushroom/tls/ca.crt" }}
+{{- $settings = merge $settings (dict "media.udp_port" 5000 "media.tcp_port" 5000 "media.trunk_port" 5001 "media.publisher_port" 5100) }}
+{{- range prepend .Values.secretSettings "cluster.secret" | uniq }}
+{{- $_ := set $settings (printf "%s_file" .) (printf "/run/rushroom/secrets/%s" .) }}
+{{- end }}
+{{- range $key, $value := .Values.settings }}
+{{- if hasKey $settings $key }}{{ fail (printf "settings: the chart sets %s itself" $key) }}{{ end }}
+{{- $_ := set $settings $key $value }}
+{{- end }}
+{{- range $key, $value := $settings }}
+{{ $key }} = {{ toRawJson $value }}
+{{- end }}
+{{- end -}}
