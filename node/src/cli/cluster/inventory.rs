@@ -171,7 +171,10 @@ impl Inventory {
             );
         }
         for other in &self.hosts {
-            ensure!(other.name != *name, "{name} is already in the cluster; to add a decommissioned host again, delete it from cluster.toml and pass a new --id");
+            ensure!(
+                other.name != *name,
+                "{name} is already in the cluster; to add a decommissioned host again, delete it from cluster.toml and pass a new --id"
+            );
             ensure!(other.ip != ip, "{name} and {} have the same address, {ip}", other.name);
             ensure!(other.id != host.id, "node id {} belongs to {}", host.id, other.name);
             ensure!(

@@ -1,0 +1,60 @@
+// The tarball and the Debian package, on a host without the checkout.
+import assert from 'node:assert/strict';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { after, before, test } from 'node:test';
+import { Api, sellAndBid } from './api.mjs';
+import { SEGMENT_BYTES, WORK, attempt, createHost, eventually, joinNetwork, run, shell, start, stopAll } from './hosts.mjs';
+
+let host;
+before(async () => {
+  joinNetwork('198.51.100.1');
+  host = await createHost('single.test', '198.51.100.2');
+});
+after(stopAll);
+
+test('the tarball has a stripped binary that serves the web app and takes a bid', async () => {
+  run(shell('cd dist; sha256sum --check SHA256SUMS'));
+  run(shell('mkdir prefix; tar -xf dist/*.tar.gz -C prefix --strip-components=1'));
+  const binary = `${WORK}/prefix/bin/rushroom`;
+  assert.doesNotMatch(run(['readelf', '--sections', binary]), /\.symtab|\.debug_/);
+  assert.match(run(host.command([binary, '--version'])), /^commit: [0-9a-f]{40}(-dirty)?\ncluster versions.*: 1 to \d+$/m);
+  assert.match(run(shell('zcat prefix/share/doc/rushroom/third-party-licenses.gz'), { maxBuffer: 1 << 26 }), /^preact [^]*^tokio |^tokio [^]*^preact /m);
+
+  const settings = [`node.dir=${WORK}/single`, `http.listen=${host.ip}:80`, 'cluster.shards=1', 'auth.guest_sellers=true', `log.segment_bytes=${SEGMENT_BYTES}`];
+  const node = start('tarball', host.command([binary, 'node', ...settings.flatMap((setting) => ['--set', setting])]));
+  const api = new Api(`http://${host.name}`);
+  await eventually(() => api.call('/readyz'));
+  const [script] = (await (await fetch(api.base)).text()).match(/\/assets\/[^"]+\.js/);
+  assert.match((await fetch(api.base + script)).headers.get('content-type'), /javascript/);
+  await sellAndBid(api, api);
+  assert.equal(await node.stop(), 0);
+});
+
+test('the Debian package installs a valid configuration, man pages and completions', () => {
+  assert.equal(run(['dpkg', '--verify', 'rushroom']), '');
+  assert.equal(run(['stat', '--format=%U %a', '/var/lib/rushroom']), 'rushroom 750\n');
+  assert.match(run(host.command(['runuser', '-u', 'rushroom', '--', 'rushroom', 'doctor'])), /ok +config .*\/etc\/rushroom\/rushroom\.toml/);
+  assert.match(run(['zcat', '/usr/share/man/man1/rushroom-cluster-init.1.gz']), /^\.TH rushroom-cluster-init 1/m);
+  const complete = '. /usr/share/bash-completion/completions/rushroom; COMP_WORDS=(rushroom doc) COMP_CWORD=1; _rushroom rushroom doc rushroom; echo "$COMPREPLY"';
+  assert.equal(run(['bash', '-c', complete]), 'doctor\n');
+});
+
+test('systemd accepts the unit, and rates its exposure at most 3.5 of 10', () => {
+  const unit = '/usr/lib/systemd/system/rushroom.service';
+  const { status, output } = attempt(['systemd-analyze', 'verify', '--man=no', '--recursive-errors=no', unit]);
+  assert.deepEqual([status, output], [0, '']);
+  run(['systemd-analyze', 'security', '--offline=true', '--threshold=35', unit]);
+});
+
+test('an upgrade keeps an edited configuration, and a purge keeps the data', () => {
+  const [config, data] = ['/etc/rushroom/rushroom.toml', '/var/lib/rushroom/life'];
+  const install = shell('dpkg --no-triggers --install dist/*.deb');
+  appendFileSync(config, '# edited\n');
+  writeFileSync(data, 'clean\n');
+  run(install);
+  assert.match(readFileSync(config, 'utf8'), /# edited/);
+  run(['dpkg', '--no-triggers', '--purge', 'rushroom']);
+  assert.deepEqual(['/usr/bin/rushroom', config, data].map(existsSync), [false, false, true]);
+  // The other test files need the package.
+  run(install);
+});
