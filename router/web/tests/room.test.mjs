@@ -21,6 +21,7 @@ const post = (path, body, token = seller?.token) => cluster.api(node(), `/api/v1
 });
 const draft = (title) => post('/auctions', { title, currency: 'KRW', start_price: 10_000, increments: [[0, 1_000]], duration_ms: 600_000, buy_now: 900_000, guests: true });
 const standing = (page, is) => page.waitForSelector(`${b.at('leader')}[data-standing=${is}]`);
+const showsMax = (page) => page.waitForSelector(`${b.at('maximum')}:has-text("100,000")`);
 
 async function liveAuction(title) {
   const auction = await draft(title);
@@ -36,7 +37,8 @@ const onScreen = (page, selectors) => page.waitForFunction((all) => all.every((s
 }), selectors);
 
 before(async () => {
-  [chrome, cluster] = await Promise.all([b.launch(), startCluster('room')]);
+  cluster = await startCluster('room');
+  chrome = await b.launch();
   seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
 }, { timeout: 90_000 });
 afterEach((t) => b.wreckage(t));
@@ -85,7 +87,6 @@ test('a max bid placed by keyboard shows in a second tab and after a reload, unt
   await ann.page.waitForSelector(b.at('large-bid'));
   assert.equal((await cluster.api(node(), `/api/v1/auctions/${auction.id}`)).bids, 0, 'nothing is sent before the confirmation');
   await b.press(ann.page, b.at('yes'));
-  const showsMax = (page) => page.waitForSelector(`${b.at('maximum')}:has-text("100,000")`);
   await showsMax(tab);
   await tab.close();
   await ann.page.reload();

@@ -4,7 +4,9 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../core/routes';
 import { lastClosed, listedLots, type Lot, type Show, upcoming, wonBy } from '../core/show';
 import { t, tn, when } from '../i18n';
+import { isModerator } from '../net/session';
 import { ShowRoom } from '../state/show';
+import { Bidders } from '../ui/admission';
 import { announce } from '../ui/announce';
 import { coverOf } from '../ui/cover';
 import { Trophy } from '../ui/icons';
@@ -54,6 +56,7 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
         <p><strong>{show.title}</strong></p>
         {show.description !== '' && <p class="room-prose">{show.description}</p>}
       </section>
+      {isModerator.value && <Bidders auction={{ id: show.id, approval: false, currency: auction?.currency ?? '', phase: isEnded ? 'closed' : 'live' }} />}
       <TechnicalDetails channel={room} lot={lot} />
     </>
   );

@@ -23,6 +23,7 @@ export class OwnBidsTracker {
     const merged = mergeOwnBids(this.own.peek(), more);
     if (merged === this.own.peek()) return;
     this.own.value = merged;
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a BroadcastChannel takes no origin
     this.#tabs.postMessage(merged);
   }
 

@@ -29,9 +29,9 @@ it.each([
   expect(isFarAbove(amount, least, increment)).toBe(expected);
 });
 
-describe('typing an amount', () => {
-  const type = (keys: string) => [...keys].reduce((before, key) => regroup({ before, text: before + key, caret: before.length + 1, isKeystroke: /[\d.]/.test(key) }).text, '');
+const type = (keys: string) => [...keys].reduce((before, key) => regroup({ before, text: before + key, caret: before.length + 1, isKeystroke: /[\d.]/.test(key) }).text, '');
 
+describe('typing an amount', () => {
   it.each([
     ['110000000', '110,000,000'], ['1234.56', '1,234.56'], ['1,2500', '12,500'], ['15,50', '15,50'], ['3만5000', '3만5000'], ['1200만', '1,200만'],
   ])('%s reads %s', (keys, text) => expect(type(keys)).toBe(text));

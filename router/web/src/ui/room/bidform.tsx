@@ -116,6 +116,9 @@ function CutPreview({ room, auction }: LotProps): VNode | null {
   return cutMs < CUT_SHOWN_MIN_MS ? null : <span class="bid-now-cut money"><Bolt />{t('room.bidCut', { time: formatSpan(cutMs) })}</span>;
 }
 
+/** Cancelling mousedown keeps the focus in the field, and so the keyboard open. */
+const keepFocus = (event: Event): void => event.preventDefault();
+
 interface CustomBidProps extends LotProps { isOpen: boolean; isBusy: boolean; text: string; onText: (text: string) => void; onSubmit: (offer: Offer) => void }
 
 function CustomBid({ room, auction, isOpen, isBusy, text, onText, onSubmit }: CustomBidProps): VNode {
@@ -141,8 +144,6 @@ function CustomBid({ room, auction, isOpen, isBusy, text, onText, onSubmit }: Cu
     else if (parsed.minor < least) setError(t(standing.max === undefined ? 'amount.low' : 'amount.lowMax', { amount: money(base, currency) }));
     else if (!isBusy) onSubmit({ amount: parsed.minor, isMax });
   };
-  // Cancelling mousedown keeps the focus in the field, and so the keyboard open.
-  const keepFocus = (event: Event) => event.preventDefault();
   return (
     <form class="custom-bid" onSubmit={submit} noValidate>
       <div class="row">
