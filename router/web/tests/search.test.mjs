@@ -26,7 +26,7 @@ test('auctions are found by their words, live and ended', { timeout: 120_000, sk
     await seller.page.click(b.at('start'));
     await seller.page.waitForSelector(`${b.at('console')}[data-phase=live]`);
   }
-  await seller.page.click('[data-verb=cancel]');
+  await seller.page.click(b.at('cancel'));
   await seller.page.click('[role=alertdialog] .danger');
   await seller.page.waitForSelector(`${b.at('console')}[data-phase=closed]`);
 
