@@ -29,8 +29,6 @@ export const Gavel = () => <svg {...box}><path d="m14 4 6 6M11 7l6 6M12.5 5.5l6 
 export const Close = () => <svg {...box}><path d="M6 6l12 12M18 6 6 18" /></svg>;
 export const Plus = () => <svg {...box}><path d="M12 5v14M5 12h14" /></svg>;
 export const Forward = () => <svg {...box}><path d="m9 5 7 7-7 7" /></svg>;
-export const ChevronDown = () => <svg {...box}><path d="m5 9 7 7 7-7" /></svg>;
-export const ChevronUp = () => <svg {...box}><path d="m5 15 7-7 7 7" /></svg>;
 export const Down = () => <svg {...box}><path d="M12 5v14m-6-6 6 6 6-6" /></svg>;
 export const Search = () => <svg {...box}><circle cx="11" cy="11" r="7" /><path d="m16.5 16.5 4.5 4.5" /></svg>;
 export const Home = () => <svg {...box}><path d="M4 10.5 12 4l8 6.5V20h-5.5v-6h-5v6H4z" /></svg>;
@@ -41,12 +39,10 @@ export const Box = () => <svg {...box}><path d="m12 3 8 4.5v9L12 21l-8-4.5v-9zM4
 export const Truck = () => <svg {...box}><path d="M5 17H2V6h12v11H9M14 9h4l4 4v4h-2M14 17h2" /><circle cx="7" cy="17" r="2" /><circle cx="18" cy="17" r="2" /></svg>;
 export const Share = () => <svg {...box}><path d="M12 15V3M8 7l4-4 4 4M5 12v8h14v-8" /></svg>;
 export const Flag = () => <svg {...box}><path d="M5 21V4h13l-2.5 4.5L18 13H5" /></svg>;
-export const Heart = () => <svg {...box}><path d="M12 20C5 15.5 3 12 3 9a4.6 4.6 0 0 1 9-1.5A4.6 4.6 0 0 1 21 9c0 3-2 6.5-9 11z" /></svg>;
 export const Bell = () => <svg {...box}><path d="M4 17c1.5-1.5 2-3 2-7a6 6 0 0 1 12 0c0 4 .5 5.5 2 7zM10 21h4" /></svg>;
 export const Bookmark = () => <svg {...box}><path d="M6 3h12v18l-6-4.5L6 21z" /></svg>;
 export const More = () => <svg {...box}><circle cx="5" cy="12" r="1" /><circle cx="12" cy="12" r="1" /><circle cx="19" cy="12" r="1" /></svg>;
 export const Send = () => <svg {...box}><path d="M21 3 10 14M21 3l-6 18-5-7-7-5z" /></svg>;
-export const Message = () => <svg {...box}><path d="M4 4h16v13H9l-5 4z" /></svg>;
 export const List = () => <svg {...box}><path d="M9 6h12M9 12h12M9 18h12M4 6h.01M4 12h.01M4 18h.01" /></svg>;
 export const Info = () => <svg {...box}><circle cx="12" cy="12" r="9" /><path d="M12 11v5M12 8h.01" /></svg>;
 export const Warning = () => <svg {...box}><path d="M12 3 2 20h20zM12 10v4M12 17h.01" /></svg>;

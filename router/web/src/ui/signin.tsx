@@ -6,7 +6,7 @@ import { isValidName } from '../core/names';
 import { isKey, reason, t } from '../i18n';
 import { listWays, problemOf, signInGuest, type Way } from '../net/api';
 import { origin } from '../net/origins';
-import { arriving, failed, hasAccount, type Hat, signOut, users } from '../net/session';
+import { arriving, failed, hasAccount, type Hat, signOut } from '../net/session';
 import { signInRequest, type SignInRequest } from '../state/chrome';
 import { path } from '../state/navigation';
 import { Confirm, Dialog } from './kit/dialog';
@@ -94,12 +94,12 @@ export function SignIn({ hat, label, onDone, id: field = `signin-${hat}` }: { ha
   );
 }
 
-/** Signs out. A guest is warned first, because a guest cannot sign back in. Without `hat`, both guest identities end. */
-export function SignOutButton({ hat, class: style, children }: { hat?: Hat; class: string; children?: ComponentChildren }): VNode {
+/** Signs out. A guest is warned first, because a guest cannot sign back in. The guest's buyer and seller identities both end. */
+export function SignOutButton({ class: style, children }: { class: string; children?: ComponentChildren }): VNode {
   const [isAsking, setAsking] = useState(false);
   const leave = () => {
     setAsking(false);
-    const hats: Hat[] = hat || hasAccount.value ? [hat ?? 'bidder'] : ['bidder', 'seller'];
+    const hats: Hat[] = hasAccount.value ? ['bidder'] : ['bidder', 'seller'];
     for (const one of hats) void signOut(one);
   };
   return (
@@ -107,22 +107,10 @@ export function SignOutButton({ hat, class: style, children }: { hat?: Hat; clas
       <button type="button" class={style} data-testid="sign-out" onClick={() => (hasAccount.value ? leave() : setAsking(true))}>{children}{t('signin.out')}</button>
       {isAsking && (
         <Confirm title={t('signout.title')} text={t('signout.text')} yes={t('signin.out')} danger onYes={leave} onNo={() => setAsking(false)}>
-          {hat !== 'seller' && <Ways />}
+          <Ways />
         </Confirm>
       )}
     </>
-  );
-}
-
-export function WhoAmI({ hat }: { hat: Hat }): VNode | null {
-  const user = users[hat].value;
-  if (!user) return null;
-  return (
-    <div class="whoami" data-testid="whoami" data-user={user.id}>
-      <span>{t('signin.as', { name: user.name })}</span>
-      {hasAccount.value && <a class="link" href="/me">{t('nav.account')}</a>}
-      <SignOutButton hat={hat} class="link" />
-    </div>
   );
 }
 

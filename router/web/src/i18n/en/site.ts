@@ -126,7 +126,6 @@ export const site = {
   'signin.go': 'Continue as guest',
   'signin.by': 'Continue with {label}',
   'signin.out': 'Sign out',
-  'signin.as': 'Signed in as {name}',
   'signin.invalid': 'Use up to 24 characters, including a letter or digit.',
   'signin.bidsOnly': 'Guests can bid but can’t sell. Sign in with an account to sell.',
   'signin.noProviders': 'Accounts aren’t available on this site. You can still bid and chat as a guest.',

@@ -128,7 +128,6 @@ export const site: Record<keyof typeof english, string> = {
   'signin.go': '게스트로 시작하기',
   'signin.by': '{label}{으로/로} 시작하기',
   'signin.out': '로그아웃',
-  'signin.as': '{name}님',
   'signin.invalid': '글자나 숫자를 포함해 24자 이내로 입력해 주세요.',
   'signin.bidsOnly': '게스트는 입찰만 할 수 있어요. 판매하려면 계정으로 로그인해 주세요.',
   'signin.noProviders': '이 사이트는 계정 로그인을 제공하지 않아요. 게스트로 입찰과 채팅에 참여할 수 있어요.',
