@@ -152,7 +152,7 @@ fn accepted_scopes(method: &Method, route: &str) -> &'static [&'static str] {
         ("GET", "admin/shards/{id}/backup" | "admin/shards/{id}/image") => &[BACKUPS_CREATE],
         ("POST", "admin/shards/{id}/restore" | "admin/shards/{id}/unsafe-recover") => &[BACKUPS_RESTORE],
         ("GET", "admin/audit" | "admin/tokens") => &[AUDIT_READ],
-        ("GET", "admin/users/{id}" | "admin/people/{id}") => &[USERS_READ, USERS_WRITE],
+        ("GET", "admin/users" | "admin/users/{id}" | "admin/people/{id}") => &[USERS_READ, USERS_WRITE],
         ("PUT", "admin/users/{id}" | "admin/people/{id}") => &[USERS_WRITE],
         ("GET", "admin/orders") => &[ORDERS_READ],
         ("POST", "admin/orders/{id}/mark-paid") => &[ORDERS_MARK_PAID],

@@ -47,7 +47,7 @@ function Heading(): VNode {
         </div>
         {access.value && (
           <p class="hint ops-who">
-            {access.value.demo && !apiToken.value ? t('cluster.demo.hint') : <Actor id={access.value.who} />}
+            {access.value.demo && !apiToken.value ? t('cluster.demo.hint') : <span>{t('cluster.signedIn')} <Actor id={access.value.who} /></span>}
             {apiToken.value && <button type="button" class="link" data-action="sign-out" onClick={() => setApiToken('')}>{t('cluster.signOut')}</button>}
           </p>
         )}

@@ -2,6 +2,7 @@
 export const cluster = {
   'cluster.title': 'Cluster',
   'cluster.readOnly': 'Read-only',
+  'cluster.signedIn': 'Signed in as',
   'cluster.signOut': 'Sign out',
   'cluster.stale': 'The cluster is not responding. This is the last state that was received.',
   'cluster.disabled': 'The admin API is off, so this console only shows status. Set admin.http = true on the nodes to manage the cluster here.',
@@ -117,7 +118,6 @@ export const cluster = {
   'cluster.chart.worstShard': 'Worst shard',
 
   'cluster.map': 'Placement',
-  'cluster.map.axis': 'Bids by shard',
   'cluster.replica.leader': 'Leader',
   'cluster.replica.follower': 'Follower',
   'cluster.replica.incoming': 'Copying',

@@ -4,6 +4,7 @@ import type { cluster as english } from '../en/cluster';
 export const cluster: Record<keyof typeof english, string> = {
   'cluster.title': '클러스터',
   'cluster.readOnly': '읽기 전용',
+  'cluster.signedIn': '로그인 계정:',
   'cluster.signOut': '로그아웃',
   'cluster.stale': '클러스터가 응답하지 않아요. 마지막으로 받은 상태를 보여 드려요.',
   'cluster.disabled': '관리 API가 꺼져 있어 상태만 볼 수 있어요. 여기서 클러스터를 관리하려면 노드에 admin.http = true를 설정하세요.',
@@ -119,7 +120,6 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.chart.worstShard': '가장 오래 멈춘 샤드',
 
   'cluster.map': '배치',
-  'cluster.map.axis': '샤드별 입찰',
   'cluster.replica.leader': '리더',
   'cluster.replica.follower': '팔로워',
   'cluster.replica.incoming': '복사 중',

@@ -45,7 +45,7 @@ function ShardHeader({ overview }: { overview: Overview }): VNode {
   const busiest = Math.max(1, ...[...traffic.value.values()].map((shard) => shard.bids_per_s));
   return (
     <div class="ops-map-row ops-map-head" aria-hidden="true">
-      <span class="ops-map-corner">{t('cluster.map.axis')}</span>
+      <span class="ops-map-corner"><span>{t('cluster.bidRate')}</span><span>{t('cluster.col.shard')}</span></span>
       <span class="ops-track">
         {overview.shards.map((shard) => (
           <span key={shard.id} class={`ops-column ${shardHealth(shard, overview)}`} data-shard={shard.id} data-leader={shard.leader ?? ''}>
