@@ -61,14 +61,14 @@ export class Broadcaster {
 
   /** Publishes the source, and opens it first unless it is being previewed. */
   async start(source: Source, title: string): Promise<void> {
-    if (this.onAir.value !== 'preview' || this.source !== source) await this.open(source, title);
-    if (this.onAir.value !== 'preview') return;
+    const isPreviewing = this.onAir.value === 'preview' && this.source === source;
+    if (!isPreviewing && !(await this.open(source, title))) return;
     this.#failures = 0;
     this.#connect();
   }
 
-  /** Opens a source for a local preview. Nothing is sent. */
-  async open(source: Source, title: string): Promise<void> {
+  /** Opens a source for a local preview. Nothing is sent. Returns false if that failed or was superseded. */
+  async open(source: Source, title: string): Promise<boolean> {
     this.stop();
     this.onAir.value = 'preparing';
     const turn = this.#turn;
@@ -77,11 +77,15 @@ export class Broadcaster {
       taken = { source, ...(await open(source, title)) };
     } catch {
       if (turn === this.#turn) this.onAir.value = captureFailure(source);
-      return;
+      return false;
     }
-    if (turn !== this.#turn) return letGo(taken);
+    if (turn !== this.#turn) {
+      letGo(taken);
+      return false;
+    }
     this.#use(taken);
     this.onAir.value = 'preview';
+    return true;
   }
 
   #use(taken: Taken): void {

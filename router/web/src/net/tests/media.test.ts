@@ -133,6 +133,36 @@ it.each([
   expect(broadcaster.onAir.value).toBe(state);
 });
 
+it('does not publish a preview when an abandoned start gets its permission late', async () => {
+  const media = { getTracks: () => [], getVideoTracks: () => [] };
+  let grant: (granted: typeof media) => void;
+  const getUserMedia = vi.fn().mockReturnValueOnce(new Promise((resolve) => { grant = resolve; })).mockResolvedValue(media);
+  vi.stubGlobal('navigator', { mediaDevices: { getUserMedia } });
+  const broadcaster = new Broadcaster('lamp');
+  const abandoned = broadcaster.start('camera', 'Lamp');
+  await broadcaster.open('camera', 'Lamp');
+  grant!(media);
+  await abandoned;
+  expect([connections.length, broadcaster.onAir.value]).toEqual([0, 'preview']);
+});
+
+it('returns to the previous camera if the chosen one cannot be opened', async () => {
+  const [front, reopened] = [1, 2].map(() => ({ kind: 'video', stop: vi.fn(), getSettings: () => ({ deviceId: 'front' }) }));
+  class FakeStream {
+    constructor(readonly tracks: unknown[]) {}
+    getTracks() { return this.tracks; }
+    getVideoTracks() { return this.tracks; }
+  }
+  const getUserMedia = vi.fn().mockResolvedValueOnce(new FakeStream([front])).mockRejectedValueOnce(new Error('NotReadableError')).mockResolvedValueOnce(new FakeStream([reopened]));
+  vi.stubGlobal('navigator', { mediaDevices: { getUserMedia } });
+  vi.stubGlobal('MediaStream', FakeStream);
+  const broadcaster = new Broadcaster('lamp');
+  await broadcaster.open('camera', 'Lamp');
+  expect(await broadcaster.switchDevice('video', { deviceId: 'busy' })).toBe(false);
+  expect(getUserMedia.mock.lastCall?.[0].video.deviceId).toEqual({ exact: 'front' });
+  expect(broadcaster.preview.value?.getTracks()[0]).toBe(reopened);
+});
+
 function watch(sent: Partial<typeof stream>): Watcher {
   Object.assign(stream, sent);
   const watcher = new Watcher('lamp');

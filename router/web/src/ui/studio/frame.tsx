@@ -3,7 +3,7 @@
  * controls, and the chat. On narrow screens the camera fills the screen, the rest lies over it, and the panel opens as a sheet.
  */
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { compact, locale, t } from '../../i18n';
 import type { Room } from '../../state/room';
 import { useImmersive, useTitle } from '../../state/chrome';
@@ -14,19 +14,9 @@ import { Back, Eye, List } from '../icons';
 import { Confirm, Sheet } from '../kit/dialog';
 import { ShareButton } from '../kit/share';
 import { LinkState } from '../link';
+import { useMediaQuery, useVisualViewport } from '../room/viewport';
 
 const WIDE = '(min-width: 1100px)';
-
-function useIsWide(): boolean {
-  const [isWide, setIsWide] = useState(() => matchMedia(WIDE).matches);
-  useEffect(() => {
-    const query = matchMedia(WIDE);
-    const update = () => setIsWide(query.matches);
-    query.addEventListener('change', update);
-    return () => query.removeEventListener('change', update);
-  }, []);
-  return isWide;
-}
 
 /** While it is mounted, asks before a link, Back or a reload takes the seller off the page. */
 function LeaveWarning(): VNode | null {
@@ -62,11 +52,13 @@ interface FrameProps {
 export function StudioFrame({ room, title, publicPath, isBroadcasting, camera, panel, headerAction, data, children }: FrameProps): VNode {
   useImmersive();
   useTitle(title);
-  const isWide = useIsWide();
+  const root = useRef<HTMLDivElement>(null);
+  useVisualViewport(root);
+  const isWide = useMediaQuery(WIDE);
   const [isPanelOpen, setIsPanelOpen] = useState(false);
   const { viewers } = room.feed.value;
   return (
-    <div class={`console ${isWide ? 'console-wide' : 'console-narrow'}`} data-theme={isWide ? undefined : 'dark'} data-testid="console" {...data}>
+    <div ref={root} class={`console ${isWide ? 'console-wide' : 'console-narrow'}`} data-theme={isWide ? undefined : 'dark'} data-testid="console" {...data}>
       <div class="console-head">
         <a class="icon-button" href="/studio" aria-label={t('studio.back')} data-testid="back"><Back /></a>
         <h1 class="console-title truncate" tabIndex={-1}>{title}</h1>
