@@ -1,40 +1,9 @@
 /** Views of a show's list of lots. */
-import type { Auction, Outcome } from './types';
+import type { components } from './openapi';
+import type { Auction } from './types';
 
-export interface Lot {
-  auction: string;
-  title: string;
-  cover?: string | null;
-  currency: string;
-  start_price: number;
-  duration_ms: number;
-  buy_now?: number | null;
-  status: 'queued' | 'skipped' | 'starting' | 'live' | 'closed';
-  outcome?: Outcome | null;
-  price?: number | null;
-  winner?: string | null;
-  winner_name?: string | null;
-  relisted_as?: string | null;
-}
-
-export interface Show {
-  id: string;
-  version: number;
-  seller: string;
-  seller_name?: string | null;
-  title: string;
-  description: string;
-  phase: 'upcoming' | 'live' | 'ended';
-  start_at_ms?: number | null;
-  created_at_ms: number;
-  live_at_ms?: number | null;
-  ended_at_ms?: number | null;
-  stream?: { node: number; id: string } | null;
-  cover?: string | null;
-  current: string | null;
-  last: string | null;
-  lots: Lot[];
-}
+export type Show = components['schemas']['Show'];
+export type Lot = components['schemas']['Lot'];
 
 /** The lots still to run, in order. */
 export const upcoming = (show: Show): Lot[] => show.lots.filter((lot) => lot.status === 'queued');
@@ -56,7 +25,7 @@ export function asLot(auction: Auction): Lot {
 export function withResult(show: Show, auction: Auction | undefined): Show {
   if (auction?.phase !== 'closed') return show;
   const lots = show.lots.map((lot) => (lot.auction === auction.id && lot.status !== 'closed' ? { ...lot, ...asLot(auction) } : lot));
-  return { ...show, lots, current: show.current === auction.id ? null : show.current };
+  return { ...show, lots, ...(show.current === auction.id && { current: null }) };
 }
 
 export const wonBy = (lots: readonly Lot[], user: string | undefined): Lot[] => lots.filter((lot) => user !== undefined && lot.winner === user);

@@ -7,7 +7,7 @@ import { href } from '../core/routes';
 import { asLot, type Show, wonBy } from '../core/show';
 import type { Auction } from '../core/types';
 import { t } from '../i18n';
-import { call, isFinalRefusal } from '../net/api';
+import { getShowOfLot, isFinalRefusal } from '../net/api';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
 import { coverOf } from '../ui/cover';
@@ -43,7 +43,7 @@ function useShowOf(id: string, mayBeLot: boolean): Show | null | undefined {
     if (!isWanted) return undefined;
     const fetcher = refetcher(async (signal) => {
       try {
-        setShow((await (await call(`/api/v1/auctions/${id}/show`, { signal })).json()) as Show);
+        setShow(await getShowOfLot(id, signal));
       } catch (caught) {
         if (!isFinalRefusal(caught)) throw caught;
         setShow(null);

@@ -5,9 +5,7 @@
 import { signal } from '@preact/signals';
 import { refetcher } from '../core/refetch';
 import { mergeOwnBids, NO_OWN_BIDS, type OwnBids } from '../core/standing';
-import { call, isFinalRefusal } from '../net/api';
-
-interface StandingResponse { status: string; max_bid?: number | null }
+import { getOwnStanding, isFinalRefusal } from '../net/api';
 
 export class OwnBidsTracker {
   readonly own = signal(NO_OWN_BIDS);
@@ -38,8 +36,7 @@ export class OwnBidsTracker {
 
   async #fetch(stopped: AbortSignal): Promise<void> {
     try {
-      const response = await call(`/api/v1/auctions/${this.auction}/standing`, { hat: 'bidder', signal: stopped });
-      const { status, max_bid: max } = (await response.json()) as StandingResponse;
+      const { status, max_bid: max } = await getOwnStanding(this.auction, stopped);
       if (!stopped.aborted) this.learn({ hasBid: status !== 'none', max: max ?? 0 });
     } catch (caught) {
       // Nodes of release 0.1.0 lack the route.

@@ -11,8 +11,6 @@ import { Channel } from './channel';
 import { hearNames } from './names';
 import { Room } from './room';
 
-type ShowFrame = { t: 'show'; a: string; show: Show };
-
 export class ShowRoom extends Channel {
   /** The running lot, or the last one that ran while we were here. */
   readonly lot = signal<Room | undefined>(undefined);
@@ -47,7 +45,7 @@ export class ShowRoom extends Channel {
     return this.lot.peek()?.latest.peek() !== undefined;
   }
 
-  protected override receive(message: ServerMessage | ShowFrame): void {
+  protected override receive(message: ServerMessage): void {
     if (message.t !== 'show') this.feed.value = feed.reduce(this.feed.peek(), message).feed;
     else if (message.a === this.id) this.#receiveShow(message.show);
   }
