@@ -84,7 +84,8 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
     const timer = bid && bid.status !== 'sending' ? window.setTimeout(() => expire(bid.id), VERDICT_VISIBLE_MS) : undefined;
     return () => window.clearTimeout(timer);
   }, [bid?.id, bid?.status]);
-  if (!bid || bid.id === expired) return null;
+  // A verdict stays for as long as it describes the current price, and at least long enough to be read.
+  if (!bid || (bid.id === expired && bid.verdict !== undefined && bid.verdict.price !== room.auction.value?.price)) return null;
   const amount = money(bid.amount, currency);
   if (bid.status === 'sending') {
     const isSlow = bid.tries > 1 || room.connection.link.value !== 'open';
