@@ -161,7 +161,9 @@ async fn only_its_owner_sees_a_max_bid_and_only_while_it_leads() {
         json!([body["status"], body["max_bid"]])
     };
     let max = json!({"amount": 50_000, "max": true});
-    assert_eq!(send(&kit, Method::POST, "/auctions/tea/bids", &ann, max).await, 200);
+    let request = kit.http.post(kit.url("/api/v1/auctions/tea/bids")).json(&max);
+    let request = request.bearer_auth(&ann.token).header("idempotency-key", "max");
+    assert_eq!(request.send().await.unwrap().status(), 200);
     assert_eq!(standing(&ann).await, json!(["leading", 50_000]));
     assert_eq!(standing(&eve).await, json!(["none", null]));
     assert_eq!(kit.bid("tea", &eve, "high", 60_000).await.0, 200);
