@@ -2,10 +2,17 @@
 
 use super::search::seen;
 use crate::harness::{TestEdge, TestUser, item, options};
-use archive::{Archive, AuctionState, OrderRow, Phase, project};
-use auction::{Id, Rights};
+use archive::{Archive, AuctionState, Cursor, OrderRow, Phase, Record, project};
+use async_trait::async_trait;
+use auction::{AuctionId, Id, Rights};
+use futures_util::stream::BoxStream;
+use placement::NodeId;
 use reqwest::Method;
-use router::{Ports, WebhookConfig, payments::Direct};
+use router::{
+    Ports, WebhookConfig,
+    payments::Direct,
+    ports::{ChatMessage, Chats, PortError},
+};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -13,6 +20,35 @@ pub(crate) const STREET: &str = "서울 강남구 테헤란로 152";
 
 pub(crate) fn address() -> Value {
     json!({"name": "김민지", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": STREET})
+}
+
+/// Serves every node's archived records from one archive.
+struct NodeArchives(Archive);
+
+#[async_trait]
+impl Chats for NodeArchives {
+    async fn post(&self, node: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
+        Err(PortError::Unreachable(node.0))
+    }
+
+    async fn follow(
+        &self,
+        node: NodeId,
+        _: &AuctionId,
+        _: Option<(u64, u64)>,
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
+        Err(PortError::Unreachable(node.0))
+    }
+
+    async fn archive_records(
+        &self,
+        _: NodeId,
+        list: &str,
+        after: Option<Cursor>,
+        limit: usize,
+    ) -> Result<Vec<Record>, PortError> {
+        Ok(self.0.records(list, after, limit).await.unwrap())
+    }
 }
 
 /// An edge with direct payments, and a seller who charges 3,000 for shipping and 500 for each further lot.
@@ -29,6 +65,7 @@ impl Shop {
         let archive = Archive::embedded(dir.path()).unwrap();
         let wire = |ports| Ports {
             archive: Some(archive.clone()),
+            chats: Arc::new(NodeArchives(archive.clone())),
             payments: Arc::new(Direct),
             webhooks,
             ..ports
