@@ -1,9 +1,10 @@
 /** Turns the home page's list into what the cards show. Pure. */
+import type { components } from './openapi';
 import type { Auction, AuctionCard } from './types';
 
 /** The part of an auction that its card shows. `cover` is `null` if there is none, and absent if that is not known. */
 export type Listed = Pick<Auction, 'id' | 'title' | 'seller' | 'phase' | 'outcome' | 'currency' | 'start_price' | 'price' | 'bids' | 'start_at_ms' | 'ends_at' | 'now'>
-  & { stream?: unknown; cover?: string | null; viewers?: number | null };
+  & { stream?: unknown; cover?: string | null };
 
 /** An auction as it was heard of, at a moment of this page's own clock. */
 export interface Seen { auction: Listed; at: number }
@@ -24,7 +25,7 @@ export function seenOf(cards: readonly AuctionCard[], at: number, before: readon
   });
 }
 
-export interface ShowCard { id: string; title: string; seller: string; seller_name?: string | null; cover?: string | null; phase: 'upcoming' | 'live' | 'ended'; start_at_ms?: number | null; viewers: number; lots: number; current_title?: string | null }
+export type ShowCard = components['schemas']['ShowCard'];
 
 /** Time left in whole seconds, rounded up: `0:45`, `12:05` or `1:02:03`. */
 export function formatClock(ms: number): string {

@@ -1,4 +1,5 @@
 /** What an order says of a sale to one of those who bid. Pure. */
+import type { components } from './openapi';
 import type { Order } from './types';
 
 /** As whoever looks is told of it. `null`: there is none that concerns them; `undefined`: not known yet. */
@@ -10,19 +11,15 @@ export const hasLost = (order: Told, winner: string) => order !== undefined && (
 /** Whether it is theirs to pay though somebody else won. */
 export const isSecondChance = (order: Told, me: string | undefined): order is Order => order != null && order.to === me && order.stage === 'open' && order.offer > 1;
 
-export type OrderStatus = 'awaiting_checkout' | 'awaiting_payment' | 'payment_reported' | 'paid' | 'shipped' | 'delivered' | 'canceled';
-export interface ShippingAddress { name: string; phone: string; country: string; postal_code?: string | null; line1: string; line2?: string | null; city?: string | null; region?: string | null; note?: string | null }
-export interface OrderLot { auction: string; title: string; amount: number; shipping_fee: number; status: OrderStatus }
-export interface OrderDetails {
-  auction: string; number: string; title: string; created_ms: number; status: OrderStatus; role: 'buyer' | 'seller' | 'operator';
-  seller: { id: string; name: string }; buyer: { id: string; name: string }; currency: string; amount: number; shipping_fee: number; total: number;
-  offer: number; due_ms?: number; combined: string[]; address?: ShippingAddress; payment_note?: string; reported_ms?: number; paid_ms?: number;
-  carrier?: string; tracking_number?: string; shipped_ms?: number; delivered_ms?: number;
-}
-export interface OrderPage extends OrderDetails { payment_mode: 'direct' | 'provider'; payment_instructions?: string; lots: OrderLot[]; amount_due: number; actions: string[] }
-export interface Quote { currency: string; lots: OrderLot[]; subtotal: number; shipping_fee: number; total: number; address?: ShippingAddress; address_locked: boolean; payment_mode: 'direct' | 'provider' }
-export interface SellerSettings { shipping: { currency: string; fee: number; additional_fee: number }[]; payment_instructions: string }
-export type OrderActionRequest = { action: 'pay' | 'confirm_payment' | 'reject_payment' | 'confirm_delivery' | 'cancel' } | { action: 'report_payment'; note?: string } | { action: 'ship'; carrier: string; tracking_number?: string };
+type Schemas = components['schemas'];
+export type OrderStatus = Schemas['OrderStatus'];
+export type OrderLot = Schemas['OrderLot'];
+export type OrderDetails = Schemas['OrderDetails'];
+export type OrderPage = Schemas['OrderPage'];
+export type Quote = Schemas['Quote'];
+export type SellerSettings = Schemas['SellerSettings'];
+export type ShippingAddress = Schemas['ShippingAddress'];
+export type OrderActionRequest = Schemas['FulfillmentAction'];
 
 /** The filters of an order list, and the statuses that each one selects. */
 export const STATUS_GROUPS = {

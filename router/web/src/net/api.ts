@@ -27,7 +27,7 @@ const { ask, call } = client({
   lapsed: (hat) => hat && lapsed(hat),
   unreachable: elsewhere,
 });
-export { call, Refused };
+export { ask, call, Refused };
 
 export async function signInGuest(hat: Hat, name: string): Promise<void> {
   signedIn(hat, await ask('post', '/api/v1/auth/guest', { body: { name, role: hat } }));

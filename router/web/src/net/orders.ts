@@ -1,9 +1,11 @@
 /** API calls for checkout, orders and the seller's shipping and payment settings. */
 import { signal as createSignal } from '@preact/signals';
-import type { OrderActionRequest, OrderDetails, OrderPage, Quote, SellerSettings, ShippingAddress } from '../core/order';
-import type { Page } from '../state/paged';
-import { call, problemOf } from './api';
+import type { components } from '../core/openapi';
+import type { OrderActionRequest, OrderPage, Quote, SellerSettings } from '../core/order';
+import { ask, call, problemOf } from './api';
 import { guestSession, hasAccount, type Hat, ready, type Session, signedIn, users } from './session';
+
+type Schemas = components['schemas'];
 
 const EXPORT_TIMEOUT_MS = 120_000;
 const CLAIMED_STORE = 'rushroom.claimed';
@@ -35,7 +37,7 @@ let claim: Promise<void> | undefined;
 
 async function sendClaim({ token, user }: Session, account: string): Promise<void> {
   try {
-    await call('/api/v1/me/guests', { method: 'POST', body: { token }, hat: 'bidder' });
+    await ask('post', '/api/v1/me/guests', { body: { token }, hat: 'bidder' });
     rememberClaim(account, user.id);
   } catch (caught) {
     // Unless another account already has this guest, the token is kept for the next attempt.
@@ -52,19 +54,17 @@ export async function claimGuest(): Promise<void> {
 }
 
 /** Waits for the claim, so that the first page after sign-in already sees the guest's orders. */
-async function json<T>(path: string, options: Parameters<typeof call>[1]): Promise<T> {
-  await claimGuest();
-  return (await (await call(path, options)).json()) as T;
-}
+const afterClaim = <T>(request: () => Promise<T>): Promise<T> => claimGuest().then(request);
+const pageAt = (cursor: string | undefined) => ({ limit: 50, ...(cursor && { cursor }) });
 
-export const getOrderPage = (id: string, hat: Hat, signal?: AbortSignal): Promise<OrderPage> => json(`/api/v1/orders/${id}`, { hat, signal });
-export const getQuote = (id: string, combine: boolean): Promise<Quote> => json(`/api/v1/orders/${id}/quote?combine=${combine}`, { hat: 'bidder' });
-export const checkOut = (id: string, body: { address: ShippingAddress; lots: string[]; total: number }): Promise<OrderPage> => json(`/api/v1/orders/${id}/checkout`, { method: 'PUT', body, hat: 'bidder' });
-export const actOnOrder = (id: string, hat: Hat, body: OrderActionRequest): Promise<OrderPage> => json(`/api/v1/orders/${id}/actions`, { method: 'POST', body, hat });
-export const markPaid = (id: string, body: { reference?: string; amount: number }): Promise<OrderPage> => json(`/api/v1/admin/orders/${id}/mark-paid`, { method: 'POST', body, hat: 'bidder' });
-export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?: AbortSignal): Promise<Page<OrderDetails>> =>
-  json(`/api/v1/me/${side}?limit=50${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`, { hat: side === 'sales' ? 'seller' : 'bidder', signal });
-export const listAllOrders = (cursor?: string): Promise<Page<OrderDetails>> => json(`/api/v1/admin/orders?limit=50${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`, { hat: 'bidder' });
+export const getOrderPage = (id: string, hat: Hat, signal?: AbortSignal): Promise<OrderPage> => afterClaim(() => ask('get', '/api/v1/orders/{id}', { at: { id }, hat, signal }));
+export const getQuote = (id: string, combine: boolean): Promise<Quote> => ask('get', '/api/v1/orders/{id}/quote', { at: { id }, query: { combine }, hat: 'bidder' });
+export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> => ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' });
+export const actOnOrder = (id: string, hat: Hat, body: OrderActionRequest): Promise<OrderPage> => ask('post', '/api/v1/orders/{id}/actions', { at: { id }, body, hat });
+export const markPaid = (id: string, body: Schemas['ExternalPayment']): Promise<OrderPage> => ask('post', '/api/v1/admin/orders/{id}/mark-paid', { at: { id }, body, hat: 'bidder' });
+export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?: AbortSignal): Promise<Schemas['OrderList']> =>
+  afterClaim(() => ask('get', `/api/v1/me/${side}`, { query: pageAt(cursor), hat: side === 'sales' ? 'seller' : 'bidder', signal }));
+export const listAllOrders = (cursor?: string): Promise<Schemas['OrderList']> => ask('get', '/api/v1/admin/orders', { query: pageAt(cursor), hat: 'bidder' });
 export const exportSales = async (): Promise<Blob> => (await call('/api/v1/me/sales.csv', { hat: 'seller', headers: { Accept: 'text/csv' }, ms: EXPORT_TIMEOUT_MS })).blob();
-export const getSellerSettings = (): Promise<SellerSettings> => json('/api/v1/me/seller-settings', { hat: 'seller' });
-export const saveSellerSettings = (body: SellerSettings): Promise<SellerSettings> => json('/api/v1/me/seller-settings', { method: 'PUT', body, hat: 'seller' });
+export const getSellerSettings = (): Promise<SellerSettings> => ask('get', '/api/v1/me/seller-settings', { hat: 'seller' });
+export const saveSellerSettings = (body: SellerSettings): Promise<SellerSettings> => ask('put', '/api/v1/me/seller-settings', { body, hat: 'seller' });

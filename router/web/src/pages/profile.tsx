@@ -26,11 +26,11 @@ const LISTING_POLL_MS = 5_000;
 
 async function loadListing(seller: string, signal: AbortSignal): Promise<Listing> {
   const [listing, shows] = await Promise.all([fetchListing(signal, seller), listSellerShows(seller, signal)]);
-  const lots = new Set(shows.flatMap((show) => show.lots.map((lot) => (lot as { auction: string }).auction)));
+  const lots = new Set(shows.flatMap((show) => show.lots.map((lot) => lot.auction)));
   return {
     ...listing,
     open: listing.open.filter(({ auction }) => !lots.has(auction.id)),
-    shows: shows.filter((show) => show.lots.length > 0 || show.phase === 'live' || show.start_at_ms).map((show) => ({ ...show, viewers: 0, lots: show.lots.length })),
+    shows: shows.filter((show) => show.lots.length > 0 || show.phase === 'live' || show.start_at_ms).map((show) => ({ ...show, has_video: show.stream != null, viewers: 0, lots: show.lots.length })),
   };
 }
 

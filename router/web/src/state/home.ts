@@ -44,10 +44,10 @@ export async function refreshHome(abort: AbortSignal): Promise<void> {
   }
   hearNames(Object.fromEntries(page.items.flatMap((card) => (card.seller_name == null ? [] : [[card.seller, card.seller_name]]))));
   // A show's running lot appears on the show's card.
-  const cards = page.items.filter((card) => !('show' in card && card.show));
+  const cards = page.items.filter((card) => !card.show);
   const all = seenOf(cards, performance.now(), home.value?.open ?? []);
   home.value = {
-    shows: (page as { shows?: ShowCard[] }).shows ?? [],
+    shows: page.shows ?? [],
     open: all.filter(({ auction }) => auction.phase !== 'closed'),
     ended: page.archive_unavailable ? (home.value?.ended ?? []) : all.filter(({ auction }) => auction.phase === 'closed'),
     isPartial: (page.missing?.length ?? 0) > 0,

@@ -38,11 +38,11 @@ export function SkeletonCards(): VNode {
   );
 }
 
-function LiveBadge({ viewers }: { viewers?: number | null | undefined }): VNode {
+function LiveBadge({ viewers = 0 }: { viewers?: number }): VNode {
   return (
     <>
       <span class="badge live"><span class="live-dot" aria-hidden="true" />LIVE</span>
-      {viewers != null && viewers > 0 && <span class="badge dark" data-testid="card-viewers"><Eye /><span class="quiet">{t('card.viewers')} </span>{compact(viewers)}</span>}
+      {viewers > 0 && <span class="badge dark" data-testid="card-viewers"><Eye /><span class="quiet">{t('card.viewers')} </span>{compact(viewers)}</span>}
     </>
   );
 }
@@ -119,7 +119,7 @@ function AuctionTile({ auction, at }: Seen): VNode {
 }
 
 function PhaseBadge({ auction }: { auction: Listed }): VNode | null {
-  if (auction.phase === 'live') return auction.stream ? <LiveBadge viewers={auction.viewers} /> : null;
+  if (auction.phase === 'live') return auction.stream ? <LiveBadge /> : null;
   if (auction.phase === 'scheduled' && auction.start_at_ms) return <StartBadge at={auction.start_at_ms} />;
   return <span class="badge dark">{auction.phase === 'closed' ? t(`outcome.${auction.outcome ?? 'unsold'}`) : t(`phase.${auction.phase}`)}</span>;
 }

@@ -32,7 +32,7 @@ export function providerName(label: string): string {
 export function useIssuerName(): (issuer: string) => string {
   const ways = useWays();
   return (issuer) => {
-    const provider = ways?.find((way) => (way as { issuer?: string }).issuer === issuer);
+    const provider = ways?.find((way) => way.issuer === issuer);
     return provider ? providerName(provider.label) : issuer.replace(/^https?:\/\/([^/]+).*/, '$1');
   };
 }

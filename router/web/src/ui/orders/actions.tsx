@@ -29,7 +29,7 @@ export function OrderActions({ order, hat, onChange }: { order: OrderPage; hat: 
   const { isBusy, problem, run } = useSingleAction();
   const [asking, ask] = useState<Confirmed | undefined>(undefined);
   const send: Send = (request) => run(async () => onChange(await actOnOrder(order.auction, hat, request)));
-  const can = (action: string) => (action === 'mark_paid' ? order.role === 'operator' && order.payment_mode === 'provider' && order.status === 'awaiting_payment' : order.actions.includes(action));
+  const can = (action: OrderPage['actions'][number] | 'mark_paid') => (action === 'mark_paid' ? order.role === 'operator' && order.payment_mode === 'provider' && order.status === 'awaiting_payment' : order.actions.includes(action));
   const amount = money(order.amount_due, order.currency);
   const button = (action: Confirmed | 'pay' | 'reject_payment', style: string) => can(action) && (
     <button type="button" class={`button ${style}`} data-action={action} aria-disabled={isBusy} onClick={() => (action === 'pay' || action === 'reject_payment' ? send({ action }) : ask(action))}>
