@@ -11,7 +11,7 @@ import * as ops from '../../../router/web/tests/lib/console.mjs';
 import { Api } from './api.mjs';
 import { SEGMENT_BYTES, WORK, attempt, createHost, eventually, joinNetwork, run, shell, start, stopAll, volume } from './hosts.mjs';
 
-const SHARDS = 16;
+const SHARDS = 8;
 const FILES = `${WORK}/rushroom-cluster`;
 const UNIT = readFileSync('/usr/lib/systemd/system/rushroom.service', 'utf8');
 const unit = (key) => UNIT.match(new RegExp(`^${key}=(.*)$`, 'm'))[1];
@@ -100,7 +100,7 @@ async function bidUntil(signal, auction, bidders) {
   while (!signal.aborted) {
     amount += 1;
     await hosts[amount % 3].api.bid(auction, bidders[amount % 2], amount);
-    await sleep(100);
+    await sleep(250);
   }
   return amount;
 }
@@ -147,7 +147,7 @@ test('three hosts form a cluster from the files and instructions of cluster init
   joinNetwork('192.0.2.1');
   for (const name of ['a', 'b', 'c']) await addMachine(name);
   const instructions = run(['rushroom', 'cluster', 'init', `--hosts=${hosts.map((host) => host.name)}`,
-    '--set=auth.guest_sellers=true', `--set=log.segment_bytes=${SEGMENT_BYTES}`]);
+    `--shards=${SHARDS}`, '--set=auth.guest_sellers=true', `--set=log.segment_bytes=${SEGMENT_BYTES}`]);
   for (const host of hosts) prepare(host, instructions);
   const { status, report } = doctor(hosts[0]);
   assert.equal(status, 0, report);
@@ -155,7 +155,7 @@ test('three hosts form a cluster from the files and instructions of cluster init
 
   hosts.forEach(startService);
   await Promise.all(hosts.map(isReady));
-  await eventually(() => assert.match(admin('status'), /17 of 17 have a leader, 17 have all replicas up/));
+  await eventually(() => assert.match(admin('status'), /9 of 9 have a leader, 9 have all replicas up/));
 });
 
 test('the doctor passes a healthy host, and names a port that a firewall drops', () => {

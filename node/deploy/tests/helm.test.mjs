@@ -80,7 +80,7 @@ test('the pods form a cluster, scale out and drain on termination', async () => 
   run(shell('rushroom node init-ca --out secret; openssl rand -hex 32 > secret/cluster.secret; echo x > secret/auth.oidc_secret'));
   run(shell('rushroom node cert --ca secret --operator admin --out operator'));
   const credentials = '--ca operator/ca.crt --cert operator/operator-admin.crt --key operator/operator-admin.key';
-  const nodes = () => run(shell(`rushroom admin node list --node 203.0.113.10:8081 ${credentials}`));
+  const nodes = () => run(shell(`rushroom admin status --node 203.0.113.10:8081 ${credentials}`));
   const find = render();
   const [shard, edge, sfu] = [find('StatefulSet', 'shop-rushroom-shard'), find('Deployment', 'shop-rushroom-edge'), find('Deployment', 'shop-rushroom-sfu')];
 

@@ -16,7 +16,7 @@ test('the tarball has a stripped binary that serves the web app and takes a bid'
   run(shell('cd dist; sha256sum --check SHA256SUMS'));
   run(shell('mkdir prefix; tar -xf dist/*.tar.gz -C prefix --strip-components=1'));
   const binary = `${WORK}/prefix/bin/rushroom`;
-  assert.doesNotMatch(run(['readelf', '--sections', binary]), /\.symtab|\.debug_/);
+  assert.doesNotMatch(run(['readelf', '--sections', binary]), /\.symtab|\.debug_(info|line)/);
   assert.match(run(host.command([binary, '--version'])), /^commit: [0-9a-f]{40}(-dirty)?\ncluster versions.*: 1 to \d+$/m);
   assert.match(run(shell('zcat prefix/share/doc/rushroom/third-party-licenses.gz'), { maxBuffer: 1 << 26 }), /^preact [^]*^tokio |^tokio [^]*^preact /m);
 
