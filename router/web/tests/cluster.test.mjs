@@ -31,7 +31,7 @@ async function stop(page, id) {
   await page.waitForSelector('[role=alertdialog]', { state: 'detached' });
 }
 
-const real = { timeout: 180_000, skip: isMock && 'the stand-in has no processes' };
+const real = { timeout: 300_000, skip: isMock && 'the stand-in has no processes' };
 const overview = () => cluster.api(node(1), '/api/v1/admin/overview');
 
 /** Opens a shard's panel from the list of shards. */
@@ -42,7 +42,7 @@ async function openShard(page, id) {
 
 /** The demo's own auctions close all the time, so the tests override the guard rail that protects them. */
 async function confirmDespiteCloses(page) {
-  await page.waitForSelector(`${b.at('hurry')}, [data-code=closes_soon], [data-step=plan]`);
+  await page.waitForSelector('[data-code=closes_soon], [data-step=plan]');
   if (await page.isVisible('[data-code=closes_soon]')) {
     await page.fill('#force-reason', 'a test');
     await page.click(b.at('replan'));
@@ -127,7 +127,12 @@ test('a node is added, receives shards, and is drained and decommissioned', real
   await ops.waitForNode(page, 4);
   await page.waitForSelector('[data-node="4"] .planned');
   await b.shot(page, 'cluster-joined-en-1280', { fullPage: true });
-  await page.click(`${b.at('progress')} [data-action=cancel]`);
+  await page.click('[data-action=rebalance]');
+  await page.uncheck(`${b.at('operation')} input[type=checkbox]`);
+  await page.click(b.at('confirm'));
+  await ops.waitForStep(page, 'running');
+  await b.shot(page, 'cluster-running-en-1280');
+  await page.click(`${b.at('operation')} [data-action=cancel]`);
   await ops.confirmAndWait(page);
   await page.waitForSelector(b.at('progress'), { state: 'detached' });
   assert.equal(await ops.replicasOn(page, 4), 0);

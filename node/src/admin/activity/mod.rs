@@ -26,6 +26,8 @@ use tonic::{Request, Response, Status};
 
 /// A node that takes longer to respond is reported as missing.
 const PEER_TIMEOUT: Duration = Duration::from_millis(700);
+/// A timer that fired just before the full second would sample the same second twice.
+const SAMPLE_MARGIN_MS: u64 = 5;
 
 /// Records this node's activity, and collects that of the others.
 pub(crate) struct ActivityMonitor {
@@ -58,9 +60,9 @@ impl ActivityMonitor {
     /// Takes a sample at every full second of wall time, so that the samples of different nodes cover the same interval.
     pub(crate) async fn run(self: Arc<Self>, edge: Edge) {
         loop {
-            tokio::time::sleep(Duration::from_millis(1_000 - wall_ms() % 1_000)).await;
+            tokio::time::sleep(Duration::from_millis(1_000 - wall_ms() % 1_000 + SAMPLE_MARGIN_MS)).await;
             let reading = Reading {
-                second: (wall_ms() + 500) / 1_000,
+                second: wall_ms() / 1_000,
                 bids: BidStats::take(),
                 sockets: edge.sockets() as u64,
                 viewers: self.media.as_ref().map_or(0, |media| media.viewer_load().used),

@@ -90,11 +90,13 @@ export interface NodeView extends RosterEntry {
   leaders: number;
 }
 
-function statusOf(node: MapNode, replicas: number, leaders: number): NodeStatus {
-  if (node.standing === 'decommissioned') return replicas > 0 ? 'leaving' : 'removed';
+/** A drained node keeps the replicas that no other node can take. */
+function statusOf(node: MapNode, shards: Shard[]): NodeStatus {
+  const held = shards.filter((shard) => shard.replicas.includes(node.id));
+  if (node.standing === 'decommissioned') return held.length > 0 ? 'leaving' : 'removed';
   if (node.standing === 'lost') return 'lost';
   if (!node.alive) return 'down';
-  if (node.standing === 'draining') return replicas + leaders > 0 ? 'draining' : 'drained';
+  if (node.standing === 'draining') return held.some((shard) => shard.leader === node.id || shard.goal?.includes(node.id) === false) ? 'draining' : 'drained';
   return 'up';
 }
 
@@ -109,7 +111,7 @@ export function nodesOf(overview: Overview): NodeView[] {
     const replicas = shards.filter((shard) => shard.replicas.includes(node.id)).length;
     const leaders = shards.filter((shard) => shard.leader === node.id).length;
     const entry = views.get(node.id) ?? { roles: ['shard'], grpc: '', draining: false, sockets: null, viewers: null };
-    views.set(node.id, { ...entry, ...node, status: statusOf(node, replicas, leaders), isStateless: false, replicas, leaders });
+    views.set(node.id, { ...entry, ...node, status: statusOf(node, overview.shards), isStateless: false, replicas, leaders });
   }
   return [...views.values()].toSorted((a, b) => a.id - b.id);
 }

@@ -106,15 +106,15 @@ export const transferLeader = (shard: number, to: number, options: Omit<ChangeOp
 export const addNode = (): Promise<Response> => send('admin/nodes', { method: 'POST' });
 export const signalNode = (id: number, action: 'start' | 'stop'): Promise<Response> => send(`admin/nodes/${id}/${action}`, { method: 'POST' });
 
-/** Only a shard's leader serves its backup, so this follows the address in a `not_leader` refusal. */
-export async function downloadBackup(shard: number): Promise<Blob> {
-  const [path, timeoutMs] = [`admin/shards/${shard}/backup`, BACKUP_TIMEOUT_MS];
-  const response = await send(path, { timeoutMs }).catch((caught: unknown) => {
-    const base = adminError(caught).refusal.leader?.http.replace(/\/$/, '');
-    if (!base) throw caught;
-    return send(path, { timeoutMs, base }).catch((again: unknown) => Promise.reject(adminError(again).status === 0 ? caught : again));
-  });
-  return response.blob();
+/** Only a shard's leader serves its backup, so this follows the addresses in `not_leader` refusals. */
+export async function downloadBackup(shard: number, base = origin(), redirectsLeft = 3): Promise<Blob> {
+  try {
+    return await (await send(`admin/shards/${shard}/backup`, { base, timeoutMs: BACKUP_TIMEOUT_MS })).blob();
+  } catch (caught) {
+    const leader = adminError(caught).refusal.leader?.http.replace(/\/$/, '');
+    if (!leader || redirectsLeft === 0) throw caught;
+    return downloadBackup(shard, leader, redirectsLeft - 1).catch((again: unknown) => Promise.reject(adminError(again).status === 0 ? caught : again));
+  }
 }
 
 export interface AuditPage { items: AuditEntry[]; next: string | null }

@@ -36,7 +36,9 @@ async function store(operation: Operation, reviewed: Plan, force: string | undef
       if (adminError(caught).refusal.code !== 'stale' || attempt === CONFIRM_ATTEMPTS) throw caught;
     }
     const plan = await submit(operation, { force, dry_run: true });
-    if (!isCoveredBy(plan.moves, reviewed.moves)) return { step: 'plan', plan, hasChanged: true };
+    // With `force`, a guard rail that now objects shows up only as a warning.
+    const hasNewWarning = plan.warnings.some((warning) => !reviewed.warnings.includes(warning));
+    if (hasNewWarning || !isCoveredBy(plan.moves, reviewed.moves)) return { step: 'plan', plan, hasChanged: true };
     ({ version } = plan);
   }
 }

@@ -14,8 +14,8 @@ it.each([[[], 'healthy'], [[3], 'degraded'], [[1], 'unavailable'], [[2, 3], 'una
   expect(shardHealth(shard, cluster([1, 2, 3].map((id) => node(id, { alive: !down.includes(id) }))))).toBe(health);
 });
 
-it('tells nodes that still hold replicas from those that are empty', () => {
-  const nodes = [node(1, { standing: 'draining' }), node(2, { standing: 'decommissioned' }), node(4, { standing: 'draining' }), node(5, { standing: 'decommissioned', alive: false })];
+it('tells nodes that still have shards to give up from those that are done', () => {
+  const nodes = [node(1, { standing: 'draining' }), node(2, { standing: 'decommissioned' }), node(3, { standing: 'draining' }), node(5, { standing: 'decommissioned', alive: false })];
   expect(nodesOf(cluster(nodes)).map(({ status }) => status)).toEqual(['draining', 'leaving', 'drained', 'removed']);
 });
 

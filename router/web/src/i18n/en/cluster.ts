@@ -93,7 +93,7 @@ export const cluster = {
 
   'cluster.tile.nodes': 'Nodes up',
   'cluster.tile.down': '{n} down',
-  'cluster.tile.shards': 'Healthy shards',
+  'cluster.tile.shards': 'Shards available',
   'cluster.tile.replicated': 'All replicas up',
   'cluster.tile.moving': '{n} moving',
   'cluster.tile.degraded': '{n} with a replica down',

@@ -95,7 +95,7 @@ export const cluster: Record<keyof typeof english, string> = {
 
   'cluster.tile.nodes': '가동 중인 노드',
   'cluster.tile.down': '{n}개 중단',
-  'cluster.tile.shards': '정상 샤드',
+  'cluster.tile.shards': '사용 가능한 샤드',
   'cluster.tile.replicated': '모든 복제본 정상',
   'cluster.tile.moving': '{n}개 이동 중',
   'cluster.tile.degraded': '{n}개에서 복제본 중단',

@@ -48,7 +48,9 @@ function runsOf(shown: Sample[], series: Series, startMs: number, max: number): 
   return runs;
 }
 
-const linePath = (runs: [number, number][][]): string => runs.map((run) => `M${run.join('L')}h0`).join('');
+const linePath = (runs: [number, number][][]): string => runs.map((run) => `M${run.join('L')}`).join('');
+/** A value without neighbors has no line, so it is drawn as a dot. */
+const dotsPath = (runs: [number, number][][]): string => runs.map((run) => (run.length === 1 ? `M${run.join()}h0` : '')).join('');
 const areaPath = (runs: [number, number][][]): string => runs.map((run) => `M${run[0]?.[0]},100L${run.join('L')}V100Z`).join('');
 const clockTime = (unixMs: number): string => new Date(unixMs).toLocaleTimeString(locale.value, { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' });
 
@@ -77,8 +79,15 @@ function Chart({ spec, shown, startMs, spanS }: { spec: ChartSpec; shown: Sample
         <svg viewBox={`0 0 ${spanS} 100`} preserveAspectRatio="none" role="img" aria-label={t('cluster.chart.peak', { title: t(spec.title), peak: formatNumber(peak) + spec.unit })}
           onPointerMove={point} onPointerLeave={() => (cursorMs.value = undefined)}>
           <path class="grid" d={`M0,0H${spanS}M0,50H${spanS}M0,100H${spanS}`} />
-          <path class={`area tone-${headline.tone}`} d={areaPath(runsOf(shown, headline, startMs, max))} />
-          {spec.series.toReversed().map((series) => <path key={series.label} class={`line tone-${series.tone}`} d={linePath(runsOf(shown, series, startMs, max))} />)}
+          {spec.series.toReversed().map((series) => {
+            const runs = runsOf(shown, series, startMs, max);
+            return (
+              <g key={series.label} class={`tone-${series.tone}`}>
+                {series === headline && <path class="area" d={areaPath(runs)} />}
+                <path class="line" d={linePath(runs)} /><path class="line dots" d={dotsPath(runs)} />
+              </g>
+            );
+          })}
           {pointed && <path class="cursor" d={`M${(pointed.at_ms - startMs) / 1_000},0V100`} />}
         </svg>
         <span class="ops-axis-x" aria-hidden="true">

@@ -78,7 +78,7 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
           <MoveList title={t('cluster.plan.moves', { n: plan.moves.length })} moves={plan.moves} />
           <MoveList title={t('cluster.plan.leaders', { n: plan.leaders.length })} moves={plan.leaders} />
           {isMoving && !isForced && (
-            <details class="disclosure" onToggle={() => props.setForce('')}>
+            <details class="disclosure" onToggle={(event) => event.currentTarget.open || props.setForce('')}>
               <summary data-testid="hurry">{t('cluster.force.hurry')}</summary>
               <div class="stack"><p class="hint">{t('cluster.force.hurryHint')}</p><ReasonField {...props} /></div>
             </details>

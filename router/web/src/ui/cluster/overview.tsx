@@ -32,7 +32,7 @@ function Summary({ overview }: { overview: Overview }): VNode {
     <dl class="panel ops-tiles" data-testid="summary">
       <Tile label={t('cluster.tile.nodes')} value={String(members.length - down)} of={members.length} tone={down > 0 ? 'bad' : ''}
         note={down > 0 ? t('cluster.tile.down', { n: down }) : [...new Set(members.map((node) => node.region))].join(', ')} />
-      <Tile label={t('cluster.tile.shards')} value={String(health.length - degraded - unavailable)} of={health.length} note={shardNote} tone={unavailable > 0 ? 'bad' : degraded > 0 ? 'warn' : ''} />
+      <Tile label={t('cluster.tile.shards')} value={String(health.length - unavailable)} of={health.length} note={shardNote} tone={unavailable > 0 ? 'bad' : degraded > 0 ? 'warn' : ''} />
       <Tile label={t('cluster.liveAuctions')} value={live === undefined ? '–' : formatNumber(live)} note={t('cluster.tile.streams', { n: activity.value?.streams.length ?? 0 })} />
       <Tile label={t('cluster.tile.version')} value={String(versions.value?.cluster_version ?? '–')} note={[...builds].join(', ')} tone={builds.size > 1 ? 'warn' : ''} />
     </dl>
