@@ -2956,10 +2956,7 @@ export interface components {
             address: components["schemas"]["ShippingAddress"];
             /** @description The auctions to ship together, from the quote. The default is this order alone. */
             lots?: string[];
-            /**
-             * Format: int64
-             * @description The quoted total. The request fails with `stale` if it has changed.
-             */
+            /** @description The quoted total. The request fails with `stale` if it has changed. */
             total?: number | null;
         };
         /** @description What a buyer entered for one order. */
@@ -3237,15 +3234,9 @@ export interface components {
         };
         /** @description A payment that the operator's own payment system has received. */
         ExternalPayment: {
-            /**
-             * Format: int64
-             * @description The amount received. The request fails unless it equals the order's `amount_due`.
-             */
+            /** @description The amount received. The request fails unless it equals the order's `amount_due`. */
             amount?: number | null;
-            /**
-             * Format: int32
-             * @description The offer that was paid. The request fails if the item has since been offered to another bidder.
-             */
+            /** @description The offer that was paid. The request fails if the item has since been offered to another bidder. */
             offer?: number | null;
             /** @description The payment's id in that system, for the audit log. */
             reference?: string;
