@@ -1,13 +1,13 @@
 /** The studio's pure rules: a listing's status, a show's totals, and the order of its queue. */
+import type { OrderStatus } from './order';
 import type { Lot } from './show';
 import type { Auction } from './types';
 
-export type SaleStatus = 'awaiting_checkout' | 'awaiting_payment' | 'payment_reported' | 'paid' | 'shipped' | 'delivered' | 'canceled';
-export type ListingStatus = 'draft' | 'queued' | 'scheduled' | 'live' | 'paused' | 'sold' | 'unsold' | 'cancelled' | SaleStatus;
+export type ListingStatus = 'draft' | 'queued' | 'scheduled' | 'live' | 'paused' | 'sold' | 'unsold' | 'cancelled' | OrderStatus;
 export type ListingGroup = 'drafts' | 'active' | 'sold' | 'unsold';
 
 /** `sale` is the status of the listing's order, if it is known. */
-export function listingStatus({ phase, outcome }: Pick<Auction, 'phase' | 'outcome'>, isInShow: boolean, sale: SaleStatus | undefined): ListingStatus {
+export function listingStatus({ phase, outcome }: Pick<Auction, 'phase' | 'outcome'>, isInShow: boolean, sale: OrderStatus | undefined): ListingStatus {
   if (phase === 'draft' && isInShow) return 'queued';
   if (phase !== 'closed') return phase;
   return outcome === 'sold' ? (sale ?? 'sold') : (outcome ?? 'unsold');

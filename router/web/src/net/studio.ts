@@ -1,27 +1,23 @@
 /** API calls with which a seller runs shows. */
+import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
-import type { SaleStatus } from '../core/studio';
-import { call } from './api';
+import { ask } from './api';
 
 export interface ShowDetails { title: string; description: string; start_at_ms?: number }
+const hat = 'seller';
 
-async function request<T = Show>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
-  return (await (await call(`/api/v1/${path}`, { method, body, signal, hat: 'seller' })).json()) as T;
-}
-
-export const createShow = (details: ShowDetails): Promise<Show> => request('POST', 'shows', details);
-export const editShow = (id: string, details: ShowDetails): Promise<Show> => request('PUT', `shows/${id}`, details);
-export const endShow = (id: string): Promise<Show> => request('POST', `shows/${id}/end`);
-export const listOwnShows = async (signal: AbortSignal): Promise<Show[]> => (await request<{ items: Show[] }>('GET', 'shows', undefined, signal)).items;
-export const showOfLot = (lot: string, signal: AbortSignal): Promise<Show> => request('GET', `auctions/${lot}/show`, undefined, signal);
+export const createShow = (body: ShowDetails): Promise<Show> => ask('post', '/api/v1/shows', { body, hat });
+export const editShow = (id: string, body: ShowDetails): Promise<Show> => ask('put', '/api/v1/shows/{id}', { at: { id }, body, hat });
+export const endShow = (id: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/end', { at: { id }, hat });
+export const listOwnShows = async (signal: AbortSignal): Promise<Show[]> => (await ask('get', '/api/v1/shows', { hat, signal })).items;
+export const showOfLot = (id: string, signal: AbortSignal): Promise<Show> => ask('get', '/api/v1/auctions/{id}/show', { at: { id }, signal });
 
 /** Naming the previous lot makes a repeated request harmless. */
-export const startNextLot = ({ id, last }: Show): Promise<Show> => request('POST', `shows/${id}/next`, { after: last ?? null });
-export const addLot = (id: string, auction: string): Promise<Show> => request('POST', `shows/${id}/lots`, { auction });
-export const removeLot = (id: string, lot: string): Promise<Show> => request('DELETE', `shows/${id}/lots/${lot}`);
+export const startNextLot = ({ id, last }: Show): Promise<Show> => ask('post', '/api/v1/shows/{id}/next', { at: { id }, body: { after: last ?? null }, hat });
+export const addLot = (id: string, auction: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/lots', { at: { id }, body: { auction }, hat });
+export const removeLot = (id: string, lot: string): Promise<Show> => ask('delete', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, hat });
 /** Moves these lots to the front of the queue, in this order. */
-export const reorderLots = (id: string, order: string[]): Promise<Show> => request('PUT', `shows/${id}/lots`, { order });
-export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> => request('POST', `shows/${id}/lots/${lot}/${action}`);
+export const reorderLots = (id: string, order: string[]): Promise<Show> => ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });
+export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> => ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
 
-export interface Sale { auction: string; status: SaleStatus }
-export const listRecentSales = async (signal: AbortSignal): Promise<Sale[]> => (await request<{ items: Sale[] }>('GET', 'me/sales?limit=50', undefined, signal)).items;
+export const listRecentSales = async (signal: AbortSignal): Promise<components['schemas']['OrderDetails'][]> => (await ask('get', '/api/v1/me/sales', { query: { limit: 50 }, hat, signal })).items;
