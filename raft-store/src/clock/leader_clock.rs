@@ -101,6 +101,8 @@ pub struct LeaderClock {
     reading: ShardTime,
     /// Monotonic time of the last read.
     last_read_at: u64,
+    /// Monotonic time until which reads count as jittery.
+    jittery_until: u64,
     /// Monotonic time at which the grace period ends and the clock starts.
     grace_until: u64,
     /// Stall time that has not been declared yet.
@@ -173,6 +175,7 @@ impl LeaderClock {
             base,
             reading: base,
             last_read_at: mono,
+            jittery_until: 0,
             grace_until: mono.saturating_add(options.grace_ms),
             undeclared_ms: lost,
             stalled_at: base,
@@ -211,6 +214,9 @@ impl LeaderClock {
             true => (u64::MAX, u64::MAX),
             false => (headroom, step_ms),
         };
+        if stall_matters && passed > self.options.max_step_ms * 3 / 5 {
+            self.jittery_until = mono.saturating_add(self.options.stall_window_ms);
+        }
         let step = passed.min(step_ms).min(headroom);
         let lost = passed - step;
         if stall_matters && lost > 0 {
@@ -266,6 +272,16 @@ impl LeaderClock {
             return self.advance(mono, top, stall_matters, u64::MAX);
         }
         self.read(mono, top, stall_matters)
+    }
+
+    /// How often an idle leader must read the clock, which loses time if two reads are more than `max_step_ms` apart.
+    /// Two fifths of that leave slack for late wake-ups. After a late read, `poll_ms` leaves more for a while.
+    pub(crate) fn read_interval_ms(&self, mono: u64) -> u64 {
+        if mono < self.jittery_until {
+            self.options.poll_ms
+        } else {
+            self.options.max_step_ms * 2 / 5
+        }
     }
 
     /// Whether the epoch is still in its grace period.
@@ -417,6 +433,15 @@ mod tests {
             }]
         );
         assert_eq!(clock.stalled_total_ms(), 100);
+    }
+
+    #[test]
+    fn a_late_read_shortens_the_read_interval_for_a_while() {
+        let mut clock = check(&[(150, 1000, 1000), (171, 1000, 1021)]);
+        assert_eq!(clock.read_interval_ms(171), 20);
+        clock.read(205, ShardTime(1000), true);
+        assert_eq!(clock.read_interval_ms(205), O.poll_ms);
+        assert_eq!(clock.read_interval_ms(205 + O.stall_window_ms), 20);
     }
 
     #[test]

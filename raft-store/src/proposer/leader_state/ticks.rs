@@ -63,8 +63,7 @@ impl<W> LeaderState<W> {
         if self.in_grace_period || self.is_paused(mono) {
             return Some(soon);
         }
-        // The clock loses time if two reads are more than `max_step_ms` apart. The rest is slack for late wake-ups.
-        let read = next_multiple(mono, options.max_step_ms * 2 / 5);
+        let read = next_multiple(mono, self.clock.read_interval_ms(mono));
         let timer = mono + deadline.since(self.clock.last_reading());
         let due = [read, timer, self.next_tick()].map(|at| if at > mono { at } else { soon });
         due.into_iter().chain(start).min()
