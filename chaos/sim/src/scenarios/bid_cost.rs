@@ -3,8 +3,9 @@
 //! The load has the shape of `chaos bench bids`: 256 closed-loop clients with one auction each, on 16 shards. Clients
 //! call the leader directly, and a short pause stands in for the edge. Afterwards the auctions stay live without bids.
 //!
-//! A seed always gives the same counts, on any machine. Each budget is about a tenth above the highest count of ten
-//! seeds. `chaos-sim --scenario bid-cost --seed 1` prints them; lower a budget after an improvement.
+//! A seed always gives the same counts, on any machine. The budgets are 10 to 40 percent above those of seed 1,
+//! more for counts that depend on the schedule. `chaos-sim --scenario bid-cost --seed 1` prints the counts. Lower a
+//! budget after an improvement.
 
 use crate::{
     run,
@@ -38,13 +39,13 @@ const DEADLINE_MS: u64 = 60_000;
 
 /// What is counted, summed over the nodes, with its budget per bid and per tick of one shard.
 const BUDGETS: [(&str, f64, f64); 7] = [
-    ("allocations", 60.0, 400.0),
-    ("task wake-ups", 12.0, 80.0),
-    ("log entries", 0.15, 1.1),
-    ("append requests", 0.4, 2.5),
-    ("messages between nodes", 0.4, 2.0),
-    ("fsyncs", 0.2, 1.0),
-    ("WAL bytes", 400.0, 700.0),
+    ("allocations", 44.0, 200.0),
+    ("task wake-ups", 8.0, 70.0),
+    ("log entries", 0.12, 1.1),
+    ("append requests", 0.26, 2.5),
+    ("messages between nodes", 0.13, 1.5),
+    ("fsyncs", 0.075, 0.55),
+    ("WAL bytes", 215.0, 440.0),
 ];
 
 /// Totals in the order of `BUDGETS`.

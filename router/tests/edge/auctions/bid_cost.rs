@@ -8,7 +8,7 @@ use testkit::allocations::{self, Counting};
 static ALLOCATOR: Counting<System> = Counting(System);
 
 /// About a tenth above the actual count, which includes the fake cluster's.
-const ALLOCATIONS_PER_BID_MAX: u64 = 30;
+const ALLOCATIONS_PER_BID_MAX: u64 = 19;
 const BIDS: u64 = 200;
 
 /// The edge runs on the test's thread and the clients on another, so that only the edge's allocations count.
