@@ -31,7 +31,7 @@ struct AuctionSeries {
 
 const SOFT_CLOSE: AuctionSeries = AuctionSeries {
     slug: "soft",
-    seller: "을지로카메라",
+    seller: "Euljiro",
     item: FILM_CAMERA,
     duration_ms: 150_000,
     soft_close: Some(SoftClose {

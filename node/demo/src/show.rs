@@ -58,7 +58,7 @@ struct Broadcast {
 
 /// Runs one show from its creation to its end.
 pub(crate) async fn run(clients: &ClientFactory, rng: SeededRng, bots: bool, stop: &CancellationToken) -> Result<()> {
-    let seller = clients.sign_in("소담공방", Role::Seller).await?;
+    let seller = clients.sign_in("Sodam", Role::Seller).await?;
     let api = clients.api().with_token(&seller.token);
     let mut crowd = Crowd::sign_in(clients, if bots { BOTS } else { 0 }, rng).await?;
     let id = prepare(&api, &seller.token).await?.id;
