@@ -68,13 +68,15 @@ test('an item has pictures and a film', { timeout: 180_000, skip: isMock }, asyn
   await act.startAt(seller, new Date(Date.now() + 86_400_000));
 
   const viewers = [];
-  for (const [lang, width, height, soon] of [['en', 1280, 800, 'Starting soon'], ['ko', 390, 844, '곧 시작']]) {
+  for (const [lang, width, height, soon] of [['en', 1280, 800, 'Coming up'], ['ko', 390, 844, '시작 예정']]) {
     const viewer = await b.person(chrome, { lang, width, height });
     viewers.push([viewer, `${lang}-${width}`]);
     await viewer.page.goto(`${cluster.base(act.node(cluster, 3))}/`);
     await viewer.page.waitForSelector(`.group:has(h2:has-text("${soon}")) li:has(a[href="/a/${auction.id}"]) .photo.there`);
     await viewer.page.goto(`${cluster.base(act.node(cluster, 3))}/a/${auction.id}`);
-    await viewer.page.waitForSelector(`${b.at('room')}[data-phase=scheduled] ${b.at('gallery')}[data-count="2"]`);
+    await viewer.page.waitForSelector(`${b.at('room')}[data-phase=scheduled]`);
+    await act.details(viewer);
+    await viewer.page.waitForSelector(`${b.at('gallery')}[data-count="2"]`);
     await viewer.page.click('[data-kind=film]');
     await viewer.page.waitForFunction(() => document.querySelector('[data-testid=film]')?.currentTime > 1);
     const film = await viewer.page.$eval(b.at('film'), ({ poster, currentSrc }) => ({ poster, currentSrc }));
@@ -89,7 +91,9 @@ test('an item has pictures and a film', { timeout: 180_000, skip: isMock }, asyn
   }
   await page.click(b.at('start'));
   for (const [viewer, name] of viewers) {
-    await viewer.page.waitForSelector(`${b.at('room')}[data-phase=live] ${b.at('gallery')}[data-count="2"]`);
+    await viewer.page.waitForSelector(`${b.at('room')}[data-phase=live]`);
+    await act.details(viewer);
+    await viewer.page.waitForSelector(`${b.at('gallery')}[data-count="2"]`);
     await b.shot(viewer.page, `goods-room-${name}`, { fullPage: true });
     await b.fits(viewer.page);
     assert.deepEqual(viewer.errors, []);
@@ -108,6 +112,7 @@ test('a tall detail image scrolls at a readable width', { timeout: 180_000, skip
   await seller.page.waitForSelector(`${b.at('console')}[data-phase=live]`);
   const viewer = await b.person(chrome, { width: 390, height: 844 });
   await viewer.page.goto(`${cluster.base(act.node(cluster, 3))}/a/${auction.id}`);
+  await act.details(viewer);
   await viewer.page.click(`${b.at('gallery')} [data-kind=picture]`);
   await viewer.page.waitForFunction(() => document.querySelector('.large .picture')?.naturalWidth > 0);
   const { width, height } = await viewer.page.locator('.large .picture').boundingBox();

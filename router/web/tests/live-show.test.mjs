@@ -77,7 +77,7 @@ async function startLot(seller, shoppers, title, pot) {
   return lot;
 }
 
-const bidByKeyboard = ({ page }) => b.press(page, `${b.at('bid-now')}[data-state=ready]`);
+const bidByKeyboard = ({ page }) => b.press(page, `${b.at('bid-now')}[aria-disabled=false]`);
 const hasStanding = ({ page }, standing) => page.waitForSelector(`${b.at('leader')}[data-standing=${standing}]`);
 
 async function expectResult(everyone, outcome, winner, price) {
@@ -169,7 +169,7 @@ test('a three-lot show keeps its audience through a leader failure, and an order
   await act.custom(mina, 94_000);
   await expectResult(everyone, 'sold', 'mina', 94_000);
   await b.shot(mina.page, 'live-show-won-phone');
-  const [checkout] = await Promise.all([mina.context.waitForEvent('page'), mina.page.locator(b.at('checkout')).last().click()]);
+  const [checkout] = await Promise.all([mina.context.waitForEvent('page'), mina.page.click(`.room-dock ${b.at('checkout')}`)]);
   await checkout.waitForSelector('#address-country');
   await b.shot(checkout, 'live-show-checkout-phone');
 

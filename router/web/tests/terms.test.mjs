@@ -66,7 +66,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     const { page } = seller;
     const auction = await act.create(cluster, seller, { title: 'Tea pot', seconds: 600 });
     await page.click(b.at('edit'));
-    assert.equal(await page.inputValue('#f-start'), '10000', 'as it is');
+    assert.equal(await page.inputValue('#f-start'), '10,000', 'as it is');
     await page.fill('#f-title', 'Iron tea pot');
     await page.fill('#f-start', '20,000');
     await b.shot(page, `edit-${lang}-${width}`, { fullPage: true });

@@ -113,7 +113,7 @@ export const studio = {
   'studio.came': 'Total viewers',
   'studio.sales': 'Sales',
   'studio.bids': 'Bids',
-  'studio.bidsPerMin': 'Bids per minute',
+  'studio.bidsPerMin': 'Bids/min',
   'studio.chat': 'Chat',
   'studio.details': 'Details',
   'studio.lots': 'Lots',

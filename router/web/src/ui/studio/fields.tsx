@@ -1,6 +1,7 @@
 /** Form fields that the studio's forms share. */
 import type { VNode } from 'preact';
 import { formatLeft } from '../../core/countdown';
+import { groupDigits } from '../../core/money';
 import { type Key, locale, t } from '../../i18n';
 import { AmountInput } from '../amount';
 
@@ -32,7 +33,7 @@ export function AmountField({ currency, value, onInput, ...field }: FieldProps &
     <Field {...field}>
       {(control) => (
         <div class="amount-field" data-symbol={parts.find(({ type }) => type === 'currency')?.value}>
-          <AmountInput {...control} currency={currency} value={value} onValue={onInput} />
+          <AmountInput {...control} currency={currency} value={value.includes(',') ? value : groupDigits(value)} onValue={onInput} />
         </div>
       )}
     </Field>
