@@ -1,7 +1,8 @@
 //! Typed access to the versioned records in the shards (`marketplace::record`).
 //!
 //! A record's value is JSON. Reads are linearizable. A write whose response is lost is sent again, so a conditional
-//! write can fail on its own first attempt, and callers must treat a conflict as "read again".
+//! write can fail on its own first attempt, and callers must treat a conflict as "read again". An unconditional
+//! write can be applied twice, and so undo a concurrent one. Use `update` where that matters.
 
 use crate::{
     http::problem::{EdgeCode, Problem},
