@@ -42,3 +42,9 @@ export function milestones(order: Pick<OrderDetails, 'status' | 'created_ms' | '
   if (order.status !== 'canceled') return steps;
   return [...steps.filter((step) => step.atMs !== undefined).map((step) => ({ ...step, isDone: true })), { name: 'canceled', isDone: true, atMs: undefined }];
 }
+
+/** Puts a fresh first page in front of the older orders that are already loaded. */
+export function mergeNewest<T extends { auction: string }>(loaded: T[], newest: T[]): T[] {
+  const fresh = new Set(newest.map((order) => order.auction));
+  return [...newest, ...loaded.filter((order) => !fresh.has(order.auction))];
+}

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { hasLost, isSecondChance, milestones } from '../order';
+import { hasLost, isSecondChance, mergeNewest, milestones } from '../order';
 import type { Order } from '../types';
 
 it.each<[string, Partial<Order> | null | undefined, boolean, boolean]>([
@@ -25,4 +25,9 @@ it.each([
   [{ status: 'canceled', paid_ms: 2 }, ['won', 'paid', 'canceled']],
 ] as const)('the timeline of %o has reached %o', (order, reached) => {
   expect(milestones({ created_ms: 1, ...order }).filter(({ isDone }) => isDone).map(({ name }) => name)).toEqual(reached);
+});
+
+it('refreshes the first page without dropping or repeating later ones', () => {
+  const [old, changed] = [{ auction: 'b', status: 'paid' }, { auction: 'b', status: 'shipped' }];
+  expect(mergeNewest([old, { auction: 'a' }], [{ auction: 'c' }, changed])).toEqual([{ auction: 'c' }, changed, { auction: 'a' }]);
 });

@@ -1,11 +1,11 @@
 /** The user's purchases or sales, newest first, with a filter by status. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import { type OrderDetails, type OrderStatus, STATUS_GROUPS } from '../../core/order';
+import { useEffect, useState } from 'preact/hooks';
+import { mergeNewest, type OrderDetails, type OrderStatus, STATUS_GROUPS } from '../../core/order';
 import { href } from '../../core/routes';
 import { type Key, money, t, when } from '../../i18n';
 import { listOrders } from '../../net/orders';
-import { usePaged } from '../../state/paged';
+import { type Paged, usePaged } from '../../state/paged';
 import { Cover } from '../cover';
 import { Bag, Box, Forward } from '../icons';
 import { userName } from '../kit/names';
@@ -22,8 +22,33 @@ const NEXT_STEP: Record<Side, Partial<Record<OrderStatus, Key>>> = {
   sales: { payment_reported: 'order.action.confirm_payment', paid: 'order.next.ship' },
 };
 
+/** The lists come from the archive, which lags a close by a few seconds, so the first refresh is early. */
+const FIRST_REFRESH_MS = 3_000;
+const REFRESH_MS = 15_000;
+
+/** Keeps the first page current while the tab is visible. */
+function useRefresh(side: Side, list: Paged<OrderDetails>): void {
+  const isLoaded = list.items !== undefined;
+  useEffect(() => {
+    if (!isLoaded) return undefined;
+    const abort = new AbortController();
+    const refresh = async () => {
+      const page = document.hidden ? undefined : await listOrders(side, undefined, abort.signal).catch(() => undefined);
+      if (abort.signal.aborted) return;
+      if (page) list.update((items) => mergeNewest(items, page.items));
+      timer = window.setTimeout(refresh, REFRESH_MS);
+    };
+    let timer = window.setTimeout(refresh, FIRST_REFRESH_MS);
+    return () => {
+      abort.abort();
+      window.clearTimeout(timer);
+    };
+  }, [isLoaded]);
+}
+
 export function OrderList({ side }: { side: Side }): VNode {
   const list = usePaged((cursor, signal) => listOrders(side, cursor, signal));
+  useRefresh(side, list);
   const [filter, setFilter] = useState<Filter>('all');
   const matching = (one: Filter) => (list.items ?? []).filter((order) => one === 'all' || (STATUS_GROUPS[one] as OrderStatus[]).includes(order.status));
   if (list.items?.length === 0 && list.next === undefined) {
