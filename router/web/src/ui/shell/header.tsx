@@ -64,7 +64,8 @@ function AccountMenu({ user }: { user: User }): VNode {
   const close = () => menu.current?.removeAttribute('open');
   useEffect(() => {
     const onClick = ({ target }: MouseEvent) => {
-      if (target instanceof Element && (!menu.current?.contains(target) || target.closest('a'))) close();
+      // Closing the menu would hide the sign-out dialog inside it, and leave the page inert.
+      if (target instanceof Element && !menu.current?.querySelector('dialog[open]') && (!menu.current?.contains(target) || target.closest('a'))) close();
     };
     document.addEventListener('click', onClick);
     return () => document.removeEventListener('click', onClick);
