@@ -51,7 +51,7 @@ test('who keeps order in the chat is heard, and what they said holds when a node
   await seller.page.keyboard.press('Escape');
   await act.say(tom, '무료 광.고 보세요');
   await tom.page.waitForSelector(b.at('notice'));
-  assert.match(await tom.page.textContent(b.at('notice')), /쓸 수 없는 단어/);
+  assert.match(await tom.page.textContent(b.at('notice')), /금칙어가 포함된/);
   await act.tap(tom);
   await eve.page.waitForSelector('.chat li[data-bid]');
   await choose(seller, 'Buy at my shop', 'delete');
