@@ -206,7 +206,7 @@ async fn invalid_commands_are_refused_with_a_reason() {
     assert_eq!(versions["cluster_version"], 5);
     let nodes = versions["nodes"].as_array().unwrap();
     assert!(
-        nodes.len() == 3 && nodes.iter().all(|n| n["knows_up_to"] == 4),
+        nodes.len() == 3 && nodes.iter().all(|n| n["knows_up_to"] == 5),
         "{versions:#}"
     );
 }

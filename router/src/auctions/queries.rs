@@ -17,7 +17,7 @@ use crate::{
     },
     ports::Freshness,
     routing::ShardRouter,
-    util::ids::is_show,
+    util::{best_effort::optional, ids::is_show},
 };
 use auction::{AuctionId, AuctionView, Event, Id, Reason};
 use axum::{
@@ -186,7 +186,13 @@ pub(crate) async fn get(
     let mut body = auction_body(&state.routes, &view);
     // Only leaders serve records, and `at_least` must work without one.
     if freshness == Freshness::Linearizable {
-        let show = state.show_store.show_of(&auction).await?;
+        let shows = state.show_store.clone();
+        let lookup = async move { shows.show_of(&auction).await };
+        let show = match view.phase {
+            // A closed auction must stay readable without a quorum.
+            auction::Phase::Closed(_) => optional(lookup).await.and_then(Result::ok).flatten(),
+            _ => lookup.await?,
+        };
         body.0.show = show.map(|show| String::from(&show.id));
     }
     let tag = etag(&body);
