@@ -161,6 +161,38 @@ const HTTP_MATRIX: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/me/identities/ticket", "", "{}", "133343334"),
     ("delete /api/v1/me/identities/{id}", "", "{}", "133343334"),
     ("get /api/v1/users", "", "{}", "+++++++++"),
+    ("get /api/v1/admin/reports", "", "{}", "13333+++3"),
+    ("post /api/v1/admin/reports/{case}/resolve", "", r#"{"outcome":"dismissed"}"#, "133334433"),
+    ("get /api/v1/admin/users", "", "{}", "133333++3"),
+    ("get /api/v1/auctions/{id}/show", "live", "{}", "444444444"),
+    ("get /api/v1/auctions/{id}/standing", "live", "{}", "1++++++++"),
+    ("get /api/v1/auctions/{id}/standing", "draft", "{}", "1--+--+--"),
+    ("get /api/v1/me/following", "", "{}", "1333+333+"),
+    ("put /api/v1/me/following/{id}", "", "{}", "133343334"),
+    ("delete /api/v1/me/following/{id}", "", "{}", "1333+333+"),
+    ("get /api/v1/me/notifications", "", "{}", "1333+333+"),
+    ("put /api/v1/me/profile", "", r#"{"bio":""}"#, "1333+333+"),
+    ("post /api/v1/reports", "", r#"{"kind":"user","id":"guest-a","reason":"spam"}"#, "1++++++++"),
+    ("get /api/v1/sellers/{id}", "", "{}", "444444444"),
+    ("get /api/v1/site", "", "{}", "+++++++++"),
+    ("get /api/v1/shows", "", "{}", "1++++++++"),
+    ("post /api/v1/shows", "", r#"{"title":"Tea"}"#, "13++++++3"),
+    ("get /api/v1/shows/{id}", "draft", "{}", "+++++++++"),
+    ("put /api/v1/shows/{id}", "draft", r#"{"title":"Tea"}"#, "133+33+33"),
+    ("put /api/v1/shows/{id}/bidders/{who}", "draft", r#"{"standing":"barred"}"#, "133+3++33"),
+    ("get /api/v1/shows/{id}/chat", "draft", "{}", "+++++++++"),
+    ("get /api/v1/shows/{id}/chat/moderation", "draft", "{}", "133+3++33"),
+    ("post /api/v1/shows/{id}/chat/moderation", "draft", r#"{"kind":"slow","s":5}"#, "133+3++33"),
+    ("get /api/v1/shows/{id}/encoder", "draft", "{}", "133+33333"),
+    ("post /api/v1/shows/{id}/stream-key", "draft", "{}", "133+33333"),
+    ("post /api/v1/shows/{id}/end", "draft", "{}", "133+33+33"),
+    ("post /api/v1/shows/{id}/next", "draft", "{}", "133+33+33"),
+    ("post /api/v1/shows/{id}/lots", "draft", r#"{"auction":"{lot}"}"#, "133+33+33"),
+    ("put /api/v1/shows/{id}/lots", "draft", r#"{"order":["{lot}"]}"#, "133+33+33"),
+    ("delete /api/v1/shows/{id}/lots/{lot}", "draft", "{}", "133+33+33"),
+    ("post /api/v1/shows/{id}/lots/{lot}/relist", "draft", "{}", "133+33+33"),
+    ("post /api/v1/shows/{id}/lots/{lot}/requeue", "draft", "{}", "133+33+33"),
+    ("post /api/v1/shows/{id}/lots/{lot}/skip", "draft", "{}", "133+33+33"),
     ("get /api/v1/problems", "", "{}", "+++++++++"),
     ("get /auth/{provider}", "", "{}", "444444444"),
     ("get /auth/{provider}/callback", "", "{}", "444444444"),
@@ -291,12 +323,31 @@ impl Fixture {
         }
     }
 
-    /// Fills in the path parameters, creating the upload or image that the path refers to.
+    /// Creates a show whose queue holds the draft `lot`, and returns its id.
+    async fn create_show(&self, lot: &str) -> String {
+        let post = async |path: &str, body: Value| -> Value {
+            let request = self.http.post(format!("{}/api/v1/shows{path}", self.url)).json(&body);
+            let response = request.bearer_auth(self.token(OWNER, lot)).send().await.unwrap();
+            response.error_for_status().unwrap().json().await.unwrap()
+        };
+        let show = post("", json!({"title": "Tea"})).await;
+        let id = show["id"].as_str().unwrap();
+        post(&format!("/{id}/lots"), json!({ "auction": lot })).await;
+        id.to_owned()
+    }
+
+    /// Fills in the path parameters, creating the show, upload or image that the path refers to.
     async fn fill_path(&self, path: &str, lot: &str) -> String {
         let is_admins = path.contains("/admin/");
+        let subject = match path {
+            _ if is_admins => "1".to_owned(),
+            _ if path.starts_with("/api/v1/shows/") => self.create_show(lot).await,
+            _ => lot.to_owned(),
+        };
         let mut at = path
             .replace("{media}", "{good}")
-            .replace("{id}", if is_admins { "1" } else { lot })
+            .replace("{id}", &subject)
+            .replace("{lot}", lot)
             .replace("{who}", "guest-ann-1")
             .replace("{stream}", "s");
         if at.contains("{upload}") {
@@ -367,7 +418,7 @@ impl Fixture {
                 .header("idempotency-key", "k")
                 .header("upload-length", 9)
                 .header("x-http-method-override", "HEAD")
-                .body(body.to_owned());
+                .body(body.replace("{lot}", &id));
             if let Some(who) = who {
                 request = request.bearer_auth(self.token(who, &id));
             }
