@@ -61,7 +61,7 @@ function pollOverview({ enabled, demo }: Access, stopped: AbortSignal): void {
     return () => {
       if (next) {
         lastReplyAt = performance.now();
-        if (demo) learn(next.nodes.map((node) => node.http));
+        if (demo) learn(next.nodes.filter((node) => node.standing !== 'decommissioned').map((node) => node.http));
         overview.value = next;
         const left = pendingShards(next).length;
         pendingPeak.value = left === 0 ? 0 : Math.max(pendingPeak.value, left);

@@ -31,6 +31,7 @@ export const cluster = {
   'cluster.login.submit': 'Sign in',
   'cluster.login.rejected': 'This token is not valid, or has been revoked.',
   'cluster.login.expired': 'This token has expired.',
+  'cluster.login.forget': 'Forget it',
   'cluster.login.cli': 'To get a token, run this with your operator certificate:',
 
   'cluster.node': 'Node {id}',

@@ -33,6 +33,7 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.login.submit': '로그인',
   'cluster.login.rejected': '올바르지 않거나 폐기된 토큰이에요.',
   'cluster.login.expired': '만료된 토큰이에요.',
+  'cluster.login.forget': '토큰 지우기',
   'cluster.login.cli': '운영자 인증서로 다음 명령을 실행하면 토큰을 받을 수 있어요.',
 
   'cluster.node': '노드 {id}',

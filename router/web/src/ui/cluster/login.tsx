@@ -25,7 +25,12 @@ export function ConsoleLogin({ denial }: { denial: AdminError }): VNode {
           <input id="console-token" name="token" type="password" required pattern="\s*[!-~]+\s*" autocomplete="off" placeholder="rushroom_…" aria-invalid={isRejected} />
           <button type="submit" class="button" data-testid="use-token">{t('cluster.login.submit')}</button>
         </div>
-        {isRejected && <p class="field-error" role="alert">{t(denial.message.includes('expired') ? 'cluster.login.expired' : 'cluster.login.rejected')}</p>}
+        {isRejected && (
+          <div class="lever-row">
+            <p class="field-error" role="alert">{t(denial.message.includes('expired') ? 'cluster.login.expired' : 'cluster.login.rejected')}</p>
+            <button type="button" class="link" onClick={() => setApiToken('')}>{t('cluster.login.forget')}</button>
+          </div>
+        )}
       </form>
       <div class="field">
         <p class="hint">{t('cluster.login.cli')}</p>
