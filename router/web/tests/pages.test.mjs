@@ -78,7 +78,7 @@ for (const lang of ['ko', 'en']) {
       if (hasVideo) await b.awaitCounterAbove(page, 0);
       await look('room-guest');
       await b.signIn(page, 'bidder', lang === 'ko' ? 'Haneul' : 'Jonas');
-      await page.waitForSelector(`${b.at('bid-now')}[data-state=ready]`);
+      await page.waitForSelector(`${b.at('bid-now')}[aria-disabled=false]`);
       const amount = Number(await page.getAttribute(b.at('bid-now'), 'data-minor'));
       await page.focus(b.at('bid-now'));
       await page.keyboard.press('Enter');

@@ -46,7 +46,7 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ starts 
     await b.shot(page, `sale-begun-${lang}-${width}`);
     await press(page, '.notice-begun a');
     await page.waitForSelector(`${b.at('room')}[data-phase=live]`);
-    await press(page, `${b.at('bid-now')}[data-state=ready]`);
+    await press(page, `${b.at('bid-now')}[aria-disabled=false]`);
     await page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
 
     // Elsewhere meanwhile, and somebody else bids.
