@@ -127,13 +127,14 @@ function handle(nodes, child, dir, name) {
       const hard = setTimeout(() => child.kill('SIGKILL'), 10_000);
       if (child.exitCode === null) await gone;
       clearTimeout(hard);
-      const logs = nodes().filter(({ log }) => log && existsSync(log));
+      const started = nodes();
+      const logs = started.filter(({ log }) => log && existsSync(log));
       const found = logs.flatMap(({ id, log }) => {
         copyFileSync(log, join(ARTIFACTS, `${name}-node${id}.log`));
         return panics(readFileSync(log, 'utf8')).map((line) => `node ${id}: ${line}`);
       });
       rmSync(dir, { recursive: true, force: true });
-      if (!isMock) assert.equal(logs.length, Math.max(3, nodes().length), 'every node has a log');
+      if (!isMock) assert.equal(logs.length, Math.max(3, started.length), 'every node has a log');
       assert.deepEqual(found, [], 'no node panicked');
     },
   };
