@@ -122,7 +122,7 @@ function RunningStep({ overview }: { overview: Overview }): VNode {
       <p class="hint">{t('cluster.progress.background')}</p>
       <div class="dialog-actions">
         <OperationButton look="soft risky" operation={{ kind: 'cancel' }}>{t('cluster.action.cancel')}</OperationButton>
-        <button type="button" class="button" data-testid="close-operation" onClick={closeDialog}>{t('cluster.progress.watch')}</button>
+        <a class="button" href="/cluster" data-testid="close-operation" onClick={closeDialog}>{t('cluster.progress.watch')}</a>
       </div>
     </div>
   );
