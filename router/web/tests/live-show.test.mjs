@@ -1,6 +1,6 @@
 // A three-lot show on a real cluster. The seller runs it from the studio, one shopper uses a phone and the other only a keyboard,
 // the leader of the second lot's shard is killed during bidding, and one order goes from checkout to delivery.
-// Every screenshot is checked with axe. The README's images are the `live-show-*` screenshots.
+// Every screenshot is checked with axe. docs/img/show.webp combines `live-show-studio` and `live-show-room-phone`.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { gzipSync } from 'node:zlib';

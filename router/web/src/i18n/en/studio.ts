@@ -218,7 +218,7 @@ export const studio = {
   'studio.lot.requeue': 'Put {title} back in the queue',
   'studio.lot.skipped': 'Skipped',
   'studio.lot.remove': 'Remove from show',
-  'studio.lot.results': 'Results',
+  'studio.lot.results': 'Current and past lots',
   'studio.lot.relisted': 'Relisted',
 
   'admission.title': 'Bidder approvals',

@@ -220,7 +220,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.lot.requeue': '{title} 건너뛰기 취소',
   'studio.lot.skipped': '건너뜀',
   'studio.lot.remove': '라이브에서 빼기',
-  'studio.lot.results': '진행한 상품',
+  'studio.lot.results': '진행 내역',
   'studio.lot.relisted': '재등록됨',
 
   'admission.title': '입찰 승인',
