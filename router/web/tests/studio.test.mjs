@@ -9,12 +9,12 @@ import { photo } from './lib/pottery.mjs';
 import * as studio from './lib/studio.mjs';
 
 const OPTIONS = { timeout: 120_000, skip: isMock };
-const TWO_CAMERAS = ['--use-fake-device-for-media-stream=device-count=2,fps=5', '--use-fake-ui-for-media-stream'];
+const CAMERAS = ['--use-fake-device-for-media-stream=device-count=3,fps=5', '--use-fake-ui-for-media-stream'];
 
 let cluster;
 let chrome;
 
-before(async () => { [chrome, cluster] = await Promise.all([b.launch(TWO_CAMERAS), startCluster('studio')]); }, { timeout: 90_000 });
+before(async () => { [chrome, cluster] = await Promise.all([b.launch(CAMERAS), startCluster('studio')]); }, { timeout: 90_000 });
 afterEach((t) => b.wreckage(t));
 after(async () => { await chrome?.close(); await cluster?.stop(); });
 
@@ -105,9 +105,12 @@ test('on a phone, flipping and muting keep the session, and leaving asks first',
     window.framesSent = async () => [...(await connection.getStats()).values()].reduce((sum, row) => sum + (row.framesSent ?? 0), 0);
     connection.addEventListener('negotiationneeded', () => { window.renegotiated = true; });
   });
-  const [camera, microphone] = await page.evaluate(() => [window.sent('video').label, window.sent('audio').label]);
-  await page.click(b.at('flip'));
-  await page.waitForFunction((label) => window.sent('video').label !== label, camera);
+  const microphone = await page.evaluate(() => window.sent('audio').label);
+  // Chromium's second fake camera is a depth camera, so the frames are counted on the third.
+  for (const camera of ['fake_device_1', 'fake_device_2']) {
+    await page.click(b.at('flip'));
+    await page.waitForFunction((label) => window.sent('video').label === label, camera);
+  }
   await b.until(page, async (frames) => (await window.framesSent()) > frames + 5, await page.evaluate(() => window.framesSent()));
   await page.click(b.at('mute'));
   await b.shot(page, 'studio-muted-en-390');
