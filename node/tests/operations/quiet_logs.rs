@@ -21,6 +21,8 @@ async fn a_first_start_and_a_graceful_restart_log_no_warnings() {
     cluster.nodes[1].signal(Signal::TERM).unwrap();
     let (status, log) = cluster.wait_for_exit(1).await;
     assert!(status.success(), "{status}\n{log}");
+    // A shard with a live auction would return to the restarted node only after a minute.
+    api.cancel("lamp", "sold elsewhere").await.unwrap();
     cluster.start_all().await;
     cluster.wait_for_preferred_leaders().await;
 
