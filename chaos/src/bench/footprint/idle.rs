@@ -6,9 +6,11 @@
 //!
 //! Each shard then gets two commands that create drafts. The first measures the latency of a quiesced shard, and the
 //! second that of an active one. Both are durable on a majority.
+//!
+//! With `--live`, shards have a live auction without bids, so the result includes the cost of their tick entries.
 
 use crate::{
-    bench::{availability::maintenance::quantile, ids_in_shard, start_cluster},
+    bench::{availability::maintenance::quantile, ids_in_shard, open_auction, start_cluster},
     harness::resource_usage::{self, CpuSnapshot},
 };
 use anyhow::{Context as _, Result, bail, ensure};
@@ -21,9 +23,12 @@ use std::time::{Duration, Instant};
 /// Options of `chaos bench idle`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct IdleOptions {
-    /// Number of shards, all empty.
+    /// Number of shards.
     #[arg(long, default_value_t = 128)]
     shards: u32,
+    /// How many of the shards have a live auction without bids. The others are empty.
+    #[arg(long, default_value_t = 0)]
+    live: u32,
     /// Seconds to measure, after the cluster has settled.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
@@ -41,11 +46,13 @@ type Replica = (u32, Option<u64>, Option<u64>, Option<u64>);
 
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
+    ensure!(options.live <= options.shards, "--live must not exceed --shards");
     let began = Instant::now();
     let (dir, cluster, api) = start_cluster(options.shards).await?;
     let before_idle = wait_until_settled(&api, options.shards).await?;
     let settle = began.elapsed().as_secs_f64();
     tracing::info!(settle, "settled");
+    start_live_auctions(&api, options).await?;
     let nodes = cluster.pids();
     let groups: [&[u32]; 1] = [&nodes];
     let before = CpuSnapshot::now(&groups)?;
@@ -67,11 +74,21 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     Ok(serde_json::json!({
         "bench": "idle", "cpu_percent_of_core": (spent.groups[0] / spent.seconds * 1e4).round() / 100.0,
         "course_percent": cpu_series, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_1": rss[0], "rss_mib_2": rss[1], "rss_mib_3": rss[2],
-        "shards": options.shards, "nodes": nodes.len(), "seconds": options.seconds,
+        "shards": options.shards, "live": options.live, "nodes": nodes.len(), "seconds": options.seconds,
         "wake_ms_p50": quantile(&mut first, 0.5), "wake_ms_p99": quantile(&mut first, 0.99), "wake_ms_max": quantile(&mut first, 1.0),
         "awake_ms_p50": quantile(&mut second, 0.5), "awake_ms_p99": quantile(&mut second, 0.99), "woken": first.len(),
         "settle_s": resource_usage::round1(settle), "others_percent": spent.others_percent(),
     }))
+}
+
+async fn start_live_auctions(api: &Api, options: &IdleOptions) -> Result<()> {
+    for shard in 1..=options.live {
+        // Each auction has its own seller, to stay under the per-user rate limit. `wake` uses the first two ids.
+        let seller = api.with_token(&api.guest(&format!("s{shard}"), Role::Seller).await?.token);
+        let id = ids_in_shard(shard, options.shards).nth(2).context("no auction id")?;
+        open_auction(&seller, &id, options.seconds).await?;
+    }
+    Ok(())
 }
 
 /// Latencies in milliseconds of the first and of the second command to each quiesced shard.
