@@ -7,7 +7,7 @@ use crate::{
     options::Options,
     util::{
         ids::is_registered,
-        rate_limit::{Quota, TokenBuckets},
+        rate_limit::{Quota, RateLimiter},
         time::Uptime,
     },
 };
@@ -18,21 +18,20 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use parking_lot::Mutex;
 use std::{cell::Cell, hash::Hash, net::IpAddr};
 
 /// Maximum users or addresses that each rate limiter tracks. The least recently used are evicted first.
 const KEYS_MAX: usize = 100_000;
 
-/// An edge's rate limiters. Each has its own lock, which is held for microseconds.
+/// An edge's rate limiters.
 pub(crate) struct RateLimits {
-    pub(crate) bids: Mutex<TokenBuckets<Id>>,
-    pub(crate) commands: Mutex<TokenBuckets<Id>>,
-    pub(crate) chats: Mutex<TokenBuckets<Id>>,
-    pub(crate) guests: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) offers: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) names: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) reads: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) bids: RateLimiter<Id>,
+    pub(crate) commands: RateLimiter<Id>,
+    pub(crate) chats: RateLimiter<Id>,
+    pub(crate) guests: RateLimiter<IpAddr>,
+    pub(crate) offers: RateLimiter<IpAddr>,
+    pub(crate) names: RateLimiter<IpAddr>,
+    pub(crate) reads: RateLimiter<IpAddr>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
@@ -40,9 +39,8 @@ pub(crate) struct RateLimits {
 impl RateLimits {
     /// `shared` enables usage tracking for other edges.
     pub(crate) fn new(options: &Options, shared: bool) -> RateLimits {
-        fn buckets<K: Hash + Eq + Clone>(shared: bool, per_minute: u32, burst: u32) -> Mutex<TokenBuckets<K>> {
-            let buckets = TokenBuckets::new(u64::from(per_minute), u64::from(burst), KEYS_MAX);
-            Mutex::new(buckets.shared(shared))
+        fn buckets<K: Hash + Eq + Clone>(shared: bool, per_minute: u32, burst: u32) -> RateLimiter<K> {
+            RateLimiter::new(u64::from(per_minute), u64::from(burst), KEYS_MAX, shared)
         }
         let each_second = |rate: u32| buckets(shared, rate.saturating_mul(60), rate.saturating_mul(4));
         let address = |per_minute: u32| buckets(shared, per_minute, per_minute);
@@ -64,11 +62,11 @@ impl RateLimits {
     }
 
     pub(crate) fn check_chat(&self, sender: &Id) -> Result<(), Problem> {
-        check_quota("chat", self.chats.lock().take(sender, self.uptime.ms()))
+        check_quota("chat", self.chats.take(sender, self.uptime.ms()))
     }
 
     pub(crate) fn check_bid(&self, user: &User) -> Result<(), Problem> {
-        check_quota("bid", self.bids.lock().take(&user.id, self.uptime.ms()))
+        check_quota("bid", self.bids.take(&user.id, self.uptime.ms()))
     }
 
     pub(crate) fn check_command(&self, user: &User) -> Result<(), Problem> {
@@ -76,7 +74,7 @@ impl RateLimits {
     }
 
     pub(crate) fn check_account(&self, account: &Id) -> Result<(), Problem> {
-        check_quota("command", self.commands.lock().take(account, self.uptime.ms()))
+        check_quota("command", self.commands.take(account, self.uptime.ms()))
     }
 
     pub(crate) fn check_guest(&self, peer: IpAddr) -> Result<(), Problem> {
@@ -100,14 +98,9 @@ impl RateLimits {
         }
     }
 
-    fn check_address(
-        &self,
-        kind: &'static str,
-        buckets: &Mutex<TokenBuckets<IpAddr>>,
-        peer: IpAddr,
-    ) -> Result<(), Problem> {
+    fn check_address(&self, kind: &'static str, buckets: &RateLimiter<IpAddr>, peer: IpAddr) -> Result<(), Problem> {
         match self.rate_limit_key(peer) {
-            Some(key) => check_quota(kind, buckets.lock().take(&key, self.uptime.ms())),
+            Some(key) => check_quota(kind, buckets.take(&key, self.uptime.ms())),
             None => Ok(()),
         }
     }

@@ -6,11 +6,10 @@ use crate::{
     redis_state::{RedisState, ViewerCounts},
     room::Rooms,
     routing::ShardRouter,
-    util::{rate_limit::TokenBuckets, time::wall_ms},
+    util::{rate_limit::RateLimiter, time::wall_ms},
 };
 use auction::Id;
 use futures_util::{StreamExt, stream};
-use parking_lot::Mutex;
 use std::{
     hash::Hash,
     net::IpAddr,
@@ -107,10 +106,10 @@ async fn sync_limits(redis_state: &RedisState, limits: &RateLimits) {
 async fn sync_limiter<K: Hash + Eq + Clone>(
     redis_state: &RedisState,
     kind: &'static str,
-    buckets: &Mutex<TokenBuckets<K>>,
+    buckets: &RateLimiter<K>,
     name: impl Fn(&K) -> String,
 ) {
-    let taken = buckets.lock().take_usage();
+    let taken = buckets.take_usage();
     let requests = taken.into_iter().map(|(key, us)| {
         let name = name(&key);
         async move { (key, redis_state.add_debt(kind, &name, us).await) }
@@ -118,7 +117,7 @@ async fn sync_limiter<K: Hash + Eq + Clone>(
     let mut responses = stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS);
     while let Some((key, owed)) = responses.next().await {
         if let Some(owed_us) = owed {
-            buckets.lock().apply_debt(&key, owed_us);
+            buckets.apply_debt(&key, owed_us);
         }
     }
 }

@@ -9,7 +9,7 @@
 use super::User;
 use crate::util::time::wall_ms;
 use auction::Id;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use std::{
     collections::HashMap,
     sync::atomic::{AtomicBool, Ordering},
@@ -19,7 +19,7 @@ use std::{
 pub(super) struct RevocationList {
     /// Lets every request skip the lock in the common case that nothing was ever revoked.
     any: AtomicBool,
-    until_ms: Mutex<HashMap<Id, u64>>,
+    until_ms: RwLock<HashMap<Id, u64>>,
 }
 
 impl RevocationList {
@@ -27,7 +27,7 @@ impl RevocationList {
         if until_ms <= wall_ms() {
             return;
         }
-        let mut list = self.until_ms.lock();
+        let mut list = self.until_ms.write();
         if list.len() == list.capacity() {
             let now_ms = wall_ms();
             list.retain(|_, until| *until > now_ms);
@@ -42,13 +42,13 @@ impl RevocationList {
 
     /// The entries that have not expired.
     pub(super) fn all(&self) -> Vec<(Id, u64)> {
-        let (list, now_ms) = (self.until_ms.lock(), wall_ms());
+        let (list, now_ms) = (self.until_ms.read(), wall_ms());
         let active = list.iter().filter(|(_, until_ms)| **until_ms > now_ms);
         active.map(|(user_id, until_ms)| (user_id.clone(), *until_ms)).collect()
     }
 
     pub(super) fn contains(&self, user: &User) -> bool {
-        let until = || self.until_ms.lock().get(&user.id).copied();
+        let until = || self.until_ms.read().get(&user.id).copied();
         self.any.load(Ordering::Relaxed) && until().is_some_and(|until| user.expires_at_ms <= until)
     }
 }
@@ -73,8 +73,8 @@ mod tests {
     #[test]
     fn expired_revocations_are_swept() {
         let list = RevocationList::default();
-        list.until_ms.lock().insert(account(0), 1);
+        list.until_ms.read().insert(account(0), 1);
         (1..100).for_each(|n| list.add(&account(n), wall_ms() + 3_600_000));
-        assert!(!list.until_ms.lock().contains_key(&account(0)));
+        assert!(!list.until_ms.read().contains_key(&account(0)));
     }
 }

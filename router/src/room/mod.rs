@@ -44,7 +44,7 @@ use event_buffer::RoomState;
 pub(crate) use event_buffer::{Cursor, Mode};
 use fanout::Fanout;
 pub(crate) use fanout::Outlet;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use placement::ShardId;
 use std::{
     collections::HashMap,
@@ -433,7 +433,7 @@ pub(crate) struct Rooms {
     pub(crate) chats: Arc<dyn Chats>,
     pub(crate) redis: RedisState,
     pub(crate) uptime: Uptime,
-    pub(crate) rooms: Mutex<HashMap<AuctionId, Arc<Room>>>,
+    pub(crate) rooms: RwLock<HashMap<AuctionId, Arc<Room>>>,
 }
 
 impl Rooms {
@@ -455,12 +455,12 @@ impl Rooms {
 
     /// The room of an auction, if it is open.
     pub(crate) fn get(&self, id: &AuctionId) -> Option<Arc<Room>> {
-        self.rooms.lock().get(id).cloned()
+        self.rooms.read().get(id).cloned()
     }
 
     /// Rooms that have viewers here or, at the last count, on other edges.
     pub(crate) fn watched(&self) -> Vec<Arc<Room>> {
-        let rooms = self.rooms.lock();
+        let rooms = self.rooms.read();
         let watched = rooms
             .values()
             .filter(|room| room.viewers() > 0 || room.remote_viewers.load(Ordering::Relaxed) > 0);
@@ -468,7 +468,7 @@ impl Rooms {
     }
 
     pub(crate) fn stats(&self) -> Vec<RoomStats> {
-        let rooms: Vec<Arc<Room>> = self.rooms.lock().values().cloned().collect();
+        let rooms: Vec<Arc<Room>> = self.rooms.read().values().cloned().collect();
         let stats = |room: &Arc<Room>| RoomStats {
             auction: room.id.clone(),
             viewers: room.viewers(),
@@ -479,7 +479,7 @@ impl Rooms {
     }
 
     fn guard(self: &Arc<Self>, id: &AuctionId) -> Option<RoomGuard> {
-        let mut rooms = self.rooms.lock();
+        let mut rooms = self.rooms.write();
         let room = match rooms.get(id) {
             Some(room) => room.clone(),
             None if rooms.len() >= self.options.rooms_max => return None,
@@ -498,7 +498,7 @@ impl Rooms {
 
     /// Closes a room if it has no guards. Holds the map's lock, so that no viewer can enter meanwhile.
     fn close_idle(&self, room: &Arc<Room>) -> bool {
-        let mut rooms = self.rooms.lock();
+        let mut rooms = self.rooms.write();
         let idle = room.guards.load(Ordering::Relaxed) == 0;
         if idle {
             self.forget(&mut rooms, room, RouteError::Unavailable);
@@ -508,7 +508,7 @@ impl Rooms {
 
     /// Closes a room regardless of its viewers, because the auction does not exist.
     fn close(&self, room: &Arc<Room>, why: RouteError) {
-        let mut rooms = self.rooms.lock();
+        let mut rooms = self.rooms.write();
         self.forget(&mut rooms, room, why);
     }
 
@@ -523,7 +523,7 @@ impl Rooms {
 
     /// Closes all rooms at shutdown.
     pub(crate) fn close_all(&self) {
-        for (_, room) in self.rooms.lock().drain() {
+        for (_, room) in self.rooms.write().drain() {
             room.stop.cancel();
         }
     }

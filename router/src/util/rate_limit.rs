@@ -5,7 +5,52 @@
 //! With Redis, limits apply across edges: the sync task collects the usage of heavy users and applies the cluster-wide
 //! debt to the local buckets.
 
-use std::{collections::HashMap, hash::Hash};
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    hash::{BuildHasher as _, Hash, RandomState},
+};
+
+/// The number of independently locked parts of a [`RateLimiter`].
+const STRIPES: usize = 32;
+
+/// Token buckets behind striped locks, so that requests for different keys rarely contend and an eviction scan blocks
+/// only one stripe.
+pub(crate) struct RateLimiter<K> {
+    hasher: RandomState,
+    stripes: [Mutex<TokenBuckets<K>>; STRIPES],
+}
+
+impl<K: Hash + Eq + Clone> RateLimiter<K> {
+    /// `shared` enables usage tracking for other edges.
+    pub(crate) fn new(per_minute: u64, burst: u64, keys_max: usize, shared: bool) -> RateLimiter<K> {
+        let stripe = |_| Mutex::new(TokenBuckets::new(per_minute, burst, keys_max / STRIPES).shared(shared));
+        RateLimiter {
+            hasher: RandomState::new(),
+            stripes: std::array::from_fn(stripe),
+        }
+    }
+
+    fn stripe(&self, key: &K) -> &Mutex<TokenBuckets<K>> {
+        &self.stripes[self.hasher.hash_one(key) as usize % STRIPES]
+    }
+
+    /// See [`TokenBuckets::take`].
+    pub(crate) fn take(&self, key: &K, now_ms: u64) -> Result<Quota, u64> {
+        self.stripe(key).lock().take(key, now_ms)
+    }
+
+    /// See [`TokenBuckets::take_usage`].
+    pub(crate) fn take_usage(&self) -> Vec<(K, u64)> {
+        let stripes = self.stripes.iter();
+        stripes.flat_map(|stripe| stripe.lock().take_usage()).collect()
+    }
+
+    /// See [`TokenBuckets::apply_debt`].
+    pub(crate) fn apply_debt(&self, key: &K, owed_us: u64) {
+        self.stripe(key).lock().apply_debt(key, owed_us);
+    }
+}
 
 /// One token bucket per key, with capacity `burst` and refill rate `per_minute`.
 #[derive(Debug)]
