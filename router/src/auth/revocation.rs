@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn expired_revocations_are_swept() {
         let list = RevocationList::default();
-        list.until_ms.read().insert(account(0), 1);
+        list.until_ms.write().insert(account(0), 1);
         (1..100).for_each(|n| list.add(&account(n), wall_ms() + 3_600_000));
         assert!(!list.until_ms.read().contains_key(&account(0)));
     }
