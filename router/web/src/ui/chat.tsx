@@ -23,6 +23,7 @@ const ARCHIVE_PAGES = 5;
 const OVERLAY_ARCHIVE_LINES = 10;
 
 const lineKey = (line: { chat_epoch: number; cseq: number }): string => `${line.chat_epoch}/${line.cseq}`;
+const isAtEnd = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement): boolean => scrollHeight - scrollTop - clientHeight < FOLLOW_PX;
 
 export function Chat({ room, overlay = false }: { room: Channel; overlay?: boolean }): VNode {
   const { chat, chatBreaks, house } = room.feed.value;
@@ -44,13 +45,16 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
   };
   useLayoutEffect(() => void (isFollowing && scrollToEnd()), [chat, outbox, isFollowing]);
   useLayoutEffect(() => {
-    if (!isFollowing || !list.current) return undefined;
-    const resizes = new ResizeObserver(scrollToEnd);
-    resizes.observe(list.current);
+    const element = list.current;
+    if (!element) return undefined;
+    // A list whose messages all fit fires no scroll event that could resume following. The observer also fires once at the start.
+    const resizes = new ResizeObserver(isFollowing ? scrollToEnd : () => setFollowing(isAtEnd(element)));
+    resizes.observe(element);
     return () => resizes.disconnect();
   }, [isFollowing]);
-  const onScroll = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement) => {
-    if (scrollHeight - scrollTop - clientHeight < FOLLOW_PX) setFollowing(true);
+  const onScroll = (element: HTMLElement) => {
+    const { scrollTop, clientHeight } = element;
+    if (isAtEnd(element)) setFollowing(true);
     // A resize also moves the scroll position.
     else if (scrollTop < scrolledTo.current.top && clientHeight === scrolledTo.current.height) setFollowing(false);
     scrolledTo.current = { top: scrollTop, height: clientHeight };
