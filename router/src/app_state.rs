@@ -155,7 +155,8 @@ impl Services {
             routes, limits;
             port: ports.accounts.clone(), names: Cache::new(capacity.names),
             index_queue: IndexQueue::new(capacity.index_updates));
-        let rooms = wire!(Rooms: options, routes, accounts, chats, redis, uptime; rooms: Default::default());
+        let rooms = wire!(Rooms:
+            options, routes, accounts, show_store, chats, redis, uptime; rooms: Default::default());
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
         Services {
             tokens: Arc::new(Tokens::new(&options)),

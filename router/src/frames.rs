@@ -36,6 +36,15 @@ pub(crate) enum ServerFrame<'a> {
         a: &'a str,
         show: &'a api::Show,
     },
+    /// The show of which an auction is a lot. Sent after `join`, even one refused as `not_open`, and on each change.
+    Lot {
+        a: &'a str,
+        /// Absent if the draft has left its show.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        show: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        show_title: Option<&'a str>,
+    },
     Resumed {
         a: &'a str,
         epoch: u64,

@@ -181,6 +181,7 @@ impl EventBuffer {
 pub(super) enum Topic {
     Changed,
     Clock,
+    Lot,
     Names,
     Settings,
     Counts,
@@ -198,6 +199,10 @@ impl LatestFrames {
     pub(super) fn set(&mut self, topic: Topic, frame: Utf8Bytes) {
         self.version += 1;
         Arc::make_mut(&mut self.frames).insert(topic, (self.version, frame));
+    }
+
+    pub(super) fn get(&self, topic: Topic) -> Option<Utf8Bytes> {
+        self.frames.get(&topic).map(|(_, frame)| frame.clone())
     }
 
     fn read(&self, seen: &mut u64, is_wanted: impl Fn(Topic) -> bool, out: &mut Vec<Utf8Bytes>) {

@@ -1,4 +1,4 @@
-//! The background tasks of a room: event feed, chat, clock, lag detection, presence, names and fan-out.
+//! The background tasks of a room: event feed, chat, clock, lag detection, presence, names, show and fan-out.
 //!
 //! The feed comes from the nearest replica. If it ends, the room resumes from its last position on the next replica,
 //! and viewers notice nothing. A partitioned replica keeps its stream open but silent. The room detects that when
@@ -14,7 +14,7 @@ pub(crate) use chat_screen::ChatRefusal;
 pub(super) use screens::Screens;
 
 use super::{
-    Room, names,
+    Room, lot, names,
     publish::{publish_change, publish_event, publish_snapshot},
     ticker::tick,
 };
@@ -43,6 +43,11 @@ pub(super) fn open(room: &Arc<Room>, name_lookups: mpsc::Receiver<Id>) {
     spawn(room, leader::follow_head(room.clone()));
     spawn(room, names::publish_names(room.clone(), name_lookups));
     spawn(room, leader::exchange_presence(room.clone()));
+    let shared = room.clone();
+    spawn(room, async move {
+        leader::opened(&shared).await;
+        lot::publish_show(&shared).await;
+    });
     let shared = room.clone();
     spawn(room, async move { shared.fanout.run().await });
 }

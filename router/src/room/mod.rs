@@ -16,6 +16,7 @@ mod chat_sampler;
 mod event_buffer;
 mod fanout;
 mod feed;
+mod lot;
 mod names;
 mod publish;
 mod shared_view;
@@ -36,6 +37,7 @@ use crate::{
     presence::{HyperLogLog, PresenceReport, RemotePresence},
     redis_state::RedisState,
     routing::{RouteError, ShardRouter},
+    show_store::ShowStore,
     util::{ids::is_show, time::Uptime},
 };
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
@@ -137,6 +139,8 @@ pub(crate) struct Room {
     reactions: [AtomicU64; 4],
     /// Queue of users whose names need a lookup.
     name_lookups: mpsc::Sender<Id>,
+    /// Whether the room has read which show its auction belongs to, if any.
+    is_show_known: watch::Sender<bool>,
     screens: feed::Screens,
 }
 
@@ -175,6 +179,7 @@ impl Room {
             new_viewers: Mutex::default(),
             reactions: Default::default(),
             name_lookups,
+            is_show_known: watch::Sender::new(false),
             screens: feed::Screens::default(),
         }
     }
@@ -430,6 +435,7 @@ pub(crate) struct Rooms {
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) show_store: Arc<ShowStore>,
     pub(crate) chats: Arc<dyn Chats>,
     pub(crate) redis: RedisState,
     pub(crate) uptime: Uptime,

@@ -179,14 +179,7 @@ impl Session {
             };
             match entered {
                 Ok((guard, start)) => replies.push_reply(Reply::Joined { join, guard, start }),
-                Err(problem) => {
-                    replies.push(encode(&ServerFrame::Problem {
-                        problem,
-                        a: Some(a.as_str()),
-                        id: None,
-                    }));
-                    replies.push_reply(Reply::Refused { join });
-                }
+                Err(problem) => refuse_join(&state, &replies, join, &a, problem).await,
             }
             drop(in_flight);
         });
@@ -390,6 +383,21 @@ pub(super) async fn enter(
     }
     let start = guard.room().start(from, mode).await?;
     Ok((guard, start))
+}
+
+/// Reports a failed join. A waiting lot is a private draft, so its viewer first learns which show to join instead.
+async fn refuse_join(state: &SocketState, replies: &ReplyQueue, join: u64, a: &AuctionId, problem: Problem) {
+    if problem.code == Reason::NotOpen.code()
+        && let Some(frame) = state.rooms.lot_frame(a).await
+    {
+        replies.push(frame);
+    }
+    replies.push(encode(&ServerFrame::Problem {
+        problem,
+        a: Some(a.as_str()),
+        id: None,
+    }));
+    replies.push_reply(Reply::Refused { join });
 }
 
 fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf8Bytes {

@@ -66,8 +66,7 @@ test('an idle room page has one socket and makes no request, and an onlooker nev
   await page.goto(`${base}/a/${auction.id}`);
   await page.waitForSelector(browser.at('watch'));
   await untilPings(traffic, FIRST_PINGS);
-  // An auction without a stream may be a lot, so the page asks once for its show.
-  assert.deepEqual(traffic.requests.filter((path) => path.includes(auction.id)), [`/api/v1/auctions/${auction.id}/show`]);
+  assert.deepEqual(aboutAuction(), new Set());
   assert.deepEqual(traffic.sent.filter((frame) => frame.t === 'join'), [{ t: 'join', a: auction.id, mode: 'state' }]);
 
   const [requests, sent] = [traffic.requests.length, traffic.sent.length];
@@ -82,7 +81,7 @@ test('an idle room page has one socket and makes no request, and an onlooker nev
   await page.waitForSelector(browser.at('outcome'));
   while (!traffic.sent.some((frame) => frame.what === 'order')) await once(traffic.events, 'sent');
   await recordings;
-  assert.deepEqual(aboutAuction(), new Set(['show', 'receipt', 'recordings']));
+  assert.deepEqual(aboutAuction(), new Set(['receipt', 'recordings']));
   assert.equal(traffic.sockets, 1);
   assert.deepEqual(errors, []);
   await context.close();

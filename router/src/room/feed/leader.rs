@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const POLL_PERIOD: Duration = Duration::from_secs(30);
 
 /// Waits for the feed's first snapshot, so that a room for an unknown auction subscribes to nothing else.
-async fn opened(room: &Room) {
+pub(super) async fn opened(room: &Room) {
     let mut status = room.status.subscribe();
     let _ = status.wait_for(|status| *status != RoomStatus::Opening).await;
 }

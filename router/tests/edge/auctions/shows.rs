@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use marketplace::account::AccountOp;
 use placement::{NodeId, ShardId};
 use reqwest::Method;
-use router::{Options, ports::Accounts as _};
+use router::{Options, ports::{Accounts as _, Records as _}};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -121,6 +121,15 @@ async fn frame(socket: &mut Ws, wanted: impl Fn(&Value) -> bool) -> Value {
         if let Some(found) = frames.into_iter().find(&wanted) {
             return found;
         }
+    }
+}
+
+/// Waits until there are `count` records of a kind.
+pub(crate) async fn wait_for_records(kit: &TestEdge, kind: &str, count: usize) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while kit.fake.led_records(kind).len() != count {
+        assert!(Instant::now() < deadline, "{:?}", kit.fake.led_records(kind));
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
@@ -294,6 +303,41 @@ async fn a_lot_belongs_to_one_show_which_alone_starts_it() {
     assert_eq!(auction["show"], other.as_str());
     let (_, own) = kit.call(Method::GET, "/api/v1/shows", seller, json!({})).await;
     assert_eq!(own["items"].as_array().unwrap().len(), 2, "{own}");
+}
+
+#[tokio::test]
+async fn the_viewers_of_a_draft_learn_when_it_joins_or_leaves_a_show() {
+    let show = TestShow::with_lots(&[]).await;
+    show.kit.draft(&show.seller, "a").await;
+    let mut seller = show.kit.authed_socket(&show.seller).await;
+    assert_eq!(seller.join("a").await["t"], "snap");
+    show.post("/lots", json!({"auction": "a"})).await;
+    let lot = json!({"t": "lot", "a": "a", "show": show.id, "show_title": "Tea things"});
+    assert_eq!(seller.until(&["lot"]).await, lot);
+
+    let mut shopper = show.kit.socket().await;
+    shopper.send(json!({"t": "join", "a": "a"})).await;
+    assert_eq!(shopper.next().await, lot);
+    assert_eq!(shopper.next().await["problem"]["code"], "not_open");
+    show.call(Method::DELETE, "/lots/a", json!({})).await;
+    assert_eq!(seller.until(&["lot"]).await, json!({"t": "lot", "a": "a"}));
+}
+
+#[tokio::test]
+async fn a_room_reads_its_show_once_for_all_viewers() {
+    let show = TestShow::with_lots(&["a"]).await;
+    show.next(None).await;
+    show.close_lot();
+    show.post("/end", json!({})).await;
+    // A supervisor reads records too, until it retires.
+    wait_for_records(&show.kit, "active_show", 0).await;
+    let before = show.kit.fake.record_reads();
+    for mode in ["events", "state"].repeat(5) {
+        let mut socket = show.kit.socket().await;
+        socket.send(json!({"t": "join", "a": "a", "mode": mode})).await;
+        assert_eq!(frame(&mut socket, |f| f["t"] == "lot").await["show"], show.id.as_str());
+    }
+    assert_eq!(show.kit.fake.record_reads() - before, 2, "the claim and the show");
 }
 
 #[tokio::test]

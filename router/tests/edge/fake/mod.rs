@@ -38,6 +38,7 @@ struct Inner {
     shard: Shard,
     orders: Orders,
     records: RecordTable,
+    record_reads: usize,
     now: ShardTime,
     leader: u64,
     /// Overrides the leader that `ShardClocks::leader` reports.
@@ -105,6 +106,7 @@ impl Fake {
             shard,
             orders: Orders::default(),
             records: RecordTable::default(),
+            record_reads: 0,
             now: ShardTime(1_000),
             leader: 2,
             reported_leader: None,
@@ -148,6 +150,10 @@ impl Fake {
 
     pub(crate) fn reads(&self) -> usize {
         *self.reads.borrow()
+    }
+
+    pub(crate) fn record_reads(&self) -> usize {
+        self.inner.lock().record_reads
     }
 
     pub(crate) async fn wait_until_unwatched(&self) {

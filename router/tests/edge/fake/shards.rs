@@ -216,7 +216,10 @@ impl Records for Fake {
         let mut inner = self.inner.lock();
         inner.leads(node)?;
         Ok(match request {
-            RecordRequest::Query(query) => inner.records.query(&query),
+            RecordRequest::Query(query) => {
+                inner.record_reads += 1;
+                inner.records.query(&query)
+            }
             RecordRequest::Commit(commit) => {
                 let committed = inner.records.apply(&commit);
                 self.topics.send_replace(());

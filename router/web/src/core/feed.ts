@@ -32,6 +32,8 @@ export interface Feed {
   readonly chat: readonly ChatLine[];
   /** The leader of the chat changed: its last second may be lost, and the page says so. */
   readonly chatBreaks: readonly string[];
+  /** The show of which the auction is a lot. */
+  readonly show?: { id: string; title: string } | undefined;
   /** The chat's rules. */
   readonly house?: House;
   readonly viewers: number;
@@ -156,6 +158,8 @@ export function reduce(feed: Feed, message: ServerMessage): Step {
       return same(onChat(feed, message.chat));
     case 'gone':
       return same({ ...feed, chat: feed.chat.filter((line) => line.chat_epoch !== message.chat_epoch || line.cseq !== message.cseq) });
+    case 'lot':
+      return same({ ...feed, show: message.show ? { id: message.show, title: message.show_title ?? '' } : undefined });
     case 'house':
       return same({ ...feed, house: message.house });
     default:

@@ -4578,6 +4578,13 @@ export interface components {
             t: "show";
         } | {
             a: string;
+            /** @description Absent if the draft has left its show. */
+            show?: string | null;
+            show_title?: string | null;
+            /** @enum {string} */
+            t: "lot";
+        } | {
+            a: string;
             /** Format: int64 */
             epoch: number;
             /** Format: int64 */

@@ -115,7 +115,6 @@ export const getSnapshot = (id: string) => ask('get', '/api/v1/auctions/{id}/sna
 /** The home page's list, or `undefined` from a node of release 0.1.0. */
 export const getHome = (signal: AbortSignal) => ask('get', '/api/v1/home', { signal })
   .catch((caught: unknown) => (problemOf(caught).status === 404 ? undefined : Promise.reject(caught)));
-export const getShowOfLot = (id: string, signal: AbortSignal) => ask('get', '/api/v1/auctions/{id}/show', { at: { id }, signal });
 export const getOwnStanding = (id: string, signal: AbortSignal) => ask('get', '/api/v1/auctions/{id}/standing', { at: { id }, hat: 'bidder', signal });
 export const listEvents = (id: string, after: number, limit: number) => ask('get', '/api/v1/auctions/{id}/events', { at: { id }, query: { after, limit } });
 export const createAuction = (draft: Draft) => ask('post', '/api/v1/auctions', { body: draft, hat: 'seller' });

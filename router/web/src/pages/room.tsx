@@ -1,13 +1,12 @@
 /** The room of a single auction. A lot that is still to be sold in a show leads to that show instead. */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Feed } from '../core/feed';
 import { hasLost, type Told } from '../core/order';
-import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
-import { asLot, type Show, wonBy } from '../core/show';
+import { asLot, wonBy } from '../core/show';
 import type { Auction } from '../core/types';
 import { t } from '../i18n';
-import { getShowOfLot, isFinalRefusal } from '../net/api';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
 import { coverOf } from '../ui/cover';
@@ -25,37 +24,16 @@ export default function RoomPage({ id = '' }: { id?: string }): VNode {
   const room = useMemo(() => new Room(id), [id]);
   useEffect(() => () => room.end(), [room]);
   const auction = room.auction.value;
-  // A lot has no stream of its own, and is a private draft until it starts.
-  const show = useShowOf(id, auction ? auction.stream == null : room.missing.value);
-  const leadsToShow = show != null && show.phase !== 'ended' && auction?.phase !== 'closed';
+  const show = room.show.value;
+  const leadsToShow = show !== undefined && auction?.phase !== 'closed';
   useEffect(() => {
     if (leadsToShow) navigate(href({ page: 'show', id: show.id }), { replace: true });
   }, [leadsToShow]);
-  if (auction) return <AuctionRoom room={room} auction={auction} show={show ?? undefined} />;
-  return room.missing.value && show !== undefined && !leadsToShow ? <Missing /> : <RoomLoading room={room} />;
+  if (auction) return <AuctionRoom room={room} auction={auction} show={show} />;
+  return room.missing.value && !leadsToShow ? <Missing /> : <RoomLoading room={room} />;
 }
 
-/** The show that an auction belongs to: `null` for none, and `undefined` until that is known. */
-function useShowOf(id: string, mayBeLot: boolean): Show | null | undefined {
-  const [show, setShow] = useState<Show | null | undefined>(undefined);
-  const isWanted = mayBeLot && show === undefined;
-  useEffect(() => {
-    if (!isWanted) return undefined;
-    const fetcher = refetcher(async (signal) => {
-      try {
-        setShow(await getShowOfLot(id, signal));
-      } catch (caught) {
-        if (!isFinalRefusal(caught)) throw caught;
-        setShow(null);
-      }
-    });
-    fetcher.run();
-    return fetcher.stop;
-  }, [id, isWanted]);
-  return show;
-}
-
-function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; show: Show | undefined }): VNode {
+function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; show: Feed['show'] }): VNode {
   const [panel, setPanel] = useState<Panel | undefined>(undefined);
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isClosed = auction.phase === 'closed';

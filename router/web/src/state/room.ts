@@ -48,6 +48,7 @@ export class Room extends Channel {
   /** The newest event that came while we watched: what animations hang on. */
   readonly shown = signal<Shown | undefined>(undefined);
   readonly auction = computed(() => this.feed.value.auction);
+  readonly show = computed(() => this.feed.value.show);
   readonly seller = computed(() => this.auction.value?.seller);
   readonly isOver = computed(() => this.auction.value?.phase === 'closed');
   readonly pending = computed(() => bids.pending(this.bids.value));
