@@ -10,7 +10,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    util::ids::base32,
+    util::{best_effort::optional, ids::base32},
 };
 use auction::{
     Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
@@ -181,6 +181,7 @@ pub(crate) async fn submit_action(
 ) -> Result<Verdict, Problem> {
     state.limits.check_command(user)?;
     show_rules::check(&state.show_store, &auction, &action).await?;
+    let is_claimed = Box::pin(show_rules::claim_for_start(state, user, &auction, &action)).await?;
     // Generate a key if the client sent none, so that the edge's own retries are idempotent.
     let id = key
         .0
@@ -188,7 +189,7 @@ pub(crate) async fn submit_action(
     let verdict = state
         .submitter
         .submit(Command {
-            auction,
+            auction: auction.clone(),
             actor: user.actor(),
             id,
             first_sent: None,
@@ -196,10 +197,14 @@ pub(crate) async fn submit_action(
         })
         .await?;
     if verdict.outcome.is_err() {
-        Err(Problem::from(&verdict))
-    } else {
-        Ok(verdict)
+        return Err(Problem::from(&verdict));
     }
+    if is_claimed {
+        // A claim that stays behind only takes up memory.
+        let store = state.show_store.clone();
+        optional(async move { store.release_after_start(&auction).await }).await;
+    }
+    Ok(verdict)
 }
 
 /// Reads the auction after an accepted command. A failure is reported as a timeout and not as a rejection, so that the

@@ -1,12 +1,16 @@
 //! What the auction endpoints must observe for a show's lots and its stage.
 
+use super::AuctionsState;
 use crate::{
+    auth::User,
     http::problem::{EdgeCode, Problem},
+    ports::Freshness,
+    routing::RouteError,
     show_store::{LotSummary, Show, ShowStore},
     util::ids::is_show,
 };
 use api::LotStatus;
-use auction::{Action, AuctionId, Reason};
+use auction::{Action, AuctionId, Phase, Reason, Rights};
 
 /// Refuses an action that would bypass a show.
 pub(super) async fn check(store: &ShowStore, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
@@ -38,6 +42,29 @@ pub(super) async fn check(store: &ShowStore, auction: &AuctionId, action: &Actio
         },
         _ => Ok(()),
     }
+}
+
+/// Claims a draft that `action` will start or schedule, so that no show can add it meanwhile. Returns whether it did.
+pub(super) async fn claim_for_start(
+    state: &AuctionsState,
+    user: &User,
+    auction: &AuctionId,
+    action: &Action,
+) -> Result<bool, Problem> {
+    if !matches!(action, Action::Start { .. } | Action::Schedule { .. }) || !state.show_store.records.is_available() {
+        return Ok(false);
+    }
+    let view = match state.routes.read(auction, Freshness::Linearizable).await {
+        Err(RouteError::NotFound | RouteError::Lost) => return Ok(false),
+        view => view?,
+    };
+    // The shard rejects a stranger's command, which must not keep the draft out of its seller's shows.
+    let is_authorized = view.definition.seller == user.id || user.rights.has(Rights::OPERATOR);
+    if view.phase != Phase::Draft || !is_authorized {
+        return Ok(false);
+    }
+    state.show_store.claim_for_start(auction).await?;
+    Ok(true)
 }
 
 /// Copies an edited auction's summary to its show, if it has one.

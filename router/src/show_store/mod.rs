@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | show id | `Show` | details, queue and results |
 //! | show id | `ActiveShow` | exists while the show needs a supervisor |
-//! | lot id | `LotClaim` | names the only show that may list the lot |
+//! | lot id | `LotClaim` | names the only show that may list the lot, or marks a direct start |
 //! | seller id | `SellerShow` | the seller's shows |
 //! | `shows` | `Listing` | the shows on the home page |
 //!
@@ -12,15 +12,19 @@
 //! Adding a lot reads the show, writes the claim, and then writes the show at the version that it read. Another show
 //! may take over a claim whose show does not list the lot, after raising that show's version to fence off an addition
 //! in flight. Removing a lot is therefore one write, and a failure at any step leaves nothing to clean up.
+//!
+//! A request that starts or schedules a draft directly takes the same claim, and releases it once the command is
+//! accepted. An addition reads the auction's phase after it has the claim, so one of the two requests always fails.
 
 mod show;
 
 use crate::{
     http::problem::{EdgeCode, Problem},
+    ports::Freshness,
     record_store::{Page, RecordKind, RecordStore, Stored, Write},
-    util::ids::is_show,
+    util::{ids::is_show, time::wall_ms},
 };
-use auction::{AuctionId, Id, Reason};
+use auction::{AuctionId, Id, Phase, Reason};
 use serde::{Deserialize, Serialize};
 use show::id_text;
 pub(crate) use show::{After, Lot, LotSummary, Show, ShowDetails};
@@ -34,6 +38,9 @@ const LISTINGS: &str = "shows";
 const PAGE_MAX: usize = 1_000;
 /// Conflicts after which adding a lot gives up. Each means that another change of the show succeeded.
 const ADD_ATTEMPTS: usize = 2 * show::LOTS_MAX;
+/// How long a direct start whose outcome is unknown keeps its claim. It must exceed the time that a command can be in
+/// flight, plus clock skew between nodes.
+const START_CLAIM_MS: u64 = 300_000;
 
 impl RecordKind for Show {
     const KIND: &'static str = "show";
@@ -48,10 +55,14 @@ impl RecordKind for ActiveShow {
 
 #[derive(Serialize, Deserialize)]
 struct LotClaim {
+    /// For a direct start, the auction's own id.
     #[serde(with = "id_text")]
     show: Id,
     /// Makes every claim a change, which fails a concurrent takeover.
     nonce: u32,
+    /// A direct start may take effect until this Unix time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    starting_until_ms: Option<u64>,
 }
 
 impl RecordKind for LotClaim {
@@ -88,6 +99,10 @@ fn listings_partition() -> Result<Id, Problem> {
 
 fn no_such_show() -> Problem {
     Problem::reason(Reason::NotFound).with_detail("there is no such show")
+}
+
+pub(crate) fn not_a_draft() -> Problem {
+    Problem::reason(Reason::WrongPhase).with_detail("auction: must be a draft")
 }
 
 /// Reads and writes shows. Every read is linearizable.
@@ -141,7 +156,7 @@ impl ShowStore {
         self.records.commit(&stored.value.id, vec![write]).await
     }
 
-    /// Claims `lot` for a show, and applies `add`, which must insert it. Does nothing if the show already has the lot.
+    /// Claims a draft for a show, and applies `add`, which must insert it. Does nothing if the show already has the lot.
     pub(crate) async fn add_lot(
         &self,
         id: &Id,
@@ -154,16 +169,42 @@ impl ShowStore {
                 return Ok(stored.value);
             }
             add(&mut stored.value)?;
-            if self.claim(lot, id).await? && self.replace(&mut stored).await? {
+            if !self.claim(lot, id, None).await? {
+                continue;
+            }
+            if self.records.routes.read(lot, Freshness::Linearizable).await?.phase != Phase::Draft {
+                return Err(not_a_draft());
+            }
+            if self.replace(&mut stored).await? {
                 return Ok(stored.value);
             }
         }
         Err(Problem::reason(Reason::Stale).with_detail("the show kept changing while the lot was added"))
     }
 
+    /// Keeps a draft out of every show while a command that starts it is in flight. Fails if it is a lot.
+    pub(crate) async fn claim_for_start(&self, auction: &AuctionId) -> Result<(), Problem> {
+        for _ in 0..ADD_ATTEMPTS {
+            if self.claim(auction, auction, Some(wall_ms() + START_CLAIM_MS)).await? {
+                return Ok(());
+            }
+        }
+        Err(Problem::edge(EdgeCode::Unavailable).with_detail("too many concurrent changes"))
+    }
+
+    /// Deletes the claim of an auction that has started outside any show.
+    pub(crate) async fn release_after_start(&self, auction: &AuctionId) -> Result<(), Problem> {
+        self.records.delete::<LotClaim>(auction, ONLY).await
+    }
+
     /// Returns false after a conflict.
-    async fn claim(&self, lot: &AuctionId, show: &Id) -> Result<bool, Problem> {
+    async fn claim(&self, lot: &AuctionId, show: &Id, starting_until_ms: Option<u64>) -> Result<bool, Problem> {
         let old = self.records.get::<LotClaim>(lot, ONLY).await?;
+        let held_until_ms = old.as_ref().and_then(|old| old.value.starting_until_ms);
+        if starting_until_ms.is_none() && held_until_ms.is_some_and(|until_ms| wall_ms() < until_ms) {
+            let detail = "auction: it is being started; if that fails, it can be added after five minutes";
+            return Err(Problem::reason(Reason::WrongPhase).with_detail(detail));
+        }
         if let Some(claim) = old.as_ref().filter(|claim| claim.value.show != *show)
             && let Some(mut other) = self.find(&claim.value.show).await?
         {
@@ -178,6 +219,7 @@ impl ShowStore {
         let claim = LotClaim {
             show: show.clone(),
             nonce: rand::random(),
+            starting_until_ms,
         };
         let write = Write::put(ONLY, &claim).if_version(old.map_or(0, |old| old.version));
         self.records.commit(lot, vec![write]).await
@@ -245,6 +287,7 @@ mod tests {
     fn the_stored_formats_are_stable() {
         round_trip::<ActiveShow>("active_show", &json!({}));
         round_trip::<LotClaim>("lot_claim", &json!({"show": "s", "nonce": 1}));
+        round_trip::<LotClaim>("lot_claim", &json!({"show": "a", "nonce": 1, "starting_until_ms": 2}));
         round_trip::<SellerShow>("seller_show", &json!({"show": "s"}));
         let listing = json!({"is_live": true, "has_video": false, "at_ms": 1});
         round_trip::<Listing>("show_listing", &listing);

@@ -11,7 +11,7 @@ use crate::{
     ports::Freshness,
     presence::viewer_hash,
     routing::RouteError,
-    show_store::{After, Lot, Show},
+    show_store::{After, Lot, Show, not_a_draft},
     util::{ids::is_show, time::wall_ms},
 };
 use api::LotStatus;
@@ -74,7 +74,7 @@ pub(crate) async fn add(
     }
     let add = |show: &mut Show| {
         if view.phase != Phase::Draft {
-            return Err(Problem::reason(Reason::WrongPhase).with_detail("auction: must be a draft"));
+            return Err(not_a_draft());
         }
         show.add(
             Lot::queued(auction.clone(), &view.definition),

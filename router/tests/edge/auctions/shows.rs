@@ -358,6 +358,31 @@ async fn two_shows_that_race_for_a_draft_do_not_both_get_it() {
 }
 
 #[tokio::test]
+async fn a_draft_cannot_join_a_show_while_its_start_is_in_flight() {
+    let show = TestShow::with_lots(&[]).await;
+    let (kit, stranger) = (&show.kit, show.kit.guest("seller").await);
+    let start = async |lot: &str, who: &TestUser| {
+        let path = format!("/api/v1/auctions/{lot}/start");
+        kit.call(Method::POST, &path, Some(who), json!({})).await.0
+    };
+    for lot in ["a", "b"] {
+        kit.draft(&show.seller, lot).await;
+    }
+    let stall = kit.fake.stall().await;
+    let add = async {
+        wait_for_records(kit, "lot_claim", 1).await;
+        assert_eq!(show.phase("a"), Phase::Draft);
+        assert_eq!(show.post("/lots", json!({"auction": "a"})).await, "wrong_phase");
+        drop(stall);
+    };
+    assert_eq!(tokio::join!(start("a", &show.seller), add).0, 200);
+    wait_for_records(kit, "lot_claim", 0).await;
+
+    assert_eq!(start("b", &stranger).await, 403);
+    assert_eq!(queue(&show.post("/lots", json!({"auction": "b"})).await), ["b:queued"]);
+}
+
+#[tokio::test]
 async fn bad_requests_are_refused() {
     let show = TestShow::with_lots(&["a"]).await;
     let (kit, stranger) = (&show.kit, show.kit.guest("seller").await);
