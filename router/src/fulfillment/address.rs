@@ -1,7 +1,6 @@
 //! Shipping addresses and their validation. It checks the format, not whether the address exists.
 
-use crate::http::problem::Problem;
-use auction::Reason;
+use crate::http::{problem::Problem, text::{invalid, text_line}};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
@@ -71,23 +70,6 @@ impl ShippingAddress {
             note: text_line("address.note", &self.note, 200, false)?,
             country,
         })
-    }
-}
-
-/// A 422 that names the field.
-pub(crate) fn invalid(field: &str, cause: &str) -> Problem {
-    Problem::reason(Reason::Invalid).with_detail(format!("{field}: {cause}"))
-}
-
-/// Trims and validates one line of user text.
-pub(crate) fn text_line(field: &str, text: &str, max_chars: usize, is_required: bool) -> Result<String, Problem> {
-    match text.trim() {
-        "" if is_required => Err(invalid(field, "is required")),
-        text if text.chars().count() > max_chars => Err(invalid(field, &format!("at most {max_chars} characters"))),
-        text if text.chars().any(char::is_control) => {
-            Err(invalid(field, "must be one line without control characters"))
-        }
-        text => Ok(text.to_owned()),
     }
 }
 

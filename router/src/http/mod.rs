@@ -6,6 +6,7 @@ pub(crate) mod problem;
 pub(crate) mod public_json;
 pub(crate) mod range;
 pub(crate) mod static_files;
+pub(crate) mod text;
 pub(crate) mod trusted_proxies;
 
 pub(crate) use extract::{AuctionPath, IdempotencyKey, Json, Peer, query};

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     auth::AuthUser,
-    fulfillment::{Lot, OrderStatus, address::text_line},
-    http::{AuctionPath, Json, problem::Problem},
+    fulfillment::{Lot, OrderStatus},
+    http::{AuctionPath, Json, problem::Problem, text::text_line},
     util::time::wall_ms,
 };
 use auction::{Actor, Id, Reason, Rights};

@@ -12,9 +12,9 @@ use crate::{
     auth::{AuthUser, User},
     fulfillment::{
         Lot,
-        address::{ShippingAddress, invalid},
+        address::ShippingAddress,
     },
-    http::{AuctionPath, Json, problem::Problem, query},
+    http::{AuctionPath, Json, problem::Problem, query, text::invalid},
     util::{ids::is_guest, time::wall_ms},
 };
 use auction::{AuctionId, Money, Reason};

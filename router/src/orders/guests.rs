@@ -6,10 +6,10 @@
 use super::{OrdersState, shipment::OrderRole};
 use crate::{
     auth::{AuthUser, User},
-    fulfillment::address::invalid,
     http::{
         Json,
         problem::{EdgeCode, Problem},
+        text::invalid,
     },
     record_store::{Page, RecordKind, RecordStore},
     util::ids::{is_guest, is_registered},

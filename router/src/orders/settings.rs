@@ -3,10 +3,10 @@
 use super::OrdersState;
 use crate::{
     auth::{AuthUser, Caller},
-    fulfillment::address::invalid,
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
+        text::invalid,
     },
     record_store::{RecordKind, RecordStore},
 };

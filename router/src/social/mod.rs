@@ -55,16 +55,6 @@ impl Social {
     }
 }
 
-/// Trims free text, and checks its length and that it has no control characters except line feeds.
-fn free_text(field: &str, text: &str, max_chars: usize) -> Result<String, Problem> {
-    let text = text.trim().replace("\r\n", "\n");
-    if text.chars().count() > max_chars || text.chars().any(|c| c.is_control() && c != '\n') {
-        let detail = format!("{field}: at most {max_chars} characters, and no control characters");
-        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
-    }
-    Ok(text)
-}
-
 /// The partition of records that belong to the whole site.
 fn site_partition(name: &str) -> Result<Id, Problem> {
     Id::parse(name).ok_or_else(|| Problem::reason(Reason::Invalid))

@@ -3,7 +3,6 @@
 use super::{
     Social,
     follows::{Follower, is_following},
-    free_text,
 };
 use crate::{
     account_store::handles,
@@ -11,6 +10,7 @@ use crate::{
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
+        text::text_block,
     },
     record_store::RecordKind,
     util::ids::{is_guest, is_registered},
@@ -121,7 +121,7 @@ pub(crate) async fn set(
     Json(profile): Json<Profile>,
 ) -> Result<StatusCode, Problem> {
     state.check_member(&user)?;
-    let bio = free_text("bio", &profile.bio, BIO_MAX)?;
+    let bio = text_block("bio", &profile.bio, BIO_MAX)?;
     state.records.put(&user.id, "", &Profile { bio }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -3,13 +3,14 @@
 //! All reports of one subject form a case, so a crowd cannot flood the queue with one item. Open and closed cases have
 //! a partition each. Closed cases are named by the time of their resolution.
 
-use super::{Social, free_text, site_partition};
+use super::{Social, site_partition};
 use crate::{
     auth::{AuthUser, User, visibility::read_visible},
     http::{
         Json,
         problem::{EdgeCode, Problem},
         query,
+        text::text_block,
     },
     ports::Freshness,
     record_store::{Page, RecordKind, Write},
@@ -151,7 +152,7 @@ pub(crate) async fn create(
         by: (&user.id).into(),
         name: None,
         reason: request.reason,
-        note: free_text("note", &request.note, NOTE_MAX)?,
+        note: text_block("note", &request.note, NOTE_MAX)?,
         at_ms: wall_ms(),
     };
     let (empty, open) = (empty_case(&state, &request, &user).await?, site_partition(OPEN)?);
@@ -312,7 +313,7 @@ pub(crate) async fn resolve(
     if !user.rights.has(Rights::OPERATOR) && !user.rights.has(Rights::MODERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the moderator or operator role"));
     }
-    let note = free_text("note", &request.note, NOTE_MAX)?;
+    let note = text_block("note", &request.note, NOTE_MAX)?;
     let (open, closed) = (site_partition(OPEN)?, site_partition(CLOSED)?);
     let stored = state.records.get::<Case>(&open, &id).await?;
     let stored = stored.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no open case has this id"))?;
