@@ -36,7 +36,7 @@ pub(crate) enum OrderStatus {
 #[serde(default)]
 pub(crate) struct Fulfillment {
     pub(crate) checkout_ms: Option<u64>,
-    /// `None` before checkout and after the buyer's account is erased.
+    /// `None` before checkout and after erasure.
     pub(crate) address: Option<ShippingAddress>,
     /// The buyer's display name, if the buyer is a guest.
     pub(crate) guest_name: String,
@@ -45,6 +45,9 @@ pub(crate) struct Fulfillment {
     pub(crate) shipping_fee: Money,
     /// Whether this lot carries the shipment's base fee.
     pub(crate) has_base_fee: bool,
+    /// The payment provider may hold the total under this offer's idempotency key, so the total must not change.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_fee_final: bool,
     pub(crate) reported_ms: Option<u64>,
     pub(crate) payment_note: String,
     /// When the seller or an operator confirmed the payment.

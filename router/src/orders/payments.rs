@@ -18,7 +18,7 @@ pub struct AuthorizeRequest<'a> {
     pub amount: Money,
     /// The currency.
     pub currency: Currency,
-    /// The idempotency key. Repeating it must return the same authorization.
+    /// The idempotency key. Repeating it must return the same authorization. A key always has the same amount.
     pub key: &'a str,
     /// The payment method, as the provider's page names it.
     pub method: &'a str,

@@ -6,7 +6,7 @@
 
 use super::payments::{AuthorizeRequest, PaymentError, Payments};
 use crate::{
-    fulfillment::Lot,
+    fulfillment::{Fulfillment, Lot},
     http::problem::Problem,
     options::Options,
     ports::Orders,
@@ -16,7 +16,7 @@ use crate::{
     util::ids::system_actor,
     webhooks::Webhooks,
 };
-use auction::{Actor, AuctionId, Reason};
+use auction::{Actor, AuctionId, Money, Reason};
 use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus};
 use std::{
     sync::{Arc, atomic::AtomicUsize},
@@ -82,9 +82,9 @@ impl OrderService {
             return Err(OrderError::Rejected(Reason::Auth));
         }
         let mut amount = before.amount;
-        if !self.payments.is_direct() {
-            let lot = Lot::load(&self.records, auction, "", before.clone()).await;
-            amount = lot.map_err(OrderError::Records)?.total();
+        if !self.payments.is_direct() && self.records.is_available() {
+            let total = Box::pin(self.final_total(auction, before.clone())).await;
+            amount = total.map_err(OrderError::Records)?;
         }
         let key = authorization_key(auction, &before);
         let request = AuthorizeRequest {
@@ -104,6 +104,19 @@ impl OrderService {
             .await
             .map_err(OrderError::Payment)?;
         Ok(order)
+    }
+
+    /// Fixes the shipping fee before the provider is called, so that every attempt under one key has the same amount.
+    async fn final_total(&self, auction: &AuctionId, order: Arc<Order>) -> Result<Money, Problem> {
+        let mut lot = Lot::load(&self.records, auction, "", order).await?;
+        let fix = |stored: Option<Fulfillment>| {
+            Ok(Fulfillment {
+                is_fee_final: true,
+                ..stored.unwrap_or_default()
+            })
+        };
+        lot.fulfillment = self.records.update(&lot.order.seller, &lot.record_name(), fix).await?;
+        Ok(lot.total())
     }
 
     /// Ends the current offer, and makes a second-chance offer to the next bidder.

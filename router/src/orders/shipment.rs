@@ -158,11 +158,16 @@ pub(super) fn is_locked(lot: &Lot) -> bool {
     !is_unpaid(lot) && lot.fulfillment.address.is_some()
 }
 
-/// Sets the fees of the unpaid lots. The first one carries the base fee, unless a paid lot already does.
+/// Sets the fees that can still change. The first such lot carries the base fee, unless another lot already does.
 pub(super) fn assign_fees(lots: &mut [Lot], rate: &ShippingRate) {
-    let mut needs_base_fee = !lots.iter().any(|lot| !is_unpaid(lot) && lot.fulfillment.has_base_fee);
-    for lot in lots.iter_mut().filter(|lot| is_unpaid(lot)) {
+    let can_change = |lot: &Lot| is_unpaid(lot) && !lot.fulfillment.is_fee_final;
+    let mut needs_base_fee = !lots.iter().any(|lot| !can_change(lot) && lot.fulfillment.has_base_fee);
+    for lot in lots.iter_mut().filter(|lot| can_change(lot)) {
         lot.fulfillment.shipping_fee = if needs_base_fee { rate.fee } else { rate.additional_fee };
         lot.fulfillment.has_base_fee = std::mem::take(&mut needs_base_fee);
+    }
+    // A shipment without a base fee cannot be paid, so a final fee counts as one.
+    if needs_base_fee && let Some(lot) = lots.iter_mut().find(|lot| is_unpaid(lot)) {
+        lot.fulfillment.has_base_fee = true;
     }
 }

@@ -261,23 +261,42 @@ async fn a_late_payment_is_accepted_or_released() {
     late(false).await;
 }
 
-#[tokio::test]
-async fn the_provider_holds_the_shipping_fee_too_and_refunds_it() {
-    let (provider, kit, [seller, _, bob]) = sold(true, options()).await;
-    let rate = json!({"currency": "KRW", "fee": 3_000, "additional_fee": 0});
+/// Sets the seller's shipping fee, and checks `lot` out.
+async fn check_out(kit: &TestEdge, seller: &TestUser, buyer: &TestUser, fee: u64) {
+    let rate = json!({"currency": "KRW", "fee": fee, "additional_fee": 0});
     let settings = json!({"shipping": [rate], "payment_instructions": ""});
     let checkout = json!({"address": super::checkout::address()});
     for (who, path, body) in [
-        (&seller, "me/seller-settings", settings),
-        (&bob, "orders/lot/checkout", checkout),
+        (seller, "me/seller-settings", settings),
+        (buyer, "orders/lot/checkout", checkout),
     ] {
-        assert_eq!(
-            kit.call(Method::PUT, &format!("/api/v1/{path}"), Some(who), body)
-                .await
-                .0,
-            200
-        );
+        let (status, body) = kit.call(Method::PUT, &format!("/api/v1/{path}"), Some(who), body).await;
+        assert_eq!(status, 200, "{body}");
     }
+}
+
+#[tokio::test]
+async fn the_total_does_not_change_between_payment_attempts() {
+    // the fees of the checkouts before the first attempt | total
+    for (fees, total) in [(vec![2_000, 3_000], 4_100), (vec![], 1_100)] {
+        let (provider, kit, [seller, _, bob]) = sold(true, options()).await;
+        for fee in fees {
+            check_out(&kit, &seller, &bob, fee).await;
+        }
+        assert_eq!(step(&kit, &bob, json!({"step": "pay"})).await.0, 503);
+        check_out(&kit, &seller, &bob, 5_000).await;
+        let (path, pay) = ("/api/v1/orders/lot/actions", json!({"action": "pay"}));
+        let (_, order) = kit.call(Method::POST, path, Some(&bob), pay).await;
+        assert_eq!((&order["status"], &order["total"]), (&json!("paid"), &json!(total)), "{order}");
+        let expected = [(format!("lot.1 {} {total}", bob.id), Money::Held)];
+        assert_eq!(*provider.holds.lock(), expected.into());
+    }
+}
+
+#[tokio::test]
+async fn the_provider_holds_the_shipping_fee_too_and_refunds_it() {
+    let (provider, kit, [seller, _, bob]) = sold(true, options()).await;
+    check_out(&kit, &seller, &bob, 3_000).await;
     for (who, action, status) in [
         (&bob, "report_payment", 409),
         (&seller, "confirm_payment", 409),
