@@ -28,7 +28,7 @@ use crate::{
     link_previews::{self, LinkPreviews},
     live_updates::LiveUpdates,
     options::Options,
-    orders::{OrdersState, payments::Payments, service::OrderService, settlement},
+    orders::{OrdersState, payments::Payments, retention, service::OrderService, settlement},
     ports::{
         Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, Records, ShardClocks,
         Streams,
@@ -294,6 +294,8 @@ impl AppState {
         tokio::spawn(supervisor::run(Arc::downgrade(&self.show_supervisor)));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.orders)));
+        let sweep_interval = Duration::from_millis(services.options.address_sweep_ms);
+        tokio::spawn(retention::run(Arc::downgrade(&services.orders), sweep_interval));
         if !services.orders.webhooks.config.endpoints.is_empty() {
             let interval = Duration::from_millis(services.orders.webhooks.config.poll_ms);
             tokio::spawn(webhooks::delivery::run(

@@ -73,6 +73,10 @@ pub struct Options {
     pub push_poll_ms: u64,
     /// Retry interval for payouts and refunds.
     pub settlement_retry_ms: u64,
+    /// How long after its checkout an order keeps its address.
+    pub address_retention_ms: u64,
+    /// Interval between searches for expired addresses.
+    pub address_sweep_ms: u64,
     /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
     pub push_contact: String,
     /// Lifetime of a registered user's access token.
@@ -219,6 +223,8 @@ impl Default for Options {
             push_services: Vec::new(),
             push_poll_ms: 3_000,
             settlement_retry_ms: 30_000,
+            address_retention_ms: 180 * 86_400_000,
+            address_sweep_ms: 600_000,
             push_contact: String::new(),
             access_token_ttl_ms: 10 * 60_000,
             session_ttl_ms: 30 * 86_400_000,

@@ -127,6 +127,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         push_contact: config.push_contact.clone(),
         access_token_ttl_ms: config.auth_token_s * 1_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,
+        address_retention_ms: config.orders_address_days * 86_400_000,
         sockets_max: limits.sockets as usize,
         connections_max: limits.connections as usize,
         descriptors_max: limits.client_descriptors as usize,

@@ -192,6 +192,7 @@ keys! {
     chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat. Sellers and their moderators can add more for their own chats.";
     chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
     payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow) or `fake` (simulated escrow for demos and tests; no money moves).";
+    orders_address_days: u64 = "orders.address_days", "180", "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
     webhooks_endpoints: String = "webhooks.endpoints", "", "", "Comma-separated receivers of auction and order events, each a URL followed by one or more space-separated whsec_ secrets. It must be identical on all nodes. Sensitive.";
     admin_http: bool = "admin.http", "false", "", "Enables /api/v1/admin/* for operator tokens.";
     limits_sockets: u32 = "limits.sockets", "0", "sockets", "Maximum WebSockets on this node, capped at about 93% of the open-file limit. Further ones get 503. 0: 20,000 per core, at most one per 64 KiB of memory.";

@@ -139,6 +139,11 @@ const RULES: &[Rule] = &[
         message: "must list one or more of RS256, ES256, EdDSA and HS256, and HS256 needs auth.oidc_secret",
     },
     Rule {
+        keys: &["orders.address_days"],
+        is_valid: |c| (1..=3_650).contains(&c.orders_address_days),
+        message: "must be between 1 and 3650",
+    },
+    Rule {
         keys: &["auth.token_s", "auth.session_days"],
         is_valid: |c| (30..=86_400).contains(&c.auth_token_s) && (1..=3_650).contains(&c.auth_session_days),
         message: "must be between 30 and 86400, and auth.session_days between 1 and 3650",

@@ -57,6 +57,19 @@ pub(crate) struct Fulfillment {
     pub(crate) shipped_ms: Option<u64>,
 }
 
+impl Fulfillment {
+    /// The record without the buyer's personal data.
+    pub(crate) fn redacted(self) -> Fulfillment {
+        Fulfillment {
+            address: None,
+            guest_name: String::new(),
+            payment_note: String::new(),
+            tracking_number: String::new(),
+            ..self
+        }
+    }
+}
+
 impl RecordKind for Fulfillment {
     const KIND: &'static str = "fulfillment";
 }

@@ -198,7 +198,7 @@ pub(crate) async fn check_out(
     }
     let now_ms = wall_ms();
     for lot in &mut lots {
-        privacy::index_address(&state.records, lot).await?;
+        privacy::index_address(&state.records, lot, now_ms).await?;
         state.orders.webhooks.watch(&lot.auction).await?;
         if !is_locked(lot) {
             lot.fulfillment.checkout_ms = Some(now_ms);

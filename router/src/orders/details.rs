@@ -56,7 +56,7 @@ pub(crate) struct OrderDetails {
     due_ms: Option<u64>,
     /// The auctions that were checked out together, including this one.
     pub(super) combined: Vec<String>,
-    /// Absent before checkout, in a canceled order, and after the buyer's account is erased.
+    /// Absent before checkout, in a canceled order, after its retention period, and after account erasure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) address: Option<ShippingAddress>,
     #[serde(skip_serializing_if = "Option::is_none")]

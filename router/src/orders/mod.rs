@@ -9,6 +9,7 @@ pub(crate) mod handlers;
 pub(crate) mod lists;
 pub mod payments;
 pub(crate) mod privacy;
+pub(crate) mod retention;
 pub(crate) mod service;
 pub(crate) mod settings;
 pub(crate) mod settlement;

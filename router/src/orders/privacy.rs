@@ -17,8 +17,11 @@ const PAGE_SIZE: usize = 500;
 
 /// In a buyer's partition: points to the fulfillment record of the same name in the seller's partition.
 #[derive(Serialize, Deserialize)]
-struct AddressPointer {
-    seller: String,
+pub(super) struct AddressPointer {
+    pub(super) seller: String,
+    /// Unix time of the latest checkout.
+    #[serde(default)]
+    pub(super) checkout_ms: u64,
 }
 
 impl RecordKind for AddressPointer {
@@ -26,10 +29,10 @@ impl RecordKind for AddressPointer {
 }
 
 /// Indexes a lot under its buyer. Must succeed before an address is stored, so that erasure finds every address.
-pub(super) async fn index_address(records: &RecordStore, lot: &Lot) -> Result<(), Problem> {
+pub(super) async fn index_address(records: &RecordStore, lot: &Lot, checkout_ms: u64) -> Result<(), Problem> {
     let seller = String::from(&lot.order.seller);
     let name = lot.record_name();
-    records.put(&lot.order.buyer, &name, &AddressPointer { seller }).await
+    records.put(&lot.order.buyer, &name, &AddressPointer { seller, checkout_ms }).await
 }
 
 /// The fulfillment records of a buyer's checkouts.
@@ -83,15 +86,7 @@ pub(crate) async fn export(records: &RecordStore, account: &Id) -> Result<Vec<Ch
 /// Erases the addresses, notes, tracking numbers and seller settings of an account and of its claimed guests. Each
 /// pointer is deleted after its target, so an interrupted erasure continues where it stopped.
 pub(crate) async fn erase(records: &RecordStore, account: &Id) -> Result<(), Problem> {
-    let redact = |stored: Option<Fulfillment>| {
-        Ok(Fulfillment {
-            address: None,
-            guest_name: String::new(),
-            payment_note: String::new(),
-            tracking_number: String::new(),
-            ..stored.unwrap_or_default()
-        })
-    };
+    let redact = |stored: Option<Fulfillment>| Ok(stored.unwrap_or_default().redacted());
     for id in party_ids(records, account).await? {
         loop {
             let pointers = records.list::<AddressPointer>(&id, Page::first(16)).await?;

@@ -1,17 +1,14 @@
 //! Checkout, direct payment, shipping, combined lots, order lists, and who can see an address.
 
-use super::search::seen;
-use crate::harness::{TestEdge, TestUser, item, options};
-use archive::{Archive, AuctionState, Cursor, OrderRow, Phase, Record, project};
-use async_trait::async_trait;
-use auction::{AuctionId, Id, Rights};
-use futures_util::stream::BoxStream;
-use placement::NodeId;
+use super::{search::seen, shows::wait_for_records};
+use crate::{fake::archives::NodeArchives, harness::{TestEdge, TestUser, item, options}};
+use archive::{Archive, AuctionState, OrderRow, Phase, project};
+use auction::{Id, Rights};
 use reqwest::Method;
 use router::{
-    Ports, WebhookConfig,
+    Options, Ports, WebhookConfig,
     payments::Direct,
-    ports::{ChatMessage, Chats, PortError},
+    ports::Records as _,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -20,35 +17,6 @@ pub(crate) const STREET: &str = "서울 강남구 테헤란로 152";
 
 pub(crate) fn address() -> Value {
     json!({"name": "김민지", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": STREET})
-}
-
-/// Serves every node's archived records from one archive.
-struct NodeArchives(Archive);
-
-#[async_trait]
-impl Chats for NodeArchives {
-    async fn post(&self, node: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
-        Err(PortError::Unreachable(node.0))
-    }
-
-    async fn follow(
-        &self,
-        node: NodeId,
-        _: &AuctionId,
-        _: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
-        Err(PortError::Unreachable(node.0))
-    }
-
-    async fn archive_records(
-        &self,
-        _: NodeId,
-        list: &str,
-        after: Option<Cursor>,
-        limit: usize,
-    ) -> Result<Vec<Record>, PortError> {
-        Ok(self.0.records(list, after, limit).await.unwrap())
-    }
 }
 
 /// An edge with direct payments, and a seller who charges 3,000 for shipping and 500 for each further lot.
@@ -61,16 +29,20 @@ pub(crate) struct Shop {
 
 impl Shop {
     pub(crate) async fn new(webhooks: WebhookConfig) -> Shop {
+        Shop::with(options(), webhooks).await
+    }
+
+    async fn with(options: Options, webhooks: WebhookConfig) -> Shop {
         let dir = tempfile::tempdir().unwrap();
         let archive = Archive::embedded(dir.path()).unwrap();
         let wire = |ports| Ports {
             archive: Some(archive.clone()),
-            chats: Arc::new(NodeArchives(archive.clone())),
+            chats: Arc::new(NodeArchives((1..=3).map(|node| (node, archive.clone())).collect())),
             payments: Arc::new(Direct),
             webhooks,
             ..ports
         };
-        let edge = TestEdge::with_ports(options(), wire).await;
+        let edge = TestEdge::with_ports(options, wire).await;
         let seller = edge.guest("seller").await;
         let shop = Shop {
             edge,
@@ -308,6 +280,33 @@ async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
     shop.ok(Method::DELETE, "me", ann, json!({})).await;
     let order = shop.get("orders/jar", &shop.seller).await;
     assert_eq!((&order["address"], &order["total"]), (&Value::Null, &json!(4_000)));
+}
+
+#[tokio::test]
+async fn an_address_is_erased_after_the_retention_period() {
+    let often = Options {
+        address_sweep_ms: 10,
+        ..options()
+    };
+    let shop = Shop::with(often, WebhookConfig::default()).await;
+    let (fake, guest) = (&shop.edge.fake, &shop.edge.guest("bidder").await);
+    for id in ["new", "old"] {
+        shop.sell(id, guest).await;
+        shop.check_out(id, guest).await;
+    }
+    shop.act("old", &shop.seller, "confirm_payment", "paid").await;
+    shop.act("old", &shop.seller, "ship", "shipped").await;
+    for (kind, partition) in [("fulfillment", &shop.seller.id), ("address_pointer", &guest.id)] {
+        let stored = fake.led_records(kind).into_iter().find(|record| record.name == "old.1");
+        let mut value: Value = serde_json::from_slice(&stored.unwrap().value).unwrap();
+        value["checkout_ms"] = json!(value["checkout_ms"].as_u64().unwrap() - 181 * 86_400_000);
+        fake.put_record(kind, partition, "old.1", &value);
+    }
+    wait_for_records(&shop.edge, "address_pointer", 1).await;
+    let old = shop.get("orders/old", &shop.seller).await;
+    let kept = json!([old["address"], old["tracking_number"], old["status"], old["total"]]);
+    assert_eq!(kept, json!([null, null, "shipped", 4_000]));
+    assert_eq!(shop.get("orders/new", &shop.seller).await["address"], address());
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 //! explicitly: a node down, a scripted reply, a cut feed.
 
 pub(crate) mod accounts;
+pub(crate) mod archives;
 pub(crate) mod map;
 pub(crate) mod media;
 mod shards;
@@ -19,7 +20,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use map::NODES;
-use marketplace::{order::Orders, record::RecordTable};
+use marketplace::{order::Orders, record::{Change, RecordCommit, RecordTable, RecordWrite}};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
@@ -154,6 +155,20 @@ impl Fake {
 
     pub(crate) fn record_reads(&self) -> usize {
         self.inner.lock().record_reads
+    }
+
+    /// Writes a record directly.
+    pub(crate) fn put_record(&self, kind: &str, partition: &str, name: &str, value: &serde_json::Value) {
+        let write = RecordWrite {
+            kind: kind.into(),
+            name: name.into(),
+            if_version: None,
+            change: Change::Put(value.to_string().into_bytes().into()),
+        };
+        self.inner.lock().records.apply(&RecordCommit {
+            partition: id(partition),
+            writes: vec![write],
+        });
     }
 
     pub(crate) async fn wait_until_unwatched(&self) {

@@ -2,21 +2,18 @@
 
 use crate::{
     auctions::search::seen,
+    fake::archives::NodeArchives,
     harness::{TestEdge, options},
 };
-use archive::{Archive, AuctionState, Cursor, Phase, Record, project};
-use async_trait::async_trait;
-use auction::{Action, AuctionId, Id};
-use futures_util::stream::BoxStream;
+use archive::{Archive, AuctionState, OrderRow, Phase, project};
+use auction::{Action, Id};
 use marketplace::account::{AccountOp, Relations};
-use placement::NodeId;
 use reqwest::Method;
 use router::{
     Options, Ports,
-    ports::{ChatMessage, Chats, PortError},
 };
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 use testkit::timing;
 
 #[tokio::test]
@@ -72,53 +69,25 @@ async fn an_export_is_complete() {
     assert!(answer.bytes().await.is_err());
 }
 
-/// Per-node archives that each hold one of Ann's orders. The node `away` is unreachable.
-struct PerNodeArchives {
-    away: Option<u64>,
-}
-
-#[async_trait]
-impl Chats for PerNodeArchives {
-    async fn post(&self, node: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
-        Err(PortError::Unreachable(node.0))
-    }
-
-    async fn follow(
-        &self,
-        node: NodeId,
-        _: &AuctionId,
-        _: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
-        Err(PortError::Unreachable(node.0))
-    }
-
-    async fn archive_records(
-        &self,
-        node: NodeId,
-        list: &str,
-        _: Option<Cursor>,
-        _: usize,
-    ) -> Result<Vec<Record>, PortError> {
-        if self.away == Some(node.0) {
-            return Err(PortError::Unreachable(node.0));
-        }
-        if list != "orders/m-ann" {
-            return Ok(Vec::new());
-        }
-        // The third order has since been offered to another bidder.
-        let to = if node.0 == 3 { "m-eve" } else { "m-ann" };
-        let sold = json!({
-            "auction": format!("lot{}", node.0), "title": "A teapot", "seller": "sue", "to": to, "amount": 1_000, "currency": "KRW",
-            "stage": "open", "offer": 1, "changed_ms": 0,
-        });
-        Ok(vec![Record {
-            list: list.into(),
-            at_ms: node.0,
-            id: "order".into(),
-            order: 1,
+/// A node's archive, with one of Ann's orders.
+async fn archive_with_order(home: &Path, node: u64) -> Archive {
+    let (auction, dir) = (format!("lot{node}"), home.join(node.to_string()));
+    // The third order has since been offered to another bidder.
+    let to = if node == 3 { "m-eve" } else { "m-ann" };
+    let sold = json!({"auction": auction, "title": "A teapot", "seller": "sue", "to": to, "amount": 1_000,
+        "currency": "KRW", "stage": "open", "offer": 1, "changed_ms": 0});
+    let state = AuctionState {
+        order: Some(OrderRow {
+            buyer: "m-ann".into(),
+            changed_ms: 0,
             body: sold.to_string(),
-        }])
-    }
+        }),
+        ..seen(&auction, Phase::Closed, "A teapot", 1_000, node)
+    };
+    std::fs::create_dir(&dir).unwrap();
+    let archive = Archive::embedded(&dir).unwrap();
+    archive.put(vec![project(None, state, 0).unwrap()]).await.unwrap();
+    archive
 }
 
 #[tokio::test]
@@ -127,7 +96,11 @@ async fn an_export_covers_all_nodes_or_aborts() {
     for (away, orders) in [(None, Some(json!(["lot2", "lot1"]))), (Some(2), None)] {
         let home = tempfile::tempdir().unwrap();
         let archive = Some(Archive::embedded(home.path()).unwrap());
-        let chats = Arc::new(PerNodeArchives { away });
+        let mut archives = BTreeMap::new();
+        for node in (1..=3).filter(|node| Some(*node) != away) {
+            archives.insert(node, archive_with_order(home.path(), node).await);
+        }
+        let chats = Arc::new(NodeArchives(archives));
         let kit = TestEdge::with_ports(options(), |ports| Ports {
             archive,
             chats,
