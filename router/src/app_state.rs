@@ -18,6 +18,7 @@ use crate::{
     },
     auth::{
         Tokens,
+        api_token::ApiTokenVerifier,
         login::{self, ProviderEntry},
         signer::Signer,
     },
@@ -121,6 +122,7 @@ pub(crate) struct Services {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) limits: Arc<RateLimits>,
     pub(crate) tokens: Arc<Tokens>,
+    api_token_verifier: Arc<ApiTokenVerifier>,
     pub(crate) signer: Arc<Signer>,
     pub(crate) providers: Arc<Vec<ProviderEntry>>,
     pub(crate) audit: AuditLog,
@@ -158,8 +160,11 @@ impl Services {
         let rooms = wire!(Rooms:
             options, routes, accounts, show_store, chats, redis, uptime; rooms: Default::default());
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
+        let attempts = limits.clone();
+        let verifier = ApiTokenVerifier::new(records.clone(), Box::new(move |peer| attempts.check_api_token(peer)));
         Services {
             tokens: Arc::new(Tokens::new(&options)),
+            api_token_verifier: Arc::new(verifier),
             providers: Arc::new(login::providers(&options.providers)),
             audit: AuditLog(ports.journal.clone()),
             redis: redis.clone(),
@@ -249,7 +254,8 @@ impl AppState {
             accounts: wire!(AccountsState:
                 options, routes, limits, tokens, signer, providers, redis, audit, accounts, records, auctions, social),
             admin: wire!(AdminState:
-                options, admin, tokens; restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens: records, audit)),
+                options, admin, tokens; restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens: records, audit),
+                api_token_verifier: services.api_token_verifier.clone()),
             export: wire!(ExportState: routes, accounts, records, auction_lists, search, history, social),
             extractors: ExtractorConfig {
                 proxies: options.proxies.clone(),
@@ -324,9 +330,9 @@ impl AsRef<Tokens> for AppState {
     }
 }
 
-impl AsRef<RecordStore> for AppState {
-    fn as_ref(&self) -> &RecordStore {
-        &self.services.records
+impl AsRef<ApiTokenVerifier> for AppState {
+    fn as_ref(&self) -> &ApiTokenVerifier {
+        &self.services.api_token_verifier
     }
 }
 

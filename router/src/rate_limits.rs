@@ -22,6 +22,8 @@ use std::{cell::Cell, hash::Hash, net::IpAddr};
 
 /// Maximum users or addresses that each rate limiter tracks. The least recently used are evicted first.
 const KEYS_MAX: usize = 100_000;
+/// Requests per minute and address with an API token that is not known to be valid.
+const API_TOKENS_PER_MIN: u32 = 30;
 
 /// An edge's rate limiters.
 pub(crate) struct RateLimits {
@@ -32,6 +34,7 @@ pub(crate) struct RateLimits {
     pub(crate) offers: RateLimiter<IpAddr>,
     pub(crate) names: RateLimiter<IpAddr>,
     pub(crate) reads: RateLimiter<IpAddr>,
+    pub(crate) api_tokens: Mutex<TokenBuckets<IpAddr>>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
@@ -53,6 +56,7 @@ impl RateLimits {
             guests: address(options.guests_per_min),
             offers: address(options.offers_per_min),
             names: address(options.names_per_min),
+            api_tokens: address(API_TOKENS_PER_MIN),
             reads: buckets(
                 shared,
                 options.reads_per_s.saturating_mul(60),
@@ -87,6 +91,10 @@ impl RateLimits {
 
     pub(crate) fn check_offer(&self, peer: IpAddr) -> Result<(), Problem> {
         self.check_address("offer", &self.offers, peer)
+    }
+
+    pub(crate) fn check_api_token(&self, peer: IpAddr) -> Result<(), Problem> {
+        self.check_address("api_token", &self.api_tokens, peer)
     }
 
     /// Rate-limits expensive reads: per account for registered users, otherwise per address, because anyone can get a

@@ -6,7 +6,7 @@ pub(crate) mod dependency_probe;
 pub(crate) mod handlers;
 pub(crate) mod tokens;
 
-use crate::{auth::Tokens, options::Options, ports::Admin};
+use crate::{auth::{Tokens, api_token::ApiTokenVerifier}, options::Options, ports::Admin};
 use std::sync::Arc;
 
 /// State of the operator endpoints.
@@ -15,6 +15,7 @@ pub(crate) struct AdminState {
     pub(crate) admin: Arc<dyn Admin>,
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) api_tokens: Arc<tokens::ApiTokens>,
+    pub(crate) api_token_verifier: Arc<ApiTokenVerifier>,
     /// Admits one restore upload at a time.
     pub(crate) restore_permits: tokio::sync::Semaphore,
 }

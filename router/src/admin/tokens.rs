@@ -12,7 +12,7 @@ use crate::{
         api_token::{self, API_SCOPES, READ_SCOPES, TokenRecord},
         extract::{bearer, invalid_token},
     },
-    http::{Json, problem::Problem},
+    http::{Json, Peer, problem::Problem},
     record_store::{Page, RecordStore},
     records::{AuditLog, audit_entry},
     util::time::wall_ms,
@@ -240,12 +240,13 @@ pub(crate) struct AdminAccess {
     responses((status = 200, body = AdminAccess), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn access(
     State(state): State<Arc<AdminState>>,
+    Peer(peer): Peer,
     headers: HeaderMap,
 ) -> Result<axum::Json<AdminAccess>, Problem> {
     let (options, token) = (&state.options, bearer(&headers)?);
     let (who, scopes, manages_tokens) = match token.filter(|token| api_token::is_api_token(token)) {
         Some(token) => {
-            let (id, record) = api_token::verify(&state.api_tokens.records, token).await?;
+            let (id, record) = state.api_token_verifier.verify(token, peer).await?;
             (id.to_string(), record.scopes, false)
         }
         None => access_of_person(&state.tokens, options.demo, token)?,

@@ -3,6 +3,7 @@
 //! A token is `rushroom_<name>_<secret>`, where the secret is 256 random bits. The record store holds only its SHA-256
 //! hash, which suffices for a secret of that strength. Every request reads the record linearizably, so a revocation
 //! takes effect on all edges at once, and no token works while the shard that stores them has no leader.
+//! [`ApiTokenVerifier`] limits how many such reads invalid tokens can cause.
 //!
 //! [`accepted_scopes`] lists the routes on which a token is valid. It is refused on every other route, and is never
 //! valid where a JWT is verified directly, such as on a WebSocket.
@@ -14,12 +15,16 @@ use crate::{
     util::time::wall_ms,
 };
 use auction::{Id, Reason, Rights};
-use axum::http::Method;
+use axum::http::{Method, StatusCode};
+use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
+use std::{net::IpAddr, sync::Arc};
 
 const PREFIX: &str = "rushroom_";
 const NAME_MAX: usize = 48;
+/// Valid tokens that an edge remembers, which is more than a cluster can have.
+const VERIFIED_MAX: usize = 1_024;
 
 const CLUSTER_READ: &str = "cluster:read";
 const CLUSTER_WRITE: &str = "cluster:write";
@@ -113,10 +118,49 @@ pub(crate) async fn verify(records: &RecordStore, token: &str) -> Result<(Id, To
     Ok((id, record))
 }
 
+/// Charges one attempt to a client's address, or refuses it.
+type AttemptLimit = Box<dyn Fn(IpAddr) -> Result<(), Problem> + Send + Sync>;
+
+/// Verifies the tokens that clients present. A token is rate-limited by address unless it was valid the last time, so
+/// invalid ones cannot lock out a working script at the same address.
+pub(crate) struct ApiTokenVerifier {
+    records: Arc<RecordStore>,
+    limit: AttemptLimit,
+    /// Hashes of the tokens that were valid at their last use.
+    verified: Cache<String, ()>,
+}
+
+impl ApiTokenVerifier {
+    pub(crate) fn new(records: Arc<RecordStore>, limit: AttemptLimit) -> ApiTokenVerifier {
+        ApiTokenVerifier {
+            records,
+            limit,
+            verified: Cache::new(VERIFIED_MAX),
+        }
+    }
+
+    pub(crate) async fn verify(&self, token: &str, peer: IpAddr) -> Result<(Id, TokenRecord), Problem> {
+        let key = hash(token);
+        if self.verified.get(&key).is_none() {
+            (self.limit)(peer)?;
+        }
+        let result = verify(&self.records, token).await;
+        match &result {
+            Ok(_) => self.verified.insert(key, ()),
+            Err(problem) if problem.status == StatusCode::UNAUTHORIZED.as_u16() => {
+                self.verified.remove(&key);
+            }
+            Err(_) => {}
+        }
+        result
+    }
+}
+
 /// Authorizes one request to `route`, a path pattern. The returned user's rights hold for that request only.
 pub(super) async fn authorize(
-    records: &RecordStore,
+    verifier: &ApiTokenVerifier,
     token: &str,
+    peer: IpAddr,
     method: &Method,
     route: &str,
 ) -> Result<User, Problem> {
@@ -124,7 +168,7 @@ pub(super) async fn authorize(
     let Some(narrowest) = accepted.first() else {
         return Err(Problem::unauthenticated("API tokens are not valid on this route"));
     };
-    let (id, record) = verify(records, token).await?;
+    let (id, record) = verifier.verify(token, peer).await?;
     if !record.scopes.iter().any(|scope| accepted.contains(&scope.as_str())) {
         let detail = format!("the API token lacks the scope {narrowest}");
         return Err(Problem::reason(Reason::Auth).with_detail(detail));

@@ -1,7 +1,7 @@
 //! Axum extractors that authenticate the caller by a bearer token.
 
-use super::{TokenError, Tokens, User, api_token};
-use crate::{http::problem::Problem, record_store::RecordStore};
+use super::{TokenError, Tokens, User, api_token::{self, ApiTokenVerifier}};
+use crate::http::{Peer, extract::ExtractorConfig, problem::Problem};
 use axum::{
     extract::{FromRequestParts, MatchedPath},
     http::{HeaderMap, header, request::Parts},
@@ -28,7 +28,10 @@ pub(crate) fn invalid_token(why: TokenError) -> Problem {
 /// accepted only if one of its scopes covers the route.
 pub(crate) struct Caller(pub(crate) Option<User>);
 
-impl<S: AsRef<Tokens> + AsRef<RecordStore> + Send + Sync> FromRequestParts<S> for Caller {
+impl<S> FromRequestParts<S> for Caller
+where
+    S: AsRef<Tokens> + AsRef<ApiTokenVerifier> + AsRef<ExtractorConfig> + Send + Sync,
+{
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Caller, Problem> {
@@ -36,9 +39,10 @@ impl<S: AsRef<Tokens> + AsRef<RecordStore> + Send + Sync> FromRequestParts<S> fo
             None => return Ok(Caller(None)),
             Some(token) if api_token::is_api_token(token) => {
                 let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
-                let records = AsRef::<RecordStore>::as_ref(state);
+                let verifier = AsRef::<ApiTokenVerifier>::as_ref(state);
+                let Peer(peer) = Peer::of(parts, AsRef::<ExtractorConfig>::as_ref(state));
                 // Boxed, so that the lookup does not enlarge the future of every request.
-                Box::pin(api_token::authorize(records, token, &parts.method, route)).await?
+                Box::pin(api_token::authorize(verifier, token, peer, &parts.method, route)).await?
             }
             Some(token) => AsRef::<Tokens>::as_ref(state).verify(token).map_err(invalid_token)?,
         };
@@ -49,7 +53,10 @@ impl<S: AsRef<Tokens> + AsRef<RecordStore> + Send + Sync> FromRequestParts<S> fo
 /// A caller that must be authenticated.
 pub(crate) struct AuthUser(pub(crate) User);
 
-impl<S: AsRef<Tokens> + AsRef<RecordStore> + Send + Sync> FromRequestParts<S> for AuthUser {
+impl<S> FromRequestParts<S> for AuthUser
+where
+    S: AsRef<Tokens> + AsRef<ApiTokenVerifier> + AsRef<ExtractorConfig> + Send + Sync,
+{
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<AuthUser, Problem> {

@@ -23,24 +23,30 @@ pub(crate) struct ExtractorConfig {
 /// The client's address, for rate limits.
 pub(crate) struct Peer(pub(crate) IpAddr);
 
-impl<S: AsRef<ExtractorConfig> + Send + Sync> FromRequestParts<S> for Peer {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Peer, Problem> {
+impl Peer {
+    pub(crate) fn of(parts: &Parts, config: &ExtractorConfig) -> Peer {
         let address = parts
             .extensions
             .get::<ConnectInfo<SocketAddr>>()
             .map(|info| info.0.ip());
         let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let client = state.as_ref().proxies.client(address, &parts.headers);
+        let client = config.proxies.client(address, &parts.headers);
         // Loopback is exempt from limits. Clients behind an untrusted local proxy must not inherit that, so they share
         // one limited address.
         let is_forwarded = client.to_canonical().is_loopback() && parts.headers.contains_key("x-forwarded-for");
-        Ok(Peer(if is_forwarded {
+        Peer(if is_forwarded {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED)
         } else {
             client
-        }))
+        })
+    }
+}
+
+impl<S: AsRef<ExtractorConfig> + Send + Sync> FromRequestParts<S> for Peer {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Peer, Problem> {
+        Ok(Peer::of(parts, state.as_ref()))
     }
 }
 

@@ -214,3 +214,34 @@ async fn an_invalid_backup_upload_is_rejected() {
         assert_eq!(send_json(put(&kit, query, "octets")).await.0, 400, "{query}");
     }
 }
+
+#[tokio::test]
+async fn invalid_api_tokens_are_rate_limited_without_locking_out_a_valid_one() {
+    let kit = TestEdge::with(Options {
+        admin: true,
+        loopback_unlimited: false,
+        ..options()
+    })
+    .await;
+    let request = router::NewApiToken {
+        name: "ci".into(),
+        scopes: vec!["cluster:read".into()],
+        expires_in_s: None,
+    };
+    let (valid, _) = kit.edge.api_tokens().create("olga", request).await.unwrap();
+    let status = async |path: &str, token: &str| send_json(call(&kit, Method::GET, path).bearer_auth(token)).await.0;
+    assert_eq!(status("versions", &valid).await, 200);
+    for path in ["versions", "access"] {
+        let (before, mut lookups) = (kit.fake.record_reads(), 0);
+        loop {
+            match status(path, &format!("rushroom_ci_{lookups}")).await.as_u16() {
+                401 => lookups += 1,
+                429 => break,
+                other => panic!("{path}: {other}"),
+            }
+            assert!(lookups < 1_000, "{path} has no limit");
+        }
+        assert_eq!(kit.fake.record_reads() - before, lookups, "a 429 costs no read");
+        assert_eq!(status(path, &valid).await, 200);
+    }
+}
