@@ -18,11 +18,11 @@ use crate::{
 };
 use auction::{AuctionView, Id, Phase};
 use axum::{extract::State, http::HeaderMap, response::Response};
-use futures_util::future::{join, join_all, join3};
+use futures_util::future::{join_all, join3};
 use parking_lot::Mutex;
 use placement::{NodeId, ShardId};
 use serde::Serialize;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 use tokio::time;
 use utoipa::ToSchema;
 
@@ -33,11 +33,14 @@ const CLOSED_MAX: u32 = 12;
 const CLOSED_TTL_FACTOR: u32 = 3;
 /// The same for covers, which cost a read each.
 const COVER_TTL_FACTOR: u32 = 15;
+/// The same for viewer counts, which cost a request to the leader each.
+const VIEWERS_TTL_FACTOR: u32 = 5;
 
 /// The cached list, and the closed auctions in it.
 pub(crate) struct HomeCache {
     page: SharedCache<(), Arc<PublicJson>, Problem>,
     closed: SharedCache<(), Vec<api::Auction>, Problem>,
+    viewers: SharedCache<Id, u64, Infallible>,
     /// Shown while the archive is slow.
     last_closed: Mutex<Option<Vec<api::Auction>>>,
     /// Shown while a shard is slow.
@@ -49,6 +52,7 @@ impl Default for HomeCache {
         HomeCache {
             page: SharedCache::new(8),
             closed: SharedCache::new(8),
+            viewers: SharedCache::new(4 * SECTION_MAX),
             last_closed: Mutex::default(),
             last_shows: Mutex::default(),
         }
@@ -81,17 +85,21 @@ pub(crate) struct AuctionCard {
     /// Time until a running auction's deadline, when the list was built.
     #[serde(skip_serializing_if = "Option::is_none")]
     ends_in_ms: Option<u64>,
+    /// People watching a running auction that is not a lot of a listed show.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    viewers: Option<u64>,
     /// The listed show whose current lot this is.
     #[serde(skip_serializing_if = "Option::is_none")]
     show: Option<String>,
 }
 
 impl AuctionCard {
-    fn of(auction: api::Auction, names: &BTreeMap<String, String>, cover: Option<String>) -> AuctionCard {
+    fn of(auction: api::Auction, names: &BTreeMap<String, String>, cover: Option<String>, viewers: Option<u64>) -> AuctionCard {
         let deadline = auction.ends_at.filter(|_| auction.phase == Phase::Live.as_str());
         AuctionCard {
             seller_name: names.get(&auction.seller).cloned(),
             cover,
+            viewers,
             has_video: auction.stream.is_some() && auction.outcome.is_none(),
             ends_in_ms: deadline.zip(auction.now).map(|(end, now)| end.saturating_sub(now)),
             show: auction.show,
@@ -241,8 +249,21 @@ async fn shows(state: &Arc<PublicPagesState>) -> Vec<api::ShowCard> {
     state.home.last_shows.lock().clone()
 }
 
-/// Adds sellers' names and covers.
-async fn cards(state: &PublicPagesState, auctions: Vec<api::Auction>) -> Vec<AuctionCard> {
+async fn viewers(state: &Arc<PublicPagesState>, auction: &api::Auction) -> Option<u64> {
+    let is_running = auction.outcome.is_none() && auction.phase != Phase::Scheduled.as_str();
+    let id = Id::parse(&auction.id).filter(|_| is_running && auction.show.is_none())?;
+    let state = state.clone();
+    let count = async move {
+        let is_fresh = |_: &u64, age: Duration| state.is_fresh(age / VIEWERS_TTL_FACTOR);
+        let load = async { Ok(state.rooms.audience(&id).await) };
+        let Ok(viewers) = state.home.viewers.get(&id, is_fresh, load).await;
+        viewers
+    };
+    optional(count).await
+}
+
+/// Adds sellers' names, covers and viewer counts.
+async fn cards(state: &Arc<PublicPagesState>, auctions: Vec<api::Auction>) -> Vec<AuctionCard> {
     let mut sellers: Vec<Id> = auctions
         .iter()
         .filter_map(|auction| Id::parse(&auction.seller))
@@ -252,18 +273,19 @@ async fn cards(state: &PublicPagesState, auctions: Vec<api::Auction>) -> Vec<Auc
     let accounts = state.accounts.clone();
     let names = optional(async move { accounts.names_of(sellers).await });
     let max_age = state.options.public_cache_ttl() * COVER_TTL_FACTOR;
-    let mut covers = Vec::new();
+    let (mut covers, mut counts) = (Vec::new(), Vec::new());
     for auction in &auctions {
+        counts.push(viewers(state, auction));
         let (media, id) = (state.item_media.clone(), Id::parse(&auction.id));
         covers.push(optional(async move {
             let items = gallery::public(&media, &id?, max_age).await.ok()?;
             gallery::cover_url(&items, "webp")
         }));
     }
-    let (names, covers) = join(names, join_all(covers)).await;
+    let (names, covers, counts) = join3(names, join_all(covers), join_all(counts)).await;
     let names = names.unwrap_or_default();
-    let cards = auctions.into_iter().zip(covers);
+    let cards = auctions.into_iter().zip(covers).zip(counts);
     cards
-        .map(|(auction, cover)| AuctionCard::of(auction, &names, cover.flatten()))
+        .map(|((auction, cover), viewers)| AuctionCard::of(auction, &names, cover.flatten(), viewers))
         .collect()
 }

@@ -51,11 +51,16 @@ async fn the_home_page_ranks_public_auctions() {
     kit.draft(&seller, "f-draft").await;
     kit.fake.media.add_ready("c-busy", &seller.id, "photo");
 
+    let mut viewer = kit.socket().await;
+    assert_eq!(viewer.join("c-busy").await["t"], "snap");
+
     // A token changes nothing, not even the seller's.
     let (status, page) = kit.call(Method::GET, "/api/v1/home", Some(&seller), json!({})).await;
     assert_eq!(status, 200, "{page}");
     assert_eq!(ids(&page), ["c-busy", "b-quiet", "a-paused", "e-sooner", "d-later"]);
     assert_eq!(page["items"][0]["cover"], "/goods/c-busy/photo/w640.webp");
+    let viewers: Value = (0..4).map(|n| page["items"][n]["viewers"].clone()).collect();
+    assert_eq!(viewers, json!([1, 0, 0, null]));
     assert_eq!(page["items"][1]["ends_in_ms"], 60_000);
     assert_eq!([&page["more_live"], &page["archive_unavailable"]], [false, true]);
 

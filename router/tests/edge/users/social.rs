@@ -1,8 +1,9 @@
 //! Profiles, follows, reports, the user directory, link previews and a bidder's own standing.
 
-use crate::harness::{TestEdge, TestUser, item};
+use crate::harness::{TestEdge, TestUser, item, options};
 use auction::{Id, Rights};
 use reqwest::Method;
+use router::Options;
 use serde_json::{Value, json};
 
 async fn send(kit: &TestEdge, method: Method, path: &str, who: &TestUser, body: Value) -> u16 {
@@ -169,4 +170,12 @@ async fn only_its_owner_sees_a_max_bid_and_only_while_it_leads() {
     assert_eq!(kit.bid("tea", &eve, "high", 60_000).await.0, 200);
     assert_eq!(standing(&ann).await, json!(["outbid", null]));
     assert_eq!(standing(&eve).await, json!(["leading", null]));
+}
+
+#[tokio::test]
+async fn only_the_demo_links_to_its_console() {
+    for (demo, links) in [(true, json!({"console_url": "/cluster"})), (false, json!({}))] {
+        let kit = TestEdge::with(Options { demo, ..options() }).await;
+        assert_eq!(kit.get("/api/v1/site").await.1, links);
+    }
 }

@@ -4,7 +4,7 @@ import type { Auction, AuctionCard } from './types';
 
 /** The part of an auction that its card shows. `cover` is `null` if there is none, and absent if that is not known. */
 export type Listed = Pick<Auction, 'id' | 'title' | 'seller' | 'phase' | 'outcome' | 'currency' | 'start_price' | 'price' | 'bids' | 'start_at_ms' | 'ends_at' | 'now'>
-  & { stream?: unknown; cover?: string | null };
+  & { stream?: unknown; cover?: string | null; viewers?: number | null };
 
 /** An auction as it was heard of, at a moment of this page's own clock. */
 export interface Seen { auction: Listed; at: number }

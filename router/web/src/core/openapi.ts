@@ -2710,6 +2710,11 @@ export interface components {
             /** Format: int64 */
             start_price: number;
             title: string;
+            /**
+             * Format: int64
+             * @description People watching a running auction that is not a lot of a listed show.
+             */
+            viewers?: number | null;
         };
         /** @description A new definition that replaces a specific version. */
         AuctionEdit: components["schemas"]["NewAuction"] & {
@@ -4902,6 +4907,8 @@ export interface components {
         Silenced: components["schemas"]["MutedUser"];
         /** @description The links that the operator has configured. */
         SiteLinks: {
+            /** @description The operator console, if it is open to everyone, as in `rushroom demo`. */
+            console_url?: string | null;
             contact_url?: string | null;
             privacy_url?: string | null;
             terms_url?: string | null;

@@ -38,11 +38,15 @@ export function SkeletonCards(): VNode {
   );
 }
 
+function ViewersBadge({ viewers }: { viewers: number }): VNode | null {
+  return viewers > 0 ? <span class="badge dark" data-testid="card-viewers"><Eye /><span class="quiet">{t('card.viewers')} </span>{compact(viewers)}</span> : null;
+}
+
 function LiveBadge({ viewers = 0 }: { viewers?: number }): VNode {
   return (
     <>
       <span class="badge live"><span class="live-dot" aria-hidden="true" />LIVE</span>
-      {viewers > 0 && <span class="badge dark" data-testid="card-viewers"><Eye /><span class="quiet">{t('card.viewers')} </span>{compact(viewers)}</span>}
+      <ViewersBadge viewers={viewers} />
     </>
   );
 }
@@ -104,7 +108,7 @@ function AuctionTile({ auction, at }: Seen): VNode {
   const picture = (
     <>
       <Cover id={auction.id} draft={auction.phase === 'draft'} known={auction.cover} />
-      <div class="badges"><PhaseBadge auction={auction} /></div>
+      <div class="badges"><PhaseBadge auction={auction} /><ViewersBadge viewers={auction.viewers ?? 0} /></div>
       {auction.phase === 'live' && auction.ends_at != null && auction.now != null && <TimeLeft deadline={at + auction.ends_at - auction.now} />}
     </>
   );
