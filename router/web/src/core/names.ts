@@ -6,16 +6,30 @@
 const KNOWN_MAX = 2_000;
 const known = new Map<string, string>();
 
-/** Remembers how someone writes their name; the oldest is forgotten first. */
+/** The only user seen under each name, or `null` if there were several. */
+const owners = new Map<string, string | null>();
+const foldName = (name: string): string => name.normalize('NFKC').replace(/[\s\p{Default_Ignorable_Code_Point}]/gu, '').toLowerCase();
+
+/** Sets an entry of a bounded map; the oldest is forgotten first. */
+function remember<T>(map: Map<string, T>, key: string, value: T): void {
+  map.delete(key);
+  map.set(key, value);
+  const [oldest] = map.keys();
+  if (map.size > KNOWN_MAX && oldest !== undefined) map.delete(oldest);
+}
+
+/** Notes that a user goes by this name. Returns whether another user does too. */
+function claimName(id: string, name: string): boolean {
+  const key = foldName(name);
+  const isShared = owners.has(key) && owners.get(key) !== id;
+  remember(owners, key, isShared ? null : id);
+  return isShared;
+}
+
+/** Remembers how someone writes their name. */
 export function learnName(id: string, name: string): void {
-  known.delete(id);
-  known.set(id, name);
-  if (known.size > KNOWN_MAX) {
-    for (const oldest of known.keys()) {
-      known.delete(oldest);
-      break;
-    }
-  }
+  remember(known, id, name);
+  claimName(id, name);
 }
 
 /** Whether a guest may use this trimmed name: up to 24 characters of any script, with a visible letter or digit. */
@@ -34,12 +48,18 @@ export function displayName(id: string): string | undefined {
   if (isMember(id)) return undefined;
   const name = /^guest-(.+)-[A-Za-z0-9]+$/.exec(id)?.[1];
   if (name === 'anon') return undefined;
+  if (name) claimName(id, name);
   return name ? name[0]?.toUpperCase() + name.slice(1) : id;
 }
 
 /** The tail that tells two guests of one name apart. */
 export function nameTail(id: string): string {
   return /^guest-.+-([A-Za-z0-9]+)$/.exec(id)?.[1]?.slice(-2) ?? '';
+}
+
+/** A guest's tail, but only where the name is unknown or another user has it too. */
+export function tailIfAmbiguous(id: string, name = displayName(id)): string {
+  return name === undefined || claimName(id, name) ? nameTail(id) : '';
 }
 
 /** A stable number from an id, for colours (FNV-1a). */

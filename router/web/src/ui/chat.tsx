@@ -1,7 +1,7 @@
 /** The chat of an auction or show. It follows the newest message unless the reader has scrolled up. */
 import { Fragment, type VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { hue, nameTail } from '../core/names';
+import { hue, tailIfAmbiguous } from '../core/names';
 import type { AuctionEvent, ChatLine } from '../core/types';
 import { money, reason, t, when } from '../i18n';
 import { pastChat } from '../net/api';
@@ -88,8 +88,8 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
 }
 
 function Message({ from, name, text, isSeller = false }: { from: string; name: string; text: string; isSeller?: boolean }): VNode {
-  // Guests may take any name, so theirs carry the same suffix as in the bid history.
-  const suffix = isSeller ? '' : nameTail(from);
+  // Guests may take any name, so a shared one carries the same suffix as in the bid history.
+  const suffix = isSeller ? '' : tailIfAmbiguous(from, name);
   return (
     <>
       <bdi class="who" style={{ '--hue': hue(from) }}>{name}{suffix && <small>·{suffix}</small>}</bdi>

@@ -3,7 +3,7 @@ import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import { fillGaps, gapsBefore, logRows, withPast } from '../core/feed';
 import { formatMoney } from '../core/money';
-import { isMember, nameTail } from '../core/names';
+import { isMember, tailIfAmbiguous } from '../core/names';
 import type { Auction, AuctionEvent } from '../core/types';
 import { locale, t, tn } from '../i18n';
 import { listEvents } from '../net/api';
@@ -81,7 +81,7 @@ function Row({ auction, event, me }: { auction: Auction; event: AuctionEvent; me
 export function personName(id: string | null | undefined, me: string | undefined): string {
   if (!id) return '–';
   if (id === me) return t('log.you');
-  const [name, tail] = [sellerName(id), nameTail(id)];
+  const [name, tail] = [sellerName(id), tailIfAmbiguous(id)];
   return tail ? `${name}·${tail}` : name;
 }
 
