@@ -11,7 +11,7 @@ import * as ops from '../../../router/web/tests/lib/console.mjs';
 import { Api } from './api.mjs';
 import { SEGMENT_BYTES, WORK, attempt, createHost, eventually, joinNetwork, run, shell, start, stopAll, volume } from './hosts.mjs';
 
-const SHARDS = 8;
+const SHARDS = 16;
 const FILES = `${WORK}/rushroom-cluster`;
 const UNIT = readFileSync('/usr/lib/systemd/system/rushroom.service', 'utf8');
 const unit = (key) => UNIT.match(new RegExp(`^${key}=(.*)$`, 'm'))[1];
@@ -100,7 +100,7 @@ async function bidUntil(signal, auction, bidders) {
   while (!signal.aborted) {
     amount += 1;
     await hosts[amount % 3].api.bid(auction, bidders[amount % 2], amount);
-    await sleep(250);
+    await sleep(100);
   }
   return amount;
 }
@@ -155,7 +155,7 @@ test('three hosts form a cluster from the files and instructions of cluster init
 
   hosts.forEach(startService);
   await Promise.all(hosts.map(isReady));
-  await eventually(() => assert.match(admin('status'), /9 of 9 have a leader, 9 have all replicas up/));
+  await eventually(() => assert.match(admin('status'), /17 of 17 have a leader, 17 have all replicas up/));
 });
 
 test('the doctor passes a healthy host, and names a port that a firewall drops', () => {
