@@ -5,12 +5,13 @@ use crate::{
     options::Options,
     ports::Freshness,
     routing::ShardRouter,
-    util::single_flight::SingleFlight,
+    util::shared_cache::SharedCache,
 };
 use auction::{AuctionId, AuctionView, Id, Phase};
 use futures_util::future::join_all;
 use placement::ShardId;
 use std::{
+    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -58,7 +59,7 @@ pub(crate) struct AuctionLists {
     /// Locked during a refresh, so that concurrent requests share its result.
     pub(crate) active_list: tokio::sync::Mutex<Option<ActiveList>>,
     /// Keyed by cursor and page size.
-    pub(crate) closed_pages: SingleFlight<(Option<Id>, usize), ClosedPage>,
+    pub(crate) closed_pages: SharedCache<(Option<Id>, usize), ClosedPage, Infallible>,
     /// Limits concurrent page reads.
     pub(crate) page_permits: tokio::sync::Semaphore,
 }
@@ -113,9 +114,11 @@ impl AuctionLists {
         let fetch = async {
             // The semaphore is never closed.
             let _permit = self.page_permits.acquire().await.ok();
-            self.fetch_closed_page(after.as_ref(), limit).await
+            Ok(self.fetch_closed_page(after.as_ref(), limit).await)
         };
-        self.closed_pages.get((after.clone(), limit), ttl, fetch).await
+        let key = (after.clone(), limit);
+        let Ok(page) = self.closed_pages.get(&key, |_, age| age < ttl, fetch).await;
+        page
     }
 
     /// Fetches the ids first, with one extra to learn whether another page follows, and then reads only the auctions on the

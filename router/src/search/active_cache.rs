@@ -5,7 +5,7 @@
 //! never changes, so an edge reads the list once and then looks up new auctions by id.
 
 use super::{SearchState, handlers::archive_unavailable};
-use crate::{http::problem::Problem, util::single_flight::SingleFlight};
+use crate::{http::problem::Problem, util::shared_cache::SharedCache};
 use archive::{Archive, Cursor, ListEntry, SearchFields};
 use auction::{AuctionView, Phase};
 use futures_util::future::try_join_all;
@@ -28,7 +28,7 @@ const LOOKUP_BATCH: usize = 64;
 #[derive(Default)]
 pub(crate) struct ActiveCache {
     /// Rows by list, newest first.
-    rows: SingleFlight<String, Result<Arc<Vec<ListEntry>>, Problem>>,
+    rows: SharedCache<String, Arc<Vec<ListEntry>>, Problem>,
     /// Start times of live auctions, in Unix milliseconds.
     start_times: Mutex<HashMap<Arc<str>, u64>>,
     /// The initial read was attempted.
@@ -45,7 +45,7 @@ pub(crate) async fn list(
 ) -> Result<Vec<ListEntry>, Problem> {
     let ttl = Duration::from_millis(state.options.list_cache_ms);
     let fetch = Box::pin(fetch_list(state, archive, list));
-    let rows = state.active_cache.rows.get(list.to_owned(), ttl, fetch).await?;
+    let rows = state.active_cache.rows.get(&list.to_owned(), |_, age| age < ttl, fetch).await?;
     let from = after.map_or(0, |(at_ms, id)| {
         rows.partition_point(|row| (*at_ms, &*row.auction) <= (row.at_ms, id.as_str()))
     });

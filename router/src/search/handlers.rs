@@ -18,7 +18,7 @@ use crate::{
         query,
     },
     records::add_standard_names,
-    util::single_flight::SingleFlight,
+    util::shared_cache::SharedCache,
 };
 use archive::{Cursor, ListEntry, SearchFields, TextQuery};
 use auction::{AuctionView, Currency, Id, Phase, money::MONEY_MAX};
@@ -54,7 +54,7 @@ const SELLERS_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_QUERY_CHARS: usize = 100;
 
 /// Search filters and pagination.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, IntoParams)]
+#[derive(Clone, PartialEq, Eq, Hash, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct SearchQuery {
     /// Words or word prefixes of the title, or of the seller's name.
@@ -111,7 +111,7 @@ impl SearchPage {
 }
 
 /// Serialized result pages, cached briefly by query.
-pub(crate) type SearchCache = SingleFlight<SearchQuery, Result<Bytes, Problem>>;
+pub(crate) type SearchCache = SharedCache<SearchQuery, Bytes, Problem>;
 
 /// A query plan: the index lists to scan and the filter to apply.
 struct QueryPlan<'w> {
@@ -270,7 +270,7 @@ pub(crate) async fn search(
         plan.add_sellers(&state).await;
         page(&state, &plan, params.limit, after).await?.to_json()
     };
-    let found = state.searches.get(params.clone(), ttl, fetch).await?;
+    let found = state.searches.get(&params, |_, age| age < ttl, fetch).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], found).into_response())
 }
 

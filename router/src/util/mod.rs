@@ -7,5 +7,4 @@ pub(crate) mod ids;
 pub(crate) mod rate_limit;
 pub(crate) mod renamed_fields;
 pub(crate) mod shared_cache;
-pub(crate) mod single_flight;
 pub(crate) mod time;

@@ -1,6 +1,4 @@
 //! A bounded read-through cache with request coalescing (single flight), for values that a whole audience asks for.
-//!
-//! Unlike [`super::single_flight`] it keeps many keys, supports invalidation, and does not cache failures.
 
 use quick_cache::sync::Cache;
 use std::{
@@ -20,6 +18,13 @@ struct Loaded<V, E> {
 type Slot<V, E> = Arc<Mutex<Option<Loaded<V, E>>>>;
 
 pub(crate) struct SharedCache<K, V, E>(Cache<K, Slot<V, E>>);
+
+/// A small cache, for large values of which few are popular, such as pages of a list.
+impl<K: Eq + Hash + Clone, V: Clone, E: Clone> Default for SharedCache<K, V, E> {
+    fn default() -> SharedCache<K, V, E> {
+        SharedCache::new(32)
+    }
+}
 
 impl<K: Eq + Hash + Clone, V: Clone, E: Clone> SharedCache<K, V, E> {
     pub(crate) fn new(capacity: usize) -> SharedCache<K, V, E> {
@@ -62,7 +67,7 @@ impl<K: Eq + Hash + Clone, V: Clone, E: Clone> SharedCache<K, V, E> {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
-    use std::future::ready;
+    use std::future::{pending, ready};
     use tokio::sync::oneshot;
 
     type Answer = Result<&'static str, &'static str>;
@@ -85,6 +90,17 @@ mod tests {
             assert_eq!(waiter.now_or_never(), Some(answer));
             assert_eq!(get(&cache, Ok("later")), Some(later));
         }
+    }
+
+    #[test]
+    fn hung_loads_are_bounded_and_block_no_other_key() {
+        let cache = SharedCache::<u8, &'static str, &'static str>::new(32);
+        let hang = |key| Box::pin(cache.get(key, |_, _| true, pending()));
+        let keys: Vec<u8> = (1..=200).collect();
+        let mut hanging: Vec<_> = keys.iter().map(hang).collect();
+        assert!(hanging.iter_mut().all(|load| load.now_or_never().is_none()));
+        assert!(cache.0.len() <= 32, "{}", cache.0.len());
+        assert_eq!(get(&cache, Ok("other")), Some(Ok("other")));
     }
 
     #[test]
