@@ -11,6 +11,13 @@ pub(super) const HEADER: &str = "\u{feff}order_number,date,status,title,buyer,cu
 /// Characters that start a formula, with their full-width and small variants.
 const FORMULA_PREFIXES: &str = "=+-@＝＋－＠﹦﹢﹣﹫−";
 
+/// The currencies whose ISO 4217 exponent is not 2.
+const EXPONENTS: [(u32, &str); 3] = [
+    (0, "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF"),
+    (3, "BHD IQD JOD KWD LYD OMR TND"),
+    (4, "CLF UYW"),
+];
+
 pub(super) fn rows(orders: &[OrderDetails]) -> String {
     orders.iter().map(row).collect()
 }
@@ -73,12 +80,14 @@ fn is_formula(text: &str) -> bool {
 
 /// Formats minor units as a decimal number, by the currency's ISO 4217 exponent.
 fn major_units(amount: u64, currency: &str) -> String {
-    match currency {
-        "BIF" | "CLP" | "DJF" | "GNF" | "ISK" | "JPY" | "KMF" | "KRW" | "PYG" | "RWF" | "UGX" | "UYI" | "VND"
-        | "VUV" | "XAF" | "XOF" | "XPF" => amount.to_string(),
-        "BHD" | "IQD" | "JOD" | "KWD" | "LYD" | "OMR" | "TND" => format!("{}.{:03}", amount / 1_000, amount % 1_000),
-        "CLF" | "UYW" => format!("{}.{:04}", amount / 10_000, amount % 10_000),
-        _ => format!("{}.{:02}", amount / 100, amount % 100),
+    let mut exponents = EXPONENTS.into_iter();
+    let listed = exponents.find(|(_, codes)| codes.split(' ').any(|code| code == currency));
+    match listed.map_or(2, |(exponent, _)| exponent) {
+        0 => amount.to_string(),
+        exponent => {
+            let (unit, width) = (10_u64.pow(exponent), exponent as usize);
+            format!("{}.{:0width$}", amount / unit, amount % unit)
+        }
     }
 }
 
@@ -107,6 +116,13 @@ mod tests {
         ] {
             assert_eq!(text(value), expected, "{value:?}");
         }
+    }
+
+    #[test]
+    fn the_web_app_has_the_same_exponents() {
+        let rows = EXPONENTS.map(|(exponent, codes)| format!("  {exponent}: '{codes}',\n"));
+        let table = format!("const MINOR_DIGITS = {{\n{}}};", rows.concat());
+        assert!(include_str!("../../web/src/core/money.ts").contains(&table), "{table}");
     }
 
     #[test]
