@@ -88,7 +88,7 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
 
 /// Dry run: the leader builds and verifies the backup, but returns only its header.
 async fn dry_run_shard(client: &NodeClient, shard: ShardId, as_json: bool) -> Result<pb::BackupHeader> {
-    let (head, _) = download_with_retries(client, shard, true).await?;
+    let (head, _) = with_retries(|| download(client, shard, true)).await?;
     if !as_json {
         let (index, auctions, events, bytes) = (head.index, head.auctions, head.events, head.size);
         print_stdout(&format!(
@@ -105,7 +105,7 @@ async fn back_up_shard(
     shard: ShardId,
     taken_ms: u64,
 ) -> Result<(String, BackupManifest)> {
-    let (head, body) = download_with_retries(client, shard, false).await?;
+    let (head, body) = with_retries(|| download(client, shard, false)).await?;
     let body = Bytes::from(body);
     let summary = raft_store::verify_backup(body.clone()).context("the downloaded backup failed verification")?;
     anyhow::ensure!(
@@ -115,20 +115,18 @@ async fn back_up_shard(
     Ok(store.put(shard.0, head.shards, &summary, &body, taken_ms).await?)
 }
 
-async fn download_with_retries(
-    client: &NodeClient,
-    shard: ShardId,
-    dry_run: bool,
-) -> Result<(pb::BackupHeader, Vec<u8>)> {
-    let mut last = None;
-    for _ in 0..MAX_ATTEMPTS {
-        match download(client, shard, dry_run).await {
-            Ok(image) => return Ok(image),
-            Err(error) => last = Some(error),
+/// Repeats a request while its node is unreachable. A refusal is final.
+async fn with_retries<T, F>(mut request: impl FnMut() -> F) -> Result<T, RequestError>
+where
+    F: Future<Output = Result<T, RequestError>>,
+{
+    for _ in 1..MAX_ATTEMPTS {
+        match request().await {
+            Err(RequestError::Unreachable { .. }) => tokio::time::sleep(RETRY_DELAY).await,
+            result => return result,
         }
-        tokio::time::sleep(RETRY_DELAY).await;
     }
-    Err(last.map_or_else(|| anyhow::anyhow!("no response"), anyhow::Error::from))
+    request().await
 }
 
 async fn download(
@@ -261,4 +259,29 @@ fn table(listed: &[BackupEntry]) -> String {
         };
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn attempts_after(error: fn() -> RequestError) -> usize {
+        let mut attempts = 0;
+        let fail = || {
+            attempts += 1;
+            std::future::ready(Err::<(), _>(error()))
+        };
+        assert!(with_retries(fail).await.is_err());
+        attempts
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_is_not_retried() {
+        let unreachable = || RequestError::Unreachable {
+            node: "a".into(),
+            why: "timeout".into(),
+        };
+        assert_eq!(attempts_after(unreachable).await, MAX_ATTEMPTS);
+        assert_eq!(attempts_after(|| RequestError::Denied("[forbidden]".into())).await, 1);
+    }
 }
