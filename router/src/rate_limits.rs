@@ -24,6 +24,8 @@ use std::{cell::Cell, hash::Hash, net::IpAddr};
 const KEYS_MAX: usize = 100_000;
 /// Requests per minute and address with an API token that is not known to be valid.
 const API_TOKENS_PER_MIN: u32 = 30;
+/// Reports per minute and address.
+const REPORTS_PER_MIN: u32 = 10;
 
 /// An edge's rate limiters.
 pub(crate) struct RateLimits {
@@ -35,6 +37,7 @@ pub(crate) struct RateLimits {
     pub(crate) names: RateLimiter<IpAddr>,
     pub(crate) reads: RateLimiter<IpAddr>,
     pub(crate) api_tokens: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) reports: Mutex<TokenBuckets<IpAddr>>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
@@ -57,6 +60,7 @@ impl RateLimits {
             offers: address(options.offers_per_min),
             names: address(options.names_per_min),
             api_tokens: address(API_TOKENS_PER_MIN),
+            reports: address(REPORTS_PER_MIN),
             reads: buckets(
                 shared,
                 options.reads_per_s.saturating_mul(60),
@@ -95,6 +99,10 @@ impl RateLimits {
 
     pub(crate) fn check_api_token(&self, peer: IpAddr) -> Result<(), Problem> {
         self.check_address("api_token", &self.api_tokens, peer)
+    }
+
+    pub(crate) fn check_report(&self, peer: IpAddr) -> Result<(), Problem> {
+        self.check_address("report", &self.reports, peer)
     }
 
     /// Rate-limits expensive reads: per account for registered users, otherwise per address, because anyone can get a

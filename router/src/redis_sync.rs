@@ -100,6 +100,7 @@ async fn sync_limits(redis_state: &RedisState, limits: &RateLimits) {
         sync_limiter(redis_state, "names", &limits.names, address),
         sync_limiter(redis_state, "read", &limits.reads, address),
         sync_limiter(redis_state, "api_token", &limits.api_tokens, address),
+        sync_limiter(redis_state, "report", &limits.reports, address),
     );
 }
 

@@ -217,7 +217,7 @@ pub(crate) async fn mark_paid(
         state.perform(&FulfillmentAction::ConfirmPayment {}, lots, role).await?;
         shipment = state.shipment(&auction).await?;
     }
-    // An API token with this scope must not read addresses.
-    shipment.lot.fulfillment.address = None;
+    // An API token with this scope must not read the buyer's personal data.
+    shipment.lot.fulfillment = shipment.lot.fulfillment.redacted();
     Ok(axum::Json(state.page(&shipment, role).await?))
 }

@@ -274,5 +274,6 @@ pub(crate) async fn get_order(
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<OrderPage>, Problem> {
+    state.limits.check_command(&user)?;
     state.page_for(&auction, &user).await
 }

@@ -3,11 +3,11 @@
 //! A follow is two records, which may be in different shards: `Following` at the follower is the truth, and `Follower`
 //! at the seller is an index. The index is written first and deleted last, so it never misses a follower.
 
-use super::Social;
+use super::{Social, notifications::LiveNotice};
 use crate::{
     auth::AuthUser,
     http::problem::{EdgeCode, Problem},
-    record_store::{Page, RecordKind, Stored},
+    record_store::{Page, RecordKind, Stored, Write},
     util::{ids::is_guest, time::wall_ms},
 };
 use auction::{Id, Reason};
@@ -125,7 +125,9 @@ pub(crate) async fn unfollow(
     state.check_member(&user)?;
     let seller = Id::parse(&seller).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     let records = &state.records;
-    records.delete::<Following>(&user.id, seller.as_str()).await?;
+    let name = seller.as_str();
+    let deletes = vec![Write::delete::<Following>(name), Write::delete::<LiveNotice>(name)];
+    records.commit(&user.id, deletes).await?;
     records.delete::<Follower>(&seller, user.id.as_str()).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -7,7 +7,7 @@ use super::{Social, site_partition};
 use crate::{
     auth::{AuthUser, User, visibility::read_visible},
     http::{
-        Json,
+        Json, Peer,
         problem::{EdgeCode, Problem},
         query,
         text::text_block,
@@ -29,6 +29,8 @@ use utoipa::{IntoParams, ToSchema};
 const OPEN: &str = "reports-open";
 const CLOSED: &str = "reports-closed";
 const OPEN_CASES_MAX: usize = 2_000;
+/// Anyone can become a guest, so the rest of the queue is kept for reporters who can be banned.
+const GUEST_CASES_MAX: usize = 1_000;
 const REPORTS_PER_CASE: usize = 20;
 const NOTE_MAX: usize = 500;
 const PAGE_SIZE: usize = 50;
@@ -144,9 +146,11 @@ pub(crate) struct ReportRequest {
         (status = 422, body = Problem)))]
 pub(crate) async fn create(
     State(state): State<Arc<Social>>,
+    Peer(peer): Peer,
     AuthUser(user): AuthUser,
     Json(request): Json<ReportRequest>,
 ) -> Result<StatusCode, Problem> {
+    state.limits.check_report(peer)?;
     state.limits.check_command(&user)?;
     let report = Report {
         by: (&user.id).into(),
@@ -156,7 +160,8 @@ pub(crate) async fn create(
         at_ms: wall_ms(),
     };
     let (empty, open) = (empty_case(&state, &request, &user).await?, site_partition(OPEN)?);
-    let is_full = state.records.count::<Case>(&open).await? >= OPEN_CASES_MAX as u64;
+    let cases_max = if is_guest(&user.id) { GUEST_CASES_MAX } else { OPEN_CASES_MAX };
+    let is_full = state.records.count::<Case>(&open).await? >= cases_max as u64;
     let add = |case: Option<Case>| match case {
         None if is_full => Err(Problem::edge(EdgeCode::Unavailable).with_detail("the report queue is full")),
         case => Ok(case.unwrap_or_else(|| empty.clone()).with_report(report.clone())),

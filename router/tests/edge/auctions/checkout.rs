@@ -349,6 +349,8 @@ async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount() {
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     shop.sell("jar", ann).await;
     shop.check_out("jar", ann).await;
+    let report = json!({"action": "report_payment", "note": "Ann's account"});
+    shop.ok(Method::POST, "orders/jar/actions", ann, report).await;
     for (who, payment, expected) in [
         (ann, json!({}), "auth"),
         (&shop.seller, json!({}), "auth"),
@@ -361,5 +363,6 @@ async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount() {
             .send(Method::POST, "admin/orders/jar/mark-paid", who, payment)
             .await;
         assert_eq!(body.get("code").unwrap_or(&body["status"]), expected, "{body}");
+        assert!(body["address"].is_null() && body["payment_note"].is_null(), "{body}");
     }
 }

@@ -95,6 +95,8 @@ async fn a_follower_is_notified_when_a_show_goes_live() {
     ws.until(&["invalidate"]).await;
     let notice = &read(&kit, "/me/notifications", &ann).await["items"][0];
     assert_eq!((&notice["show"], &notice["title"]), (&show["id"], &json!("Tea time")));
+    send(&kit, Method::DELETE, &format!("/me/following/{}", eve.id), &ann, json!({})).await;
+    assert_eq!(read(&kit, "/me/notifications", &ann).await["items"], json!([]));
 }
 
 #[tokio::test]
@@ -117,6 +119,31 @@ async fn reports_of_one_item_form_one_case_that_only_staff_see() {
     assert_eq!(read(&kit, "/admin/reports", &moderator).await["items"], json!([]));
     let closed = read(&kit, "/admin/reports?status=closed", &moderator).await;
     assert_eq!(closed["items"][0]["resolution"]["outcome"], "dismissed");
+}
+
+#[tokio::test]
+async fn guests_cannot_fill_the_report_queue() {
+    let kit = TestEdge::with(Options {
+        loopback_unlimited: false,
+        ..options()
+    })
+    .await;
+    let (guest, ann) = (kit.guest("bidder").await, kit.member("ann"));
+    for n in 1..1_000 {
+        kit.fake.put_record("report-case", "reports-open", &format!("case{n}"), &json!({}));
+    }
+    let report = async |who: &TestUser, subject: &str| {
+        let body = json!({"kind": "user", "id": subject, "reason": "spam"});
+        send(&kit, Method::POST, "/reports", who, body).await
+    };
+    assert_eq!(report(&guest, "guest-a").await, 204);
+    assert_eq!(report(&guest, "guest-b").await, 503);
+    assert_eq!(report(&ann, "guest-b").await, 204);
+    let mut accepted = 0;
+    while report(&guest, "guest-a").await != 429 {
+        accepted += 1;
+        assert!(accepted < 1_000, "reports have no rate limit");
+    }
 }
 
 #[tokio::test]
