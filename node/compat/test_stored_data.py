@@ -11,12 +11,14 @@ import time
 import unittest
 from pathlib import Path
 
-from cluster import NodeExited, request, run
+from cluster import NodeExited, request, run, wait_for
 from stored import cql
 from stored.client import Client
 from stored.exchange import EXPIRY_MARGIN_MS, check, compare, served_by
 from stored.fixtures import Fixture, releases, restartable, unpack
-from stored.scenario import HIDDEN_MAXIMUM, INCREMENT, PREFIXES
+from stored.scenario import BUY_NOW, HIDDEN_MAXIMUM, INCREMENT, PREFIXES, TERMS
+
+ADDRESS = {"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Teheran-ro"}
 
 
 class StoredDataCase(unittest.TestCase):
@@ -129,6 +131,50 @@ class ReleasedData(StoredDataCase):
         outcome = response.json()["user"]["id"] if response.status == 200 else response.json()["code"]
         allowed = [account["id"]] * (left_ms > 0) + ["session_ended"] * (left_ms < EXPIRY_MARGIN_MS)
         self.assertIn(outcome, allowed)
+
+
+class Upgrade(StoredDataCase):
+    def test_show_runs_after_upgrade_to_version_5(self):
+        fixture = Fixture.load(releases()[0] / "three-nodes")
+        tokens = fixture.manifest.tokens
+        with fixture.cluster(self.scratch()) as cluster:
+            nodes = cluster.nodes
+            seller, buyer = Client(nodes[0].http, tokens["log-seller"]), Client(nodes[1].http, tokens["log-winner"])
+            headers = {"Authorization": f"Bearer {seller.token}"}
+            refused = request(f"{seller.url}/api/v1/shows", "POST", {"title": "Tea"}, headers)
+            self.assertIn("cluster version 5", refused.json()["detail"])
+
+            self.succeeds("admin", "--node", nodes[2].grpc, "cluster", "upgrade", "--to", "5")
+            for node in nodes:
+                self.await_records(node.http, headers)
+            show = self.run_show(seller, buyer)
+
+            cluster.kill()
+            cluster.start()
+            lots = [(lot["auction"], lot["status"], lot["price"]) for lot in buyer.get(show)["lots"]]
+            self.assertEqual(lots, [("new", "closed", BUY_NOW), ("log-draft", "live", None)])
+            order = buyer.get("orders/new")
+            self.assertEqual((order["status"], order["address"]), ("paid", ADDRESS))
+            untouched = [exchange for exchange in fixture.exchanges if "-sold" in exchange.path]
+            self.assertEqual(check(served_by(1, untouched), seller.url, tokens), [])
+
+    def await_records(self, url, headers):
+        """Each node learns the new version from the cluster map."""
+        wait_for(url, lambda: request(f"{url}/api/v1/me/profile", "PUT", {"bio": ""}, headers).status == 204)
+
+    def run_show(self, seller, buyer):
+        """Sells a new draft, and starts one that the release stored. Returns the show's path."""
+        show = f"shows/{seller.post('shows', title='Tea')['id']}"
+        seller.post("auctions", id="new", title="Bowl", buy_now=BUY_NOW, **TERMS)
+        for lot in ("new", "log-draft"):
+            seller.post(f"{show}/lots", auction=lot)
+        self.assertEqual(seller.post(f"{show}/next", after=None)["current"], "new")
+        buyer.bid("new", "buy", {"amount": BUY_NOW})
+        wait_for("the close", lambda: buyer.get("auctions/new")["phase"] == "closed")
+        self.assertEqual(seller.post(f"{show}/next", after="new")["current"], "log-draft")
+        buyer.put("orders/new/checkout", address=ADDRESS)
+        buyer.post("orders/new/actions", action="pay")
+        return show
 
 
 class GuardDetectsLoss(StoredDataCase):

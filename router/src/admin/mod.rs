@@ -6,7 +6,11 @@ pub(crate) mod dependency_probe;
 pub(crate) mod handlers;
 pub(crate) mod tokens;
 
-use crate::{auth::{Tokens, api_token::ApiTokenVerifier}, options::Options, ports::Admin};
+use crate::{
+    auth::{Tokens, api_token::ApiTokenVerifier},
+    options::Options,
+    ports::Admin,
+};
 use std::sync::Arc;
 
 /// State of the operator endpoints.

@@ -1,6 +1,9 @@
 //! Axum extractors that authenticate the caller by a bearer token.
 
-use super::{TokenError, Tokens, User, api_token::{self, ApiTokenVerifier}};
+use super::{
+    TokenError, Tokens, User,
+    api_token::{self, ApiTokenVerifier},
+};
 use crate::http::{Peer, extract::ExtractorConfig, problem::Problem};
 use axum::{
     extract::{FromRequestParts, MatchedPath},

@@ -1,6 +1,9 @@
 //! Shipping addresses and their validation. It checks the format, not whether the address exists.
 
-use crate::http::{problem::Problem, text::{invalid, text_line}};
+use crate::http::{
+    problem::Problem,
+    text::{invalid, text_line},
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;

@@ -10,10 +10,7 @@ use super::{
 };
 use crate::{
     auth::{AuthUser, User},
-    fulfillment::{
-        Lot,
-        address::ShippingAddress,
-    },
+    fulfillment::{Lot, address::ShippingAddress},
     http::{AuctionPath, Json, problem::Problem, query, text::invalid},
     util::{ids::is_guest, time::wall_ms},
 };

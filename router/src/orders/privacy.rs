@@ -32,7 +32,9 @@ impl RecordKind for AddressPointer {
 pub(super) async fn index_address(records: &RecordStore, lot: &Lot, checkout_ms: u64) -> Result<(), Problem> {
     let seller = String::from(&lot.order.seller);
     let name = lot.record_name();
-    records.put(&lot.order.buyer, &name, &AddressPointer { seller, checkout_ms }).await
+    records
+        .put(&lot.order.buyer, &name, &AddressPointer { seller, checkout_ms })
+        .await
 }
 
 /// The fulfillment records of a buyer's checkouts.

@@ -94,7 +94,12 @@ pub(crate) struct AuctionCard {
 }
 
 impl AuctionCard {
-    fn of(auction: api::Auction, names: &BTreeMap<String, String>, cover: Option<String>, viewers: Option<u64>) -> AuctionCard {
+    fn of(
+        auction: api::Auction,
+        names: &BTreeMap<String, String>,
+        cover: Option<String>,
+        viewers: Option<u64>,
+    ) -> AuctionCard {
         let deadline = auction.ends_at.filter(|_| auction.phase == Phase::Live.as_str());
         AuctionCard {
             seller_name: names.get(&auction.seller).cloned(),

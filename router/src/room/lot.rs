@@ -48,7 +48,10 @@ impl Rooms {
         let room = self.get(id)?;
         let mut is_known = room.is_show_known.subscribe();
         let timeout = Duration::from_millis(self.options.node_timeout_ms);
-        time::timeout(timeout, is_known.wait_for(|known| *known)).await.ok()?.ok()?;
+        time::timeout(timeout, is_known.wait_for(|known| *known))
+            .await
+            .ok()?
+            .ok()?;
         room.buffers.lock().frames.get(Topic::Lot)
     }
 }

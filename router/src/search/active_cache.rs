@@ -45,7 +45,11 @@ pub(crate) async fn list(
 ) -> Result<Vec<ListEntry>, Problem> {
     let ttl = Duration::from_millis(state.options.list_cache_ms);
     let fetch = Box::pin(fetch_list(state, archive, list));
-    let rows = state.active_cache.rows.get(&list.to_owned(), |_, age| age < ttl, fetch).await?;
+    let rows = state
+        .active_cache
+        .rows
+        .get(&list.to_owned(), |_, age| age < ttl, fetch)
+        .await?;
     let from = after.map_or(0, |(at_ms, id)| {
         rows.partition_point(|row| (*at_ms, &*row.auction) <= (row.at_ms, id.as_str()))
     });

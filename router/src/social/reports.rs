@@ -160,7 +160,11 @@ pub(crate) async fn create(
         at_ms: wall_ms(),
     };
     let (empty, open) = (empty_case(&state, &request, &user).await?, site_partition(OPEN)?);
-    let cases_max = if is_guest(&user.id) { GUEST_CASES_MAX } else { OPEN_CASES_MAX };
+    let cases_max = if is_guest(&user.id) {
+        GUEST_CASES_MAX
+    } else {
+        OPEN_CASES_MAX
+    };
     let is_full = state.records.count::<Case>(&open).await? >= cases_max as u64;
     let add = |case: Option<Case>| match case {
         None if is_full => Err(Problem::edge(EdgeCode::Unavailable).with_detail("the report queue is full")),

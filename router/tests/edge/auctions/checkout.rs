@@ -1,15 +1,14 @@
 //! Checkout, direct payment, shipping, combined lots, order lists, and who can see an address.
 
 use super::{search::seen, shows::wait_for_records};
-use crate::{fake::archives::NodeArchives, harness::{TestEdge, TestUser, item, options}};
+use crate::{
+    fake::archives::NodeArchives,
+    harness::{TestEdge, TestUser, item, options},
+};
 use archive::{Archive, AuctionState, OrderRow, Phase, project};
 use auction::{Id, Rights};
 use reqwest::Method;
-use router::{
-    Options, Ports, WebhookConfig,
-    payments::Direct,
-    ports::Records as _,
-};
+use router::{Options, Ports, WebhookConfig, payments::Direct, ports::Records as _};
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -287,7 +287,11 @@ async fn the_total_does_not_change_between_payment_attempts() {
         check_out(&kit, &seller, &bob, 5_000).await;
         let (path, pay) = ("/api/v1/orders/lot/actions", json!({"action": "pay"}));
         let (_, order) = kit.call(Method::POST, path, Some(&bob), pay).await;
-        assert_eq!((&order["status"], &order["total"]), (&json!("paid"), &json!(total)), "{order}");
+        assert_eq!(
+            (&order["status"], &order["total"]),
+            (&json!("paid"), &json!(total)),
+            "{order}"
+        );
         let expected = [(format!("lot.1 {} {total}", bob.id), Money::Held)];
         assert_eq!(*provider.holds.lock(), expected.into());
     }

@@ -6,7 +6,10 @@ use futures_util::future::join_all;
 use marketplace::account::AccountOp;
 use placement::{NodeId, ShardId};
 use reqwest::Method;
-use router::{Options, ports::{Accounts as _, Records as _}};
+use router::{
+    Options,
+    ports::{Accounts as _, Records as _},
+};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 

@@ -20,7 +20,10 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use map::NODES;
-use marketplace::{order::Orders, record::{Change, RecordCommit, RecordTable, RecordWrite}};
+use marketplace::{
+    order::Orders,
+    record::{Change, RecordCommit, RecordTable, RecordWrite},
+};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{

@@ -9,9 +9,7 @@ use archive::{Archive, AuctionState, OrderRow, Phase, project};
 use auction::{Action, Id};
 use marketplace::account::{AccountOp, Relations};
 use reqwest::Method;
-use router::{
-    Options, Ports,
-};
+use router::{Options, Ports};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 use testkit::timing;

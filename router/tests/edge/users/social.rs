@@ -95,7 +95,14 @@ async fn a_follower_is_notified_when_a_show_goes_live() {
     ws.until(&["invalidate"]).await;
     let notice = &read(&kit, "/me/notifications", &ann).await["items"][0];
     assert_eq!((&notice["show"], &notice["title"]), (&show["id"], &json!("Tea time")));
-    send(&kit, Method::DELETE, &format!("/me/following/{}", eve.id), &ann, json!({})).await;
+    send(
+        &kit,
+        Method::DELETE,
+        &format!("/me/following/{}", eve.id),
+        &ann,
+        json!({}),
+    )
+    .await;
     assert_eq!(read(&kit, "/me/notifications", &ann).await["items"], json!([]));
 }
 
@@ -130,7 +137,8 @@ async fn guests_cannot_fill_the_report_queue() {
     .await;
     let (guest, ann) = (kit.guest("bidder").await, kit.member("ann"));
     for n in 1..1_000 {
-        kit.fake.put_record("report-case", "reports-open", &format!("case{n}"), &json!({}));
+        kit.fake
+            .put_record("report-case", "reports-open", &format!("case{n}"), &json!({}));
     }
     let report = async |who: &TestUser, subject: &str| {
         let body = json!({"kind": "user", "id": subject, "reason": "spam"});
