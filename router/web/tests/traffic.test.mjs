@@ -125,7 +125,9 @@ test('the home page makes no request per card, and works with a node that lacks 
   };
   await visit();
   await page.waitForResponse('**/api/v1/home');
-  assert.deepEqual([new Set(traffic.requests), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
+  // The demo's cards have photos. The list names their files, so the page need not look up a cover.
+  const lookups = traffic.requests.filter((path) => !/^\/goods\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
+  assert.deepEqual([new Set(lookups), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
   await page.route('**/api/v1/home', (route) => route.fulfill({ status: 404, json: { code: 'no_such_path', title: '', status: 404 } }));
   await visit();
   assert.deepEqual(errors, []);
