@@ -62,7 +62,7 @@ function Lists({ api, wish }: { api: Api; wish: string }) {
           <div class="calls">
             {found.map((frame) => (
               <details class="call" key={frameName(frame)}>
-                <summary><code class="verb">{frameName(frame)}</code><span class="what">{frame.description}</span></summary>
+                <summary><code class="verb">{frameName(frame)}</code><span class="what"><Description text={frame.description} /></span></summary>
                 <div><Fields schema={frame} schemas={api.schemas} /></div>
               </details>
             ))}
@@ -87,13 +87,18 @@ function Lists({ api, wish }: { api: Api; wish: string }) {
 
 const frameName = (frame: Schema) => String(frame.properties?.t?.enum?.[0]);
 
+/** Descriptions are Markdown. Only their code spans are rendered. */
+function Description({ text = '' }: { text: string | undefined }) {
+  return <>{text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part))}</>;
+}
+
 function Call({ one, schemas }: { one: Operation; schemas: Schemas }) {
   const bodies = Object.entries(one.requestBody?.content ?? {});
   return (
     <details class="call">
-      <summary><span class="verb">{one.method}</span><code>{one.path}</code><span class="what">{one.summary}</span></summary>
+      <summary><span class="verb">{one.method}</span><code>{one.path}</code><span class="what"><Description text={one.summary} /></span></summary>
       <div>
-        {one.description && <p>{one.description}</p>}
+        {one.description && <p><Description text={one.description} /></p>}
         {one.security && <p class="hint">{t('api.signed')}</p>}
         {one.parameters && (
           <div>
@@ -133,7 +138,7 @@ function Field({ name, schema, needed, said = schema?.description, schemas }: Fi
   const deep = inner && (refName(inner) || inner.properties || inner.oneOf);
   const line = (
     <>
-      <code>{name}</code> {schema && <span class="kind">{kind(schema)}</span>} {needed && <span class="needed">{t('api.needed')}</span>} {said && <span class="hint">{said}</span>}
+      <code>{name}</code> {schema && <span class="kind">{kind(schema)}</span>} {needed && <span class="needed">{t('api.needed')}</span>} {said && <span class="hint"><Description text={said} /></span>}
     </>
   );
   if (!deep) return <li>{line}</li>;
@@ -150,8 +155,15 @@ function Field({ name, schema, needed, said = schema?.description, schemas }: Fi
 function Fields({ schema, schemas }: { schema: Schema; schemas: Schemas }) {
   const name = refName(schema);
   const known = name ? (schemas[name] ?? {}) : schema;
-  const parts = known.allOf ?? known.oneOf;
-  if (parts) return <>{parts.map((part, at) => <Fields key={at} schema={part} schemas={schemas} />)}</>;
+  if (known.allOf) return <>{known.allOf.map((part, at) => <Fields key={at} schema={part} schemas={schemas} />)}</>;
+  if (known.oneOf) {
+    return (
+      <>
+        <p class="hint">{t('api.oneOf')}</p>
+        {known.oneOf.map((part, at) => <div key={at} class="variant"><Fields schema={part} schemas={schemas} /></div>)}
+      </>
+    );
+  }
   const fields = Object.entries(known.properties ?? {});
   if (fields.length === 0) return <p class="hint">{kind(known)}</p>;
   return (

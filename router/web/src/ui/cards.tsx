@@ -116,7 +116,7 @@ function AuctionTile({ auction, at }: Seen): VNode {
     <Tile url={href({ page: 'room', id: auction.id })} title={auction.title} seller={auction.seller} picture={picture}>
       <p class="card-price">
         <strong class="money">{money(hasBids ? auction.price : auction.start_price, auction.currency)}</strong>
-        <span class="card-note">{hasBids ? tn('card.bids', auction.bids) : t('card.startPrice')}</span>
+        <span class={hasBids ? 'card-note' : 'card-note card-label'}>{hasBids ? tn('card.bids', auction.bids) : t('card.startPrice')}</span>
       </p>
     </Tile>
   );

@@ -68,7 +68,7 @@ export function OrderCard({ auction, hat, role = 'party', winner, onChange }: Or
     <div class="order" role="group" aria-label={t('order.title')} data-testid="order" data-stage={stage} data-offer={order.offer}>
       <p role="status">{t(status, { amount: money(order.amount, order.currency) })}{order.due_ms != null && stage === 'open' && ` ${t('order.due', { when: when(order.due_ms) })}`}</p>
       <div class="lever-row">
-        {isBuyer && stage === 'open' ? <BuyerButtons auction={auction} hat={hat} onChange={setOrder} /> : (stage !== 'free' || !isBuyer) && (
+        {isBuyer && stage === 'open' ? <BuyerButtons auction={auction} hat={hat} isOffer={status === 'order.card.offered'} onChange={setOrder} /> : (stage !== 'free' || !isBuyer) && (
           <a class="button soft" data-step="view" href={href({ page: 'order', id: auction }) + (isBuyer ? '' : '?as=seller')}>{t('order.view')}</a>
         )}
         {!isBuyer && <SellerFollowUp order={order} hat={hat} canEnd onChange={setOrder} />}
@@ -77,9 +77,10 @@ export function OrderCard({ auction, hat, role = 'party', winner, onChange }: Or
   );
 }
 
-function BuyerButtons({ auction, hat, onChange }: { auction: string; hat: Hat; onChange: (order: Order) => void }): VNode {
+function BuyerButtons({ auction, hat, isOffer, onChange }: { auction: string; hat: Hat; isOffer: boolean; onChange: (order: Order) => void }): VNode {
   const { problem, run } = useSingleAction();
   const [isAsking, setAsking] = useState(false);
+  const action = isOffer ? 'decline' : 'cancel';
   const decline = () => {
     setAsking(false);
     run(async () => onChange(await takeOrder(auction, { step: 'decline' }, hat)));
@@ -87,9 +88,9 @@ function BuyerButtons({ auction, hat, onChange }: { auction: string; hat: Hat; o
   return (
     <>
       <a class="button" data-step="checkout" href={href({ page: 'checkout', id: auction })}>{t('order.action.checkout')}</a>
-      <button type="button" class="button ghost" data-step="decline" onClick={() => setAsking(true)}>{t('order.action.cancel')}</button>
+      <button type="button" class="button ghost" data-step="decline" onClick={() => setAsking(true)}>{t(`order.action.${action}`)}</button>
       <ErrorLine problem={problem} />
-      {isAsking && <Confirm title={t('order.ask.cancel')} text={t('order.warn.decline')} yes={t('order.action.cancel')} no={t('order.back')} danger onYes={decline} onNo={() => setAsking(false)} />}
+      {isAsking && <Confirm title={t(`order.ask.${action}`)} text={t('order.warn.decline')} yes={t(`order.action.${action}`)} no={t('order.back')} danger onYes={decline} onNo={() => setAsking(false)} />}
     </>
   );
 }

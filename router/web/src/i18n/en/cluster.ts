@@ -99,7 +99,9 @@ export const cluster = {
   'cluster.tile.moving': '{n} moving',
   'cluster.tile.degraded': '{n} with a replica down',
   'cluster.tile.unavailable': '{n} unavailable',
-  'cluster.tile.streams': 'Video streams: {n}',
+  'cluster.tile.streams.one': '{n} video stream',
+  'cluster.tile.streams.other': '{n} video streams',
+  'cluster.tile.release': 'Release {builds}',
   'cluster.tile.version': 'Cluster version',
 
   'cluster.traffic': 'Traffic',

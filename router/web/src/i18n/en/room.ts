@@ -96,6 +96,7 @@ export const room = {
   'show.upNext': 'Up next',
   'show.startsAt': 'Starts at {amount}',
   'show.now': 'Live now',
+  'show.wonFor': 'Won · {amount}',
   'show.noLots': 'The seller hasn’t added any lots yet.',
   'show.noMoreLots': 'Stay tuned for more lots.',
   'show.waiting': 'Bidding opens when the seller starts this lot',

@@ -195,6 +195,7 @@ export const site = {
   'api.given': 'Parameters',
   'api.body': 'Request body',
   'api.answers': 'Responses',
+  'api.oneOf': 'One of:',
   'api.needed': 'required',
   'api.codes': 'Error codes',
   'api.then': 'How to fix it',

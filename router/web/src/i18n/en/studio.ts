@@ -248,6 +248,7 @@ export const studio = {
   'goods.down': 'Move {name} later',
   'goods.drop': 'Remove {name}',
   'goods.add': 'Add photos',
+  'goods.none': 'No photos or videos.',
   'goods.hint': 'The first is your cover. Photos up to 100 MB, videos up to 10 minutes.',
   'goods.why.damaged': 'This file is damaged or incomplete.',
   'goods.why.kind': 'Use a JPEG, PNG, HEIC, AVIF, WebP or GIF photo, or an MP4, MOV, WebM or MKV video.',

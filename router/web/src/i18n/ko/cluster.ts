@@ -101,7 +101,9 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.tile.moving': '{n}개 이동 중',
   'cluster.tile.degraded': '{n}개에서 복제본 중단',
   'cluster.tile.unavailable': '{n}개 사용 불가',
-  'cluster.tile.streams': '영상 스트림 {n}개',
+  'cluster.tile.streams.one': '영상 스트림 {n}개',
+  'cluster.tile.streams.other': '영상 스트림 {n}개',
+  'cluster.tile.release': '릴리스 {builds}',
   'cluster.tile.version': '클러스터 버전',
 
   'cluster.traffic': '트래픽',

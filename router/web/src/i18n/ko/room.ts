@@ -98,6 +98,7 @@ export const room: Record<keyof typeof english, string> = {
   'show.upNext': '다음 상품',
   'show.startsAt': '시작가 {amount}',
   'show.now': '경매 중',
+  'show.wonFor': '{amount} 낙찰',
   'show.noLots': '아직 등록된 상품이 없어요.',
   'show.noMoreLots': '다음 상품을 준비하고 있어요.',
   'show.waiting': '판매자가 시작하면 입찰할 수 있어요',

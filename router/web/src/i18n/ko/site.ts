@@ -197,6 +197,7 @@ export const site: Record<keyof typeof english, string> = {
   'api.given': '매개변수',
   'api.body': '요청 본문',
   'api.answers': '응답',
+  'api.oneOf': '다음 중 하나:',
   'api.needed': '필수',
   'api.codes': '오류 코드',
   'api.then': '해결 방법',

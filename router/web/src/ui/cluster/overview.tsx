@@ -1,7 +1,7 @@
 /** The console's first tab: health at a glance, traffic, placement, and the busiest shards and streams. */
 import type { VNode } from 'preact';
 import { type Overview, shardHealth } from '../../core/cluster';
-import { t } from '../../i18n';
+import { t, tn } from '../../i18n';
 import { activity, nodes, pending, versions } from '../../state/cluster';
 import { Charts } from './charts';
 import { PlacementMap } from './map';
@@ -33,8 +33,8 @@ function Summary({ overview }: { overview: Overview }): VNode {
       <Tile label={t('cluster.tile.nodes')} value={String(members.length - down)} of={members.length} tone={down > 0 ? 'bad' : ''}
         note={down > 0 ? t('cluster.tile.down', { n: down }) : [...new Set(members.map((node) => node.region))].join(', ')} />
       <Tile label={t('cluster.tile.shards')} value={String(health.length - unavailable)} of={health.length} note={shardNote} tone={unavailable > 0 ? 'bad' : degraded > 0 ? 'warn' : ''} />
-      <Tile label={t('cluster.liveAuctions')} value={live === undefined ? '–' : formatNumber(live)} note={t('cluster.tile.streams', { n: activity.value?.streams.length ?? 0 })} />
-      <Tile label={t('cluster.tile.version')} value={String(versions.value?.cluster_version ?? '–')} note={[...builds].join(', ')} tone={builds.size > 1 ? 'warn' : ''} />
+      <Tile label={t('cluster.liveAuctions')} value={live === undefined ? '–' : formatNumber(live)} note={tn('cluster.tile.streams', activity.value?.streams.length ?? 0)} />
+      <Tile label={t('cluster.tile.version')} value={String(versions.value?.cluster_version ?? '–')} note={builds.size > 0 ? t('cluster.tile.release', { builds: [...builds].join(', ') }) : ''} tone={builds.size > 1 ? 'warn' : ''} />
     </dl>
   );
 }

@@ -38,7 +38,7 @@ function LotState({ lot, me }: { lot: Lot; me: string | undefined }): VNode {
   if (lot.status !== 'closed') return <p><span class="badge live"><span class="live-dot" aria-hidden="true" />{t('show.now')}</span></p>;
   if (lot.outcome !== 'sold') return <p>{t(lot.outcome === 'cancelled' ? 'log.cancelled' : 'room.unsold')}</p>;
   const amount = money(lot.price ?? 0, lot.currency);
-  return lot.winner === me ? <p class="won">{t('log.soldYou', { amount })}</p> : <p>{t('log.sold', { name: personName(lot.winner, me), amount })}</p>;
+  return lot.winner === me ? <p class="won">{t('show.wonFor', { amount })}</p> : <p>{t('log.sold', { name: personName(lot.winner, me), amount })}</p>;
 }
 
 export function UpNext({ lot, isFirst, onOpen }: { lot: Lot; isFirst: boolean; onOpen: () => void }): VNode {

@@ -1,9 +1,10 @@
 /** The staff's tables of all orders and of the audit log, newest first. */
 import type { VNode } from 'preact';
+import { parseAuditAction } from '../../core/audit';
 import { isMember } from '../../core/names';
 import type { OrderDetails } from '../../core/order';
 import { href } from '../../core/routes';
-import { money, t, when } from '../../i18n';
+import { isKey, money, t, when } from '../../i18n';
 import { listDeeds, listNames, listSales } from '../../net/api';
 import { listAllOrders } from '../../net/orders';
 import { isOperator } from '../../net/session';
@@ -65,10 +66,28 @@ export function Orders(): VNode {
   );
 }
 
+function roleName(role: string): string {
+  const key = `staff.role.${role}`;
+  return isKey(key) ? t(key) : role;
+}
+
+function AuditText({ text }: { text: string }): VNode {
+  const parsed = parseAuditAction(text);
+  if (!parsed) return <span lang="en">{text}</span>;
+  const { action, kind, target, roles } = parsed;
+  return (
+    <>
+      <strong>{t(`staff.audit.${action}`)}</strong>{' '}
+      {kind === 'user' ? <UserLink id={target} /> : <a href={`/staff?tab=auctions&q=${target}`}>{target}</a>}
+      {roles && <span class="muted"> → {roles.map(roleName).join(', ') || t('staff.audit.noRoles')}</span>}
+    </>
+  );
+}
+
 export function AuditLog(): VNode {
   const list = usePaged(async (cursor) => {
     const page = await listDeeds(cursor);
-    void findNames(page.items.map((entry) => entry.who), listNames);
+    void findNames(page.items.flatMap((entry) => [entry.who, parseAuditAction(entry.what)?.target ?? entry.who]), listNames);
     return page;
   });
   return (
@@ -79,7 +98,7 @@ export function AuditLog(): VNode {
         {list.items?.map((entry, index) => (
           <li key={index} class="staff-row">
             <div class="staff-row-text">
-              <p><span lang="en">{entry.what}</span>{entry.why && <span class="muted"> ({entry.why})</span>}</p>
+              <p><AuditText text={entry.what} />{entry.why && <span class="muted"> ({entry.why})</span>}</p>
               <p class="hint">{userName(entry.who)} · {when(entry.at_ms)}</p>
             </div>
           </li>

@@ -97,7 +97,7 @@ function Listings({ listings }: { listings: Listing[] }): VNode {
   return (
     <>
       <div class="chips">
-        {FILTERS.map((name) => <button key={name} type="button" class="chip" aria-pressed={filter === name} data-filter={name} onClick={() => setFilter(name)}>{t(`studio.filter.${name}`)} {matching(name).length}</button>)}
+        {FILTERS.map((name) => <button key={name} type="button" class="chip" aria-pressed={filter === name} data-filter={name} onClick={() => setFilter(name)}>{t(`studio.filter.${name}`)}{matching(name).length > 0 && <span class="digits">{matching(name).length}</span>}</button>)}
       </div>
       <ul class="studio-listings" data-testid="listings">{matching(filter).map((listing) => <ListingRow key={listing.auction.id} {...listing} />)}</ul>
     </>

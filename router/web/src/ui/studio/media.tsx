@@ -122,7 +122,7 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
         {canAdd && <AddTile onFiles={(files) => void startUploads(owner, files)} />}
       </ul>
       {errors.map((error) => <p key={error} class="field-error" role="alert">{error}</p>)}
-      {canAdd && <p class="hint">{t('goods.hint')}</p>}
+      {(canAdd || items.length === 0) && <p class="hint">{t(canAdd ? 'goods.hint' : 'goods.none')}</p>}
     </div>
   );
 }
