@@ -36,8 +36,8 @@ pub(crate) struct RateLimits {
     pub(crate) offers: RateLimiter<IpAddr>,
     pub(crate) names: RateLimiter<IpAddr>,
     pub(crate) reads: RateLimiter<IpAddr>,
-    pub(crate) api_tokens: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) reports: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) api_tokens: RateLimiter<IpAddr>,
+    pub(crate) reports: RateLimiter<IpAddr>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
