@@ -290,7 +290,7 @@ impl AppState {
     /// Spawns the tasks that run for the lifetime of the edge. They hold weak references, and end when it is dropped.
     pub(crate) fn spawn_background_tasks(&self) {
         let services = &self.services;
-        let push_interval = Duration::from_millis(services.options.push_poll_ms);
+        let push_interval = Duration::from_millis(services.options.intervals.push_poll_ms);
         tokio::spawn(push::run(Arc::downgrade(&services.push), push_interval));
         if let Some(store) = self.item_media.store.clone() {
             // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
@@ -300,7 +300,7 @@ impl AppState {
         tokio::spawn(supervisor::run(Arc::downgrade(&self.show_supervisor)));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.orders)));
-        let sweep_interval = Duration::from_millis(services.options.address_sweep_ms);
+        let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);
         tokio::spawn(retention::run(Arc::downgrade(&services.orders), sweep_interval));
         if !services.orders.webhooks.config.endpoints.is_empty() {
             let interval = Duration::from_millis(services.orders.webhooks.config.poll_ms);

@@ -72,7 +72,9 @@ pub use auth::api_token::API_SCOPES;
 pub use bid_stats::BidStats;
 pub use edge::Edge;
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
-pub use options::{ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString};
+pub use options::{
+    ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString, TaskIntervals,
+};
 pub use orders::payments;
 pub use redis_state::RedisState;
 pub use room::RoomStats;

@@ -69,14 +69,10 @@ pub struct Options {
     pub operators: Vec<Id>,
     /// Allowed push services: `HOST`, `*.HOST` or a full origin. Empty disables Web Push.
     pub push_services: Vec<String>,
-    /// Polling interval for push notifications. Bids within one interval produce one notification.
-    pub push_poll_ms: u64,
-    /// Retry interval for payouts and refunds.
-    pub settlement_retry_ms: u64,
+    /// Intervals of the background tasks.
+    pub intervals: TaskIntervals,
     /// How long after its checkout an order keeps its address.
     pub address_retention_ms: u64,
-    /// Interval between searches for expired addresses.
-    pub address_sweep_ms: u64,
     /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
     pub push_contact: String,
     /// Lifetime of a registered user's access token.
@@ -198,9 +194,7 @@ impl Options {
         let old = self.previous_token_secrets.iter();
         std::iter::once(&self.token_secret).chain(old).cloned().collect()
     }
-}
 
-impl Options {
     /// How long the home page's list, a snapshot and an item's public media are cached: a second by default.
     pub(crate) fn public_cache_ttl(&self) -> std::time::Duration {
         std::time::Duration::from_millis(self.list_cache_ms.saturating_mul(4))
@@ -221,10 +215,8 @@ impl Default for Options {
             public_url: String::new(),
             operators: Vec::new(),
             push_services: Vec::new(),
-            push_poll_ms: 3_000,
-            settlement_retry_ms: 30_000,
+            intervals: TaskIntervals::default(),
             address_retention_ms: 180 * 86_400_000,
-            address_sweep_ms: 600_000,
             push_contact: String::new(),
             access_token_ttl_ms: 10 * 60_000,
             session_ttl_ms: 30 * 86_400_000,
@@ -278,6 +270,27 @@ impl Default for Options {
             names_per_min: 600,
             reads_per_s: 3_000,
             loopback_unlimited: true,
+        }
+    }
+}
+
+/// Intervals of an edge's background tasks.
+#[derive(Clone, Debug)]
+pub struct TaskIntervals {
+    /// Polling interval for push notifications. Bids within one interval produce one notification.
+    pub push_poll_ms: u64,
+    /// Retry interval for payouts and refunds.
+    pub settlement_retry_ms: u64,
+    /// Interval between searches for expired addresses.
+    pub address_sweep_ms: u64,
+}
+
+impl Default for TaskIntervals {
+    fn default() -> TaskIntervals {
+        TaskIntervals {
+            push_poll_ms: 3_000,
+            settlement_retry_ms: 30_000,
+            address_sweep_ms: 600_000,
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) async fn run(orders: Weak<OrderService>) {
             }
         }
         orders.uncleared.store(waiting, Ordering::Relaxed);
-        let interval = Duration::from_millis(orders.options.settlement_retry_ms);
+        let interval = Duration::from_millis(orders.options.intervals.settlement_retry_ms);
         drop(orders);
         time::sleep(interval).await;
     }

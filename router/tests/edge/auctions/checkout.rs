@@ -284,7 +284,10 @@ async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
 #[tokio::test]
 async fn an_address_is_erased_after_the_retention_period() {
     let often = Options {
-        address_sweep_ms: 10,
+        intervals: router::TaskIntervals {
+            address_sweep_ms: 10,
+            ..Default::default()
+        },
         ..options()
     };
     let shop = Shop::with(often, WebhookConfig::default()).await;

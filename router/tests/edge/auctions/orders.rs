@@ -173,7 +173,10 @@ async fn until(what: &str, is: impl Fn() -> bool) {
 async fn settlement_retries_in_the_background() {
     for (asked, money) in [("settle", Money::PaidOut), ("release", Money::Refunded)] {
         let often = Options {
-            settlement_retry_ms: 10,
+            intervals: router::TaskIntervals {
+                settlement_retry_ms: 10,
+                ..Default::default()
+            },
             ..options()
         };
         let (provider, kit, [seller, _, bob]) = sold(false, often).await;

@@ -89,7 +89,10 @@ async fn setup() -> (TestEdge, Browser) {
     let (origin, received) = service().await;
     let kit = TestEdge::with(Options {
         push_services: vec![origin.clone()],
-        push_poll_ms: 10,
+        intervals: router::TaskIntervals {
+            push_poll_ms: 10,
+            ..Default::default()
+        },
         ..options()
     })
     .await;
