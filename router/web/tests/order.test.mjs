@@ -30,8 +30,8 @@ test('who keeps order in the chat is heard, and what they said holds when a node
   await act.enter(cluster, eve, act.node(cluster, 1), auction, 'Eve');
   await act.enter(cluster, tom, act.node(cluster, 3), auction, 'Tom');
   const all = [seller, eve, tom];
-  // Everybody is counted, wherever they watch: another node leads.
-  await seller.page.waitForFunction(([viewers, came]) => document.querySelector(viewers).dataset.count === '3' && Number(document.querySelector(came)?.textContent) >= 3,
+  // Both shoppers are counted, though another node leads, and the seller is not.
+  await seller.page.waitForFunction(([viewers, came]) => document.querySelector(viewers).dataset.count === '2' && Number(document.querySelector(came)?.textContent) >= 2,
     [b.at('viewers'), b.at('came')]);
   await act.say(tom, 'Which wood is it?');
   await act.say(eve, 'Buy at my shop');

@@ -259,9 +259,9 @@ export class Room extends Channel {
     for (const effect of effects) {
       if (effect.do === 'join') {
         const { do: _, ...from } = effect;
-        // The seller's console keeps every event.
+        // The seller's console keeps every event, and is not counted as a viewer.
         if (this.#host) this.#host.rejoin();
-        else this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' && { mode: 'state' }) });
+        else this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' ? { mode: 'state' } : { background: true }) });
       } else {
         this.#shownCount += 1;
         const leftBefore = this.left();

@@ -38,7 +38,9 @@ export class ShowRoom extends Channel {
     const lot = this.lot.peek();
     const resume = lot && !lot.isOver.peek() && lot.resumePoint();
     this.#isRejoining = true;
-    this.connection.send({ t: 'join', show: this.id, mode: this.hat === 'seller' ? 'events' : 'state', ...(resume && { lot: lot.id, ...resume }) });
+    // The seller's console keeps every event, and is not counted as a viewer.
+    const options = this.hat === 'seller' ? { mode: 'events', background: true } : { mode: 'state' };
+    this.connection.send({ t: 'join', show: this.id, ...options, ...(resume && { lot: lot.id, ...resume }) });
   }
 
   protected override hasPriority(): boolean {
