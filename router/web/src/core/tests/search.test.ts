@@ -5,6 +5,8 @@ const parse = (query: string) => parseSearch(new URLSearchParams(query), 'KRW', 
 
 it.each([
   ['q=+lamp+&state=live', { q: 'lamp', state: 'live' }],
+  ['q=달항ㅇ', { q: '달항' }],
+  ['q=ㅋㅋ', { q: 'ㅋㅋ' }],
   ['min=2만', { currency: 'KRW', min: 20_000 }],
   ['max=12.50&currency=USD', { currency: 'USD', max: 1_250 }],
   ['currency=USD&days=7', { from_ms: 3 * 86_400_000 }],
