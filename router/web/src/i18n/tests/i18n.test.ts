@@ -22,6 +22,12 @@ it('tells the seller to confirm a payment that the buyer only reported', () => {
   expect(ko['order.seller.payment_reported']).toMatch(/구매자가.*알렸어요.*입금을 직접 확인/);
 });
 
+// A guest's token is renewed only while a page is open.
+it.each(['guest.keepOrders', 'guest.browserOnly'] as const)('%s warns that a guest session expires', (key) => {
+  expect(en[key]).toMatch(/a few hours/);
+  expect(ko[key]).toMatch(/몇 시간/);
+});
+
 it.each([
   ['{a}{으로/로}', '14,000원', '14,000원으로'], ['{a}{으로/로}', '카카오', '카카오로'], ['{a}{으로/로}', '구글', '구글로'], ['{a}{으로/로}', 'Google', 'Google로'],
   ['{a}{으로/로}', '$12.50', '$12.50로'], ['{a}{이/가}', '서울', '서울이'], ['‘{a}’{을/를}', '에어포스 1', '‘에어포스 1’을'], ['{a}{은/는}', '민지🌸', '민지🌸는'],
