@@ -25,6 +25,7 @@ const OPTIONAL: Record<string, string[]> = {
   // The rule also sets the prefixed property.
   'css.properties.line-clamp': ['src/styles/'],
   'css.properties.mask-image': ['src/styles/chat.css'],
+  'css.properties.user-select': ['src/styles/base.css'],
   // The selector has a rule of its own, and iPhones use their native player.
   'css.selectors.fullscreen': ['src/styles/room.css'],
   // Touch screens have no cursor.
