@@ -123,7 +123,7 @@ impl BidderPair {
     async fn new(api: &Api, auction: String, n: usize) -> Result<BidderPair> {
         let mut sockets = Vec::with_capacity(2);
         for side in 0..2 {
-            let token = Some(api.guest(&format!("b{n}-{side}"), Role::Bidder).await?.token);
+            let token = Some(api.guest(&format!("b{n}x{side}"), Role::Bidder).await?.token);
             let (nodes, first, seed) = (api.nodes().to_vec(), n, (n * 2 + side) as u64);
             let options = SocketOptions {
                 nodes,

@@ -100,13 +100,20 @@ pub(crate) fn random_name() -> String {
 
 /// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
 /// impersonation by requesting the same name repeatedly.
+///
+/// Guests are not stored, so other viewers read the name from the id. A name with other characters therefore also
+/// appears as hex-encoded UTF-8 before the random part, if it fits.
 fn guest_id(name: &str) -> Option<Id> {
     let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
+    let is_complete = plain == name;
     plain.make_ascii_lowercase();
     if plain.is_empty() {
         plain.push_str("anon");
     }
-    Id::parse(&format!("guest-{plain}-{}", base32(rand::random::<u64>(), 8)))
+    let random = base32(rand::random::<u64>(), 8);
+    let encoded = (!is_complete).then(|| format!("guest-{plain}-{}{random}", hex::encode(name)));
+    let with_full_name = encoded.and_then(|id| Id::parse(&id));
+    with_full_name.or_else(|| Id::parse(&format!("guest-{plain}-{random}")))
 }
 
 #[cfg(test)]
@@ -127,8 +134,9 @@ mod tests {
         let long = "x".repeat(40);
         let table = [
             ("Ann", "guest-ann-"),
-            ("민지", "guest-anon-"),
-            ("a b-c_d!", "guest-abcd-"),
+            ("민지", "guest-anon-ebafbceca780"),
+            ("J.R.", "guest-jr-4a2e522e"),
+            ("가나다라마바사아", "guest-anon-"),
             (&long, "guest-xxxxxxxxxxxxxxxxxxxx-"),
         ];
         for (name, prefix) in table {

@@ -155,7 +155,7 @@ async fn connect_pairs(api: &Api, clients: usize) -> Result<Vec<CyclingPair>> {
     let one = |n: usize| async move {
         let mut sockets = Vec::with_capacity(2);
         for side in 0..2 {
-            let token = Some(api.guest(&format!("f{n}-{side}"), Role::Bidder).await?.token);
+            let token = Some(api.guest(&format!("f{n}x{side}"), Role::Bidder).await?.token);
             let (nodes, seed) = (api.nodes().to_vec(), (n * 2 + side) as u64);
             let options = SocketOptions {
                 nodes,

@@ -1,6 +1,7 @@
 /**
  * Names of people. Ids of guests carry a readable one in plain letters (`guest-mina-x7k2…`, `guest-anon-…` for a name of
- * other letters); the name as its owner writes it comes with chat lines and sessions, and is remembered here.
+ * other letters), and a short name with other characters as hex before the last eight. The name as its owner writes it also comes with
+ * chat lines and sessions, and is remembered here.
  */
 
 const KNOWN_MAX = 2_000;
@@ -41,11 +42,24 @@ export function isValidName(name: string): boolean {
 /** Somebody with an account: the id tells no name, the room does. */
 export const isMember = (id: string) => /^m-[0-9a-f]{32}$/.test(id);
 
+/** The full name in a guest's id, if there is a valid one. */
+function encodedName(id: string): string | undefined {
+  const hex = /^guest-[a-z0-9]+-((?:[0-9a-f]{2})+)[a-z0-9]{8}$/.exec(id)?.[1];
+  const bytes = Uint8Array.from(hex?.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+  const name = new TextDecoder().decode(bytes);
+  return isValidName(name) ? name : undefined;
+}
+
 /** What to call someone, or nothing if all that is known is what kind of person they are. */
 export function displayName(id: string): string | undefined {
   const told = known.get(id);
   if (told !== undefined) return told;
   if (isMember(id)) return undefined;
+  const full = encodedName(id);
+  if (full !== undefined) {
+    claimName(id, full);
+    return full;
+  }
   const name = /^guest-(.+)-[A-Za-z0-9]+$/.exec(id)?.[1];
   if (name === 'anon') return undefined;
   if (name) claimName(id, name);

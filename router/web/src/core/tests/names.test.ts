@@ -8,6 +8,14 @@ describe('guest names', () => {
   it.each(['', '...', '\u3164', 'a\u202eb', 'a\nb', 'x'.repeat(25)])('refuses %j', (name) => {
     expect(isValidName(name)).toBe(false);
   });
+  it.each([
+    ['guest-anon-ebafbceca780x7k2abcd', '민지'],
+    ['guest-jr-4a2e522e23456723', 'J.R.'],
+    // A right-to-left override falls back to the plain letters.
+    ['guest-ab-61e280ae62x7k2abcd', 'Ab'],
+  ])('are read from the id %s', (id, name) => {
+    expect(displayName(id)).toBe(name);
+  });
   it('have a tail only while they are unknown or shared', () => {
     const [first, second] = ['guest-anon-000000a8', 'guest-anon-000000b9'];
     expect(tailIfAmbiguous(first)).toBe('a8');
