@@ -57,7 +57,7 @@ pub struct Options {
     pub token_secret: Secret,
     /// Secrets from before a rotation. They only verify.
     pub previous_token_secrets: Vec<Secret>,
-    /// Lifetime of guest tokens and stream keys.
+    /// Lifetime of guest tokens. Stream keys last as long, up to 12 hours.
     pub token_ttl_ms: u64,
     /// Guests may take the seller's role.
     pub guest_sellers: bool,
@@ -209,7 +209,7 @@ impl Default for Options {
             admin: false,
             token_secret: Secret::random(),
             previous_token_secrets: Vec::new(),
-            token_ttl_ms: 12 * 3_600_000,
+            token_ttl_ms: 30 * 86_400_000,
             guest_sellers: false,
             providers: Vec::new(),
             public_url: String::new(),

@@ -126,6 +126,8 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         push_services: split_list(&config.push_services).map(Into::into).collect(),
         push_contact: config.push_contact.clone(),
         access_token_ttl_ms: config.auth_token_s * 1_000,
+        // A guest's token is their only access to their orders, so it lasts as long as a session.
+        token_ttl_ms: config.auth_session_days * 86_400_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,
         address_retention_ms: config.orders_address_days * 86_400_000,
         sockets_max: limits.sockets as usize,

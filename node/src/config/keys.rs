@@ -149,7 +149,7 @@ keys! {
     auth_oidc_algorithms: String = "auth.oidc_algorithms", "RS256,ES256,EdDSA", "", "Comma-separated ID token signatures accepted from auth.oidc_issuer: RS256, ES256, EdDSA, or HS256 with auth.oidc_secret as the key.";
     auth_oidc_label: String = "auth.oidc_label", "OpenID", "", "Label of the sign-in button for auth.oidc_issuer.";
     auth_token_s: u64 = "auth.token_s", "600", "s", "Lifetime of an account's access token. A sign-out or ban takes effect within this time.";
-    auth_session_days: u64 = "auth.session_days", "30", "days", "Inactivity after which a session expires.";
+    auth_session_days: u64 = "auth.session_days", "30", "days", "Inactivity after which a session expires, and the lifetime of guest tokens.";
     auth_guest_sellers: bool = "auth.guest_sellers", "false", "", "Lets guests sell as well as bid, for demos and clusters without an identity provider.";
     auth_operators: String = "auth.operators", "", "", "Comma-separated ids of accounts with the operator role. The first operator must be listed here.";
     push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains, and fcm.googleapis.com includes jmt17.google.com. Empty: push notifications are disabled.";

@@ -219,11 +219,6 @@ impl Tokens {
         Some((token, user))
     }
 
-    /// The expiry of a token issued now with the default lifetime.
-    fn end_ms(&self) -> u64 {
-        wall_ms() + self.ttl_ms
-    }
-
     fn sign(&self, user: &User, audience: &str, auction: Option<&AuctionId>) -> Option<String> {
         let claims = Claims {
             iss: AUDIENCE.into(),

@@ -4,16 +4,19 @@
 //! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
 
 use super::{TokenError, Tokens, User};
+use crate::util::time::wall_ms;
 use auction::{AuctionId, Id, Rights};
 
 pub(super) const AUDIENCE: &str = "rushroom-publish";
+/// A key is pasted into an encoder's settings, where it may leak.
+const MAX_LIFETIME_MS: u64 = 12 * 3_600_000;
 
 impl Tokens {
     /// Issues a stream key and returns it with its expiry in Unix milliseconds. `None` only if signing fails.
     pub(crate) fn mint_stream_key(&self, seller: &User, auction: &AuctionId) -> Option<(String, u64)> {
         let publisher = User {
             rights: Rights::SELLER,
-            expires_at_ms: self.end_ms(),
+            expires_at_ms: wall_ms() + self.ttl_ms.min(MAX_LIFETIME_MS),
             ..seller.clone()
         };
         let token = self.sign(&publisher, AUDIENCE, Some(auction))?;
@@ -42,6 +45,16 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::options::{Options, Secret};
+
+    #[test]
+    fn a_guest_token_outlasts_the_payment_window_and_a_stream_key_does_not() {
+        let tokens = Tokens::new(&Options::default());
+        let id = |text| Id::parse(text).unwrap();
+        let (_, guest) = tokens.mint(&id("ann"), "Ann", Rights::SELLER).unwrap();
+        let (_, key_expiry_ms) = tokens.mint_stream_key(&guest, &id("tea")).unwrap();
+        assert!(guest.expires_at_ms > wall_ms() + 29 * 86_400_000);
+        assert!(key_expiry_ms <= wall_ms() + 12 * 3_600_000);
+    }
 
     #[test]
     fn a_stream_key_only_publishes_to_its_auction() {

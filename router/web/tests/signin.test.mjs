@@ -146,10 +146,10 @@ test('a guest gets the next token in time, and stays the same guest', { timeout:
   await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/studio`);
   await b.signIn(page, 'seller', 'Sora');
   const me = await whoami(page);
-  // Seven of the token's twelve hours are over.
+  // Sixteen of the token's thirty days are over.
   const first = await page.evaluate(() => {
     const held = JSON.parse(localStorage.getItem('rushroom.session.seller'));
-    localStorage.setItem('rushroom.session.seller', JSON.stringify({ ...held, expires_at_ms: held.expires_at_ms - 7 * 3_600_000 }));
+    localStorage.setItem('rushroom.session.seller', JSON.stringify({ ...held, expires_at_ms: held.expires_at_ms - 16 * 86_400_000 }));
     return held.token;
   });
   await page.reload();

@@ -24,8 +24,8 @@ it('tells the seller to confirm a payment that the buyer only reported', () => {
 
 // A guest's token is renewed only while a page is open.
 it.each(['guest.keepOrders', 'guest.browserOnly'] as const)('%s warns that a guest session expires', (key) => {
-  expect(en[key]).toMatch(/a few hours/);
-  expect(ko[key]).toMatch(/몇 시간/);
+  expect(en[key]).toMatch(/limited time|expires/);
+  expect(ko[key]).toMatch(/일정 기간/);
 });
 
 it.each([
