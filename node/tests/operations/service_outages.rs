@@ -52,7 +52,6 @@ async fn bidding_continues_while_optional_services_hang_or_crash() {
         (&s3.0, "the item media store is unavailable"),
         (&oidc.0, "new logins fail"),
         (&redis, "redis is unavailable"),
-        // Only the shard's leader notices, when it has something to archive.
         (&cassandra, "the archive is unavailable"),
     ];
     let mut price = 1_000;

@@ -255,20 +255,18 @@ impl Archive {
         ))
     }
 
-    /// Probes the archive forever to clear a stale warning. The caller that saw the failure may never retry, for
-    /// example a search or a former leader.
+    /// Probes the archive forever. This clears a stale warning, because the caller that saw the failure may never
+    /// retry. It also detects a database outage while there is nothing to archive.
     pub async fn probe_health(self) {
         loop {
             sleep(PROBE_AFTER).await;
-            let is_stale = self
-                .last_failure
-                .lock()
-                .as_ref()
-                .is_some_and(|(_, at)| at.elapsed() >= PROBE_AFTER);
-            if is_stale {
-                // This read bypasses all caches, and records its result.
-                let _ = self.checkpoint(0).await;
-            }
+            let failure_age = self.last_failure.lock().as_ref().map(|(_, at)| at.elapsed());
+            // Reading a checkpoint bypasses all caches.
+            let _ = match failure_age {
+                Some(age) if age >= PROBE_AFTER => self.checkpoint(0).await,
+                None if self.shared => self.track_read(self.store.checkpoint(0).await),
+                _ => continue,
+            };
         }
     }
 

@@ -1,7 +1,7 @@
 //! Periodically probes the item media store and the identity providers.
 //!
 //! The edge uses them only occasionally, so a probe lets operators see an outage before users do. Redis and the archive
-//! are in constant use and report their own failures. The results only produce warnings and never block a request.
+//! report their own failures. The results only produce warnings and never block a request.
 
 use crate::auth::login::{LoginError, ProviderEntry};
 use parking_lot::Mutex;
