@@ -151,7 +151,7 @@ class Upgrade(StoredDataCase):
 
             cluster.kill()
             cluster.start()
-            lots = [(lot["auction"], lot["status"], lot["price"]) for lot in buyer.get(show)["lots"]]
+            lots = [(lot["auction"], lot["status"], lot.get("price")) for lot in buyer.get(show)["lots"]]
             self.assertEqual(lots, [("new", "closed", BUY_NOW), ("log-draft", "live", None)])
             order = buyer.get("orders/new")
             self.assertEqual((order["status"], order["address"]), ("paid", ADDRESS))
