@@ -106,6 +106,7 @@ impl ChatAdapter {
         let posted = self.registry.post(auction, epoch, line, &SenderRules::default());
         let posted = posted.map_err(|refusal| match refusal {
             ChatError::Rate => Reason::Rate,
+            ChatError::DupBody => Reason::DupBody,
             _ => Reason::Invalid,
         })?;
         self.archive_message(auction, &posted);
