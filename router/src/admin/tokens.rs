@@ -24,7 +24,10 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use utoipa::ToSchema;
+use utoipa::{
+    ToSchema,
+    openapi::{ArrayBuilder, ObjectBuilder, Type},
+};
 
 const TOKENS_MAX: u64 = 500;
 /// Ten years.
@@ -40,9 +43,17 @@ pub struct NewApiToken {
     #[schema(pattern = "^[A-Za-z0-9_-]{1,48}$")]
     pub name: String,
     /// At least one scope, such as `cluster:read`.
+    #[schema(schema_with = scopes_schema)]
     pub scopes: Vec<String>,
     /// The lifetime in seconds, at most ten years. By default the token does not expire.
+    #[schema(minimum = 1, maximum = 315_360_000)]
     pub expires_in_s: Option<u64>,
+}
+
+fn scopes_schema() -> ArrayBuilder {
+    let scope = ObjectBuilder::new().schema_type(Type::String);
+    let scope = scope.enum_values(Some(API_SCOPES.map(|(name, _)| name)));
+    ArrayBuilder::new().items(scope).min_items(Some(1))
 }
 
 /// An API token, without its secret.

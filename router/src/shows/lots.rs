@@ -23,7 +23,10 @@ use axum::{
 use marketplace::account::Relations;
 use serde::{Deserialize, Deserializer};
 use std::sync::Arc;
-use utoipa::ToSchema;
+use utoipa::{
+    ToSchema,
+    openapi::{ArrayBuilder, ObjectBuilder, Type},
+};
 
 type ShowResponse = Result<axum::Json<api::Show>, Problem>;
 
@@ -89,8 +92,16 @@ pub(crate) async fn add(
 /// A new order of the queue.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct LotOrder {
-    /// These lots move to the front in this order, and the others follow. Started lots are ignored.
+    #[schema(schema_with = order_schema)]
     order: Vec<String>,
+}
+
+fn order_schema() -> ArrayBuilder {
+    let id = ObjectBuilder::new()
+        .schema_type(Type::String)
+        .pattern(Some("^[A-Za-z0-9_-]{1,64}$"));
+    let description = "These lots move to the front in this order, and the others follow. Started lots are ignored.";
+    ArrayBuilder::new().items(id).description(Some(description))
 }
 
 /// Reorder a show's queue.
