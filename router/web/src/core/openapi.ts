@@ -3810,8 +3810,10 @@ export interface components {
             expires_in_s?: number | null;
             /** @description A unique name. The audit log shows the token as `token-NAME`. */
             name: string;
-            /** @description At least one scope, such as `cluster:read`. */
-            scopes: string[];
+            scopes: [
+                "cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid",
+                ...("cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid")[]
+            ];
         };
         /** @description An auction's definition. */
         NewAuction: {
