@@ -23,10 +23,13 @@ URL = os.environ.get("RUSHROOM_URL", "")
 HOUR_MS = 3_600_000
 PRICE = 1_000
 SOLD_AT = 5_000
+ADDRESS = {"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Teheran-ro"}
 
 # What no case can be answered well, and why.
 NEVER = {
     "POST /api/v1/admin/nodes/{id}/stop": "it would end the node that is asked",
+    "POST /api/v1/admin/nodes": "only the demo starts nodes (router/web/tests/cluster.test.mjs)",
+    "POST /api/v1/admin/nodes/{id}/start": "only the demo starts nodes",
     "POST /api/v1/admin/shards/{id}/leader": "one node has nobody to hand over to",
     "POST /api/v1/admin/shards/{id}/restore": "needs a shard that was lost (node/tests/recovery/backup.rs)",
     "POST /api/v1/admin/shards/{id}/unsafe-recover": "needs a shard that lost its majority (node/tests/recovery/unsafe_recovery.rs)",
@@ -184,6 +187,36 @@ def linked(house):
     return {"id": ways[0]["id"]}
 
 
+def queued(house: House) -> dict[str, str]:
+    """A show with one waiting lot."""
+    show = house.ask(house.me, "POST", "/api/v1/shows", {"title": "Tea"})["id"]
+    lot = house.lot(live=False)
+    house.ask(house.me, "POST", f"/api/v1/shows/{show}/lots", {"auction": lot})
+    return {"id": show, "lot": lot, "who": house.erin}
+
+
+def skipped(house: House) -> dict[str, str]:
+    """A show with one skipped lot."""
+    path = queued(house)
+    house.ask(house.me, "POST", "/api/v1/shows/{id}/lots/{lot}/skip".format(**path))
+    return path
+
+
+def unsold(house: House) -> dict[str, str]:
+    """A show whose only lot closed without a sale."""
+    path = queued(house)
+    house.ask(house.me, "POST", f"/api/v1/shows/{path['id']}/next", {})
+    house.ask(house.me, "POST", f"/api/v1/auctions/{path['lot']}/cancel", {"reason": "withdrawn"})
+    return path
+
+
+def reported(house: House) -> dict[str, str]:
+    """An open case in the report queue."""
+    lot = house.lot(house.guest)
+    house.send(house.bobs, "POST", "/api/v1/reports", json={"kind": "auction", "id": lot, "reason": "spam"})
+    return {"case": house.ask(house.me, "GET", "/api/v1/admin/reports")["items"][0]["id"]}
+
+
 # By operation: path parameters that fit it.
 FITTING = {
     "PUT /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
@@ -199,9 +232,19 @@ FITTING = {
     "POST /api/v1/auctions/{id}/order": sale,
     "GET /api/v1/orders/{id}": sale,
     "GET /api/v1/orders/{id}/quote": sale,
-    "PUT /api/v1/orders/{id}/checkout": sale,
+    "PUT /api/v1/orders/{id}/checkout": lambda house: {"id": house.sold(house.bobs, house.me)},
     "POST /api/v1/orders/{id}/actions": sale,
     "POST /api/v1/admin/orders/{id}/mark-paid": sale,
+    "GET /api/v1/auctions/{id}/show": lambda house: {"id": queued(house)["lot"]},
+    "POST /api/v1/shows/{id}/lots": queued,
+    "PUT /api/v1/shows/{id}/lots": queued,
+    "DELETE /api/v1/shows/{id}/lots/{lot}": queued,
+    "POST /api/v1/shows/{id}/lots/{lot}/skip": queued,
+    "POST /api/v1/shows/{id}/lots/{lot}/requeue": skipped,
+    "POST /api/v1/shows/{id}/lots/{lot}/relist": unsold,
+    "POST /api/v1/shows/{id}/next": queued,
+    "PUT /api/v1/shows/{id}/bidders/{who}": queued,
+    "POST /api/v1/admin/reports/{case}/resolve": reported,
     "POST /api/v1/auctions/{id}/media": lambda house: {"id": house.lot(live=False)},
     "DELETE /api/v1/auctions/{id}/media/{media}": lambda house: house.good(),
     "GET /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
@@ -230,10 +273,13 @@ BODIES = {
     "POST /api/v1/auth/refresh": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/auth/sign-out": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/me/identities": proof,
+    "POST /api/v1/shows/{id}/lots": lambda house: {"auction": house.lot(live=False)},
 }
 # What the first sound case says, where made-up ones are answered well by luck only.
 FIRST = {
     "GET /auth/{provider}": ("query", {"back": "/"}),
+    "PUT /api/v1/orders/{id}/checkout": ("body", {"address": ADDRESS}),
+    "POST /api/v1/shows/{id}/next": ("body", {}),
     "POST /api/v1/admin/changes": ("body", {"change": {"kind": "weight", "node": 1, "weight": 2}, "dry_run": True}),
 }
 
