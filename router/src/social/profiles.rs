@@ -135,9 +135,6 @@ pub(crate) struct SiteLinks {
     privacy_url: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     contact_url: Option<String>,
-    /// The operator console, if it is open to everyone, as in `rushroom demo`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    console_url: Option<String>,
 }
 
 /// Get the links to the site's terms, privacy policy and contact.
@@ -148,6 +145,5 @@ pub(crate) async fn site(State(state): State<Arc<Social>>) -> axum::Json<SiteLin
         terms_url: link(&state.options.urls.terms),
         privacy_url: link(&state.options.urls.privacy),
         contact_url: link(&state.options.urls.contact),
-        console_url: state.options.demo.then(|| "/cluster".to_owned()),
     })
 }

@@ -206,11 +206,3 @@ async fn only_its_owner_sees_a_max_bid_and_only_while_it_leads() {
     assert_eq!(standing(&ann).await, json!(["outbid", null]));
     assert_eq!(standing(&eve).await, json!(["leading", null]));
 }
-
-#[tokio::test]
-async fn only_the_demo_links_to_its_console() {
-    for (demo, links) in [(true, json!({"console_url": "/cluster"})), (false, json!({}))] {
-        let kit = TestEdge::with(Options { demo, ..options() }).await;
-        assert_eq!(kit.get("/api/v1/site").await.1, links);
-    }
-}

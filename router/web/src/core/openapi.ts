@@ -4909,8 +4909,6 @@ export interface components {
         Silenced: components["schemas"]["MutedUser"];
         /** @description The links that the operator has configured. */
         SiteLinks: {
-            /** @description The operator console, if it is open to everyone, as in `rushroom demo`. */
-            console_url?: string | null;
             contact_url?: string | null;
             privacy_url?: string | null;
             terms_url?: string | null;

@@ -25,7 +25,6 @@ export function Footer(): VNode {
             return url && <a key={name} href={url} target="_blank" rel="noopener" data-site={name}>{t(`footer.${name}`)}</a>;
           })}
           <a href="/developers">{t('api.title')}</a>
-          {links.console_url && <a href={links.console_url} data-site="console">{t('nav.cluster')}</a>}
         </nav>
         <LanguageSwitch class="langs" />
       </div>
