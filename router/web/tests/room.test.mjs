@@ -100,7 +100,7 @@ test('a max bid placed by keyboard shows in a second tab and after a reload, unt
   assert.equal(await ann.page.locator(`${b.at('maximum')}, .accepted`).count(), 0);
   await ann.page.reload();
   await standing(ann.page, 'outbid');
-  await b.press(ann.page, `${b.at('bid-now')}[data-state=ready]`);
+  await b.press(ann.page, `${b.at('bid-now')}[aria-disabled=false]`);
   await standing(ann.page, 'leading');
   await standing(bob.page, 'outbid');
   assert.equal(await ann.page.locator(b.at('maximum')).count(), 0, 'the beaten max bid does not come back');
