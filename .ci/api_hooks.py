@@ -210,6 +210,13 @@ def unsold(house: House) -> dict[str, str]:
     return path
 
 
+def api_token(house: House) -> dict[str, str]:
+    """A token to revoke."""
+    name = f"script{next(house.turns)}"
+    house.ask(house.me, "POST", "/api/v1/admin/tokens", {"name": name, "scopes": ["cluster:read"]})
+    return {"id": name}
+
+
 def reported(house: House) -> dict[str, str]:
     """An open case in the report queue."""
     lot = house.lot(house.guest)
@@ -245,6 +252,8 @@ FITTING = {
     "POST /api/v1/shows/{id}/next": queued,
     "PUT /api/v1/shows/{id}/bidders/{who}": queued,
     "POST /api/v1/admin/reports/{case}/resolve": reported,
+    "PUT /api/v1/me/following/{id}": lambda house: {"id": house.needed[0]},
+    "DELETE /api/v1/admin/tokens/{id}": api_token,
     "POST /api/v1/auctions/{id}/media": lambda house: {"id": house.lot(live=False)},
     "DELETE /api/v1/auctions/{id}/media/{media}": lambda house: house.good(),
     "GET /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
