@@ -45,7 +45,8 @@ export const isMember = (id: string) => /^m-[0-9a-f]{32}$/.test(id);
 /** The full name in a guest's id, if there is a valid one. */
 function encodedName(id: string): string | undefined {
   const hex = /^guest-[a-z0-9]+-((?:[0-9a-f]{2})+)[a-z0-9]{8}$/.exec(id)?.[1];
-  const bytes = Uint8Array.from(hex?.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+  if (hex === undefined) return undefined;
+  const bytes = Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
   const name = new TextDecoder().decode(bytes);
   return isValidName(name) ? name : undefined;
 }
