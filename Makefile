@@ -40,11 +40,11 @@ demo-build: ## rushroom alone, in the profile that compiles fastest
 build: ## the two binaries, optimised
 	$(CARGO) build --release --locked -p node -p chaos $(own)
 
-dist: ## a stripped tarball and a Debian package in out/dist (ARGS go to cargo)
-	$(CARGO) build --profile dist --locked -p node $(own)
+# Packages the binary that the full suite tests and the benchmarks measure.
+dist: build ## a stripped tarball and a Debian package in out/dist
 	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
 	rm -rf out/dist
-	node/deploy/package $(TARGET)/dist/rushroom out/dist
+	node/deploy/package $(TARGET)/release/rushroom out/dist
 
 lint: ## what CI's first stage says
 	.ci/stages lint $(ARGS)

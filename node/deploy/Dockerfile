@@ -16,8 +16,8 @@ COPY --from=web /web/dist /web
 ARG COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     if [ -n "$COMMIT" ]; then echo "$COMMIT" > node/COMMIT; fi \
-    && RUSHROOM_WEB_DIST=/web cargo build --locked --profile dist -p node \
-    && strip -o /rushroom target/dist/rushroom
+    && RUSHROOM_WEB_DIST=/web cargo build --locked --release -p node \
+    && strip -o /rushroom target/release/rushroom
 
 FROM debian:bookworm-slim
 RUN apt-get update \
