@@ -17,7 +17,7 @@ use marketplace::{
     topic::Topic,
 };
 use placement::{NodeId, ShardId};
-use raft_store::{Host, ReadConsistency, ReadError};
+use raft_store::{Host, ReadConsistency, ReadError, codec::EncodedCommand};
 use router::ports::{Freshness, PortError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,11 +50,11 @@ fn port_error(error: ReadError) -> PortError {
 
 #[async_trait]
 impl ShardBackend for HostBackend {
-    async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply {
+    async fn submit(&self, shard: ShardId, epoch: u64, command: EncodedCommand) -> Reply {
         self.0.submit(shard, epoch, command).await
     }
 
-    fn send(self: Arc<Self>, shard: ShardId, epoch: u64, command: Command, reply_to: ReplyTo) {
+    fn send(self: Arc<Self>, shard: ShardId, epoch: u64, command: EncodedCommand, reply_to: ReplyTo) {
         self.0.send(shard, epoch, command, reply_to);
     }
 

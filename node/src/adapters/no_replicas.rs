@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Reply, Verdict};
 use futures_util::stream::BoxStream;
 use placement::ShardId;
+use raft_store::codec::EncodedCommand;
 use router::ports::{Freshness, PortError};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -17,7 +18,7 @@ fn not_here<T>() -> Result<T, PortError> {
 
 #[async_trait]
 impl ShardBackend for NoReplicas {
-    async fn submit(&self, _: ShardId, _: u64, _: Command) -> Reply {
+    async fn submit(&self, _: ShardId, _: u64, _: EncodedCommand) -> Reply {
         Reply::NotLeader { hint: None, term: 0 }
     }
 

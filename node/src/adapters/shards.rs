@@ -4,6 +4,7 @@ use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, Standing, Verdict};
+use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
@@ -13,9 +14,10 @@ use marketplace::{
     topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId};
+use raft_store::codec::{EncodedCommand, ProtoCodec as _};
 use router::ports::{
-    Accounts, AuctionHead, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, Records, ShardClocks,
-    Subscribed,
+    Accounts, AuctionHead, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, OutgoingCommand, PortError, Records,
+    ShardClocks, Subscribed,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -61,23 +63,31 @@ impl Auctions for ShardAdapter {
         self.peers.get(node)?.standing(shard, auction, bidder).await
     }
 
-    async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply {
+    fn encode(&self, command: &Command) -> Bytes {
+        command.to_bytes()
+    }
+
+    async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: OutgoingCommand) -> Reply {
+        let (command, bytes) = command.into_parts();
         if node == self.me {
+            let command = EncodedCommand::from_parts(command, bytes);
             return self.local.submit(shard, epoch, command).await;
         }
         self.local.wake(shard);
         match self.peers.get(node) {
-            Ok(peer) => peer.submit(shard, epoch, &command).await,
+            Ok(peer) => peer.submit(shard, epoch, bytes).await,
             Err(_) => Reply::Unknown,
         }
     }
 
-    fn send(self: Arc<Self>, node: NodeId, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
+    fn send(self: Arc<Self>, node: NodeId, shard: ShardId, epoch: u64, command: OutgoingCommand, reply_to: ReplyTo) {
+        let (command, bytes) = command.into_parts();
         if node == self.me {
-            self.local.clone().send(shard, epoch, command.clone(), reply_to);
+            let command = EncodedCommand::from_parts(command, bytes);
+            self.local.clone().send(shard, epoch, command, reply_to);
         } else {
             self.local.wake(shard);
-            self.peers.send(node, shard, epoch, command, reply_to);
+            self.peers.send(node, shard, epoch, bytes, reply_to);
         }
     }
 

@@ -18,6 +18,7 @@ use marketplace::{
 };
 use placement::ShardId;
 use proto::cluster::v1::StatusReply;
+use raft_store::codec::EncodedCommand;
 use router::{
     ports::{ChatCommand, ChatMessage, Freshness, PortError},
     presence::{PresenceReport, RemotePresence},
@@ -48,9 +49,9 @@ pub(crate) struct ClockReading {
 #[async_trait]
 pub(crate) trait ShardBackend: Send + Sync + 'static {
     /// Submits a command to the local replica.
-    async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply;
+    async fn submit(&self, shard: ShardId, epoch: u64, command: EncodedCommand) -> Reply;
     /// Like `submit`, but delivers the reply to an address. The default spawns a task.
-    fn send(self: Arc<Self>, shard: ShardId, epoch: u64, command: Command, reply_to: ReplyTo) {
+    fn send(self: Arc<Self>, shard: ShardId, epoch: u64, command: EncodedCommand, reply_to: ReplyTo) {
         tokio::spawn(async move { reply_to.send(self.submit(shard, epoch, command).await) });
     }
     /// The command's verdict, if the local replica can determine it without the leader.

@@ -5,7 +5,8 @@ use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
 use crate::metrics;
 use archive::{Cursor, ListEntry, Record};
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Standing};
+use auction::{AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, Reply, Standing};
+use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{
     account::{AccountCommand, AccountOp, AccountResult},
@@ -120,8 +121,8 @@ impl PeerClient {
         PortError::Unreachable(self.node.0)
     }
 
-    /// Forwards a command. Returns `Unknown` if no reply arrives within the deadline.
-    pub(crate) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
+    /// Forwards an encoded command. Returns `Unknown` if no reply arrives within the deadline.
+    pub(crate) async fn submit(&self, shard: ShardId, epoch: u64, command: Bytes) -> Reply {
         let response = self.commands.submit(shard, epoch, command);
         tokio::time::timeout(self.limits.deadline, response)
             .await

@@ -5,17 +5,20 @@
 //! but keeps reading, because an unread command has no timestamp yet.
 
 use super::{backend::ShardBackend, convert, edge_census::CensusEntry, trace};
-use auction::{Command, Reply, ReplySink, ReplyTo};
+use auction::{Reply, ReplySink, ReplyTo};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1 as pb;
-use raft_store::codec::ProtoCodec as _;
+use raft_store::codec::EncodedCommand;
 use std::{sync::Arc, time::Instant};
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
 
 /// Maximum replies per message.
 const BATCH_MAX: usize = 256;
+/// Maximum size of a batch whose commands may remain slices of the request. A full batch of bids is well below it.
+const SHARED_BYTES_MAX: usize = 64 << 10;
 
 /// Replies that are ready to be sent, with their correlation ids.
 #[derive(Default)]
@@ -50,10 +53,11 @@ pub(super) async fn serve(
     while is_open || in_flight > 0 {
         tokio::select! {
             batch = batches.message(), if is_open => {
-                let Some(batch) = batch? else {
+                let Some(mut batch) = batch? else {
                     is_open = false;
                     continue;
                 };
+                unshare_if_large(&mut batch);
                 let now = Instant::now();
                 for frame in batch.commands {
                     if census.renew(ShardId(frame.shard), now) {
@@ -92,21 +96,30 @@ fn encode(replies: &[(u64, Reply)]) -> pb::ReplyBatch {
     }
 }
 
+/// Copies the commands out of a large request, because one queued slice would keep the whole buffer allocated.
+pub(super) fn unshare_if_large(batch: &mut pb::CommandBatch) {
+    if batch.commands.iter().map(|frame| frame.command.len()).sum::<usize>() > SHARED_BYTES_MAX {
+        for frame in &mut batch.commands {
+            frame.command = Bytes::copy_from_slice(&frame.command);
+        }
+    }
+}
+
 fn submit(local: Arc<dyn ShardBackend>, frame: pb::CommandFrame, reply_to: ReplyTo) {
     let (shard, epoch) = (ShardId(frame.shard), frame.epoch);
-    match frame.command.map(Command::from_proto) {
-        Some(Ok(command)) if frame.traceparent.is_empty() => local.send(shard, epoch, command, reply_to),
-        Some(Ok(command)) => {
+    match EncodedCommand::decode(frame.command) {
+        Ok(command) if frame.traceparent.is_empty() => local.send(shard, epoch, command, reply_to),
+        Ok(command) => {
+            let auction = &command.command().auction;
             // The span stays open as long as its child, which the proposer holds until the reply.
-            let span = tracing::info_span!("leader.command", shard = shard.0, auction = %command.auction);
+            let span = tracing::info_span!("leader.command", shard = shard.0, %auction);
             trace::set_parent(&span, &frame.traceparent);
             span.in_scope(|| local.send(shard, epoch, command, reply_to));
         }
         // The command was definitely not applied. Only a newer peer can have sent it, and it may try another node.
-        Some(Err(error)) => {
+        Err(error) => {
             tracing::error!(%error, "received a malformed command from a peer");
             reply_to.send(Reply::NotExecuted);
         }
-        None => reply_to.send(Reply::NotExecuted),
     }
 }

@@ -16,11 +16,11 @@
 
 use super::{GrpcLimits, convert, trace};
 use crate::metrics;
-use auction::{Command, Reply, ReplySink, ReplyTo};
+use auction::{Reply, ReplySink, ReplyTo};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1::{CommandBatch, CommandFrame, ReplyBatch, shards_client::ShardsClient};
-use raft_store::codec::ProtoCodec as _;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -72,20 +72,20 @@ impl CommandStream {
     }
 
     /// Sends a command and waits for the reply, without a timeout.
-    pub(super) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
+    pub(super) async fn submit(&self, shard: ShardId, epoch: u64, command: Bytes) -> Reply {
         let (caller, reply) = oneshot::channel();
         let sink = Arc::new(AwaitedReply(Mutex::new(Some(caller))));
         self.send(shard, epoch, command, ReplyTo::new(sink, 0));
         reply.await.unwrap_or(Reply::Unknown)
     }
 
-    /// Queues a command for the next batch.
-    pub(super) fn send(&self, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
+    /// Queues an encoded command for the next batch.
+    pub(super) fn send(&self, shard: ShardId, epoch: u64, command: Bytes, reply_to: ReplyTo) {
         let frame = CommandFrame {
             correlation: 0,
             shard: shard.0,
             epoch,
-            command: Some(command.to_proto()),
+            command,
             traceparent: trace::current(),
         };
         match self.queue.try_send(PendingCommand { frame, reply_to }) {

@@ -4,7 +4,8 @@
 //! has no clock to read and is alive while the roster lists it, so it gets a client only on demand and is never pinged.
 
 use super::{ClockEstimates, GrpcLimits, PeerClient};
-use auction::{Command, Reply, ReplyTo};
+use auction::{Reply, ReplyTo};
+use bytes::Bytes;
 use parking_lot::RwLock;
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 use raft_store::Connector;
@@ -122,8 +123,8 @@ impl PeerPool {
         existing().or_else(created).ok_or(PortError::Unreachable(node.0))
     }
 
-    /// Forwards a command to `node`, without a timeout.
-    pub(crate) fn send(&self, node: NodeId, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
+    /// Forwards an encoded command to `node`, without a timeout.
+    pub(crate) fn send(&self, node: NodeId, shard: ShardId, epoch: u64, command: Bytes, reply_to: ReplyTo) {
         // This runs for every bid, so avoid cloning the whole client.
         let existing = self.peers.read().get(&node).map(|peer| peer.client.commands.clone());
         match existing.or_else(|| self.get(node).ok().map(|client| client.commands)) {

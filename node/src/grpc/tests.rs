@@ -9,11 +9,14 @@ use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
     Reply, Rights, ShardTime, Verdict,
 };
+use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind};
 use marketplace::topic::Topic;
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::shard::v1::shards_server::ShardsServer;
+use proto::shard::v1::{CommandBatch, CommandFrame};
+use raft_store::codec::{EncodedCommand, ProtoCodec as _};
 use router::ports::{Freshness, PortError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -79,8 +82,8 @@ impl ShardBackend for ScriptedBackend {
 
     fn wake(&self, _: ShardId) {}
 
-    async fn submit(&self, _shard: ShardId, epoch: u64, command: Command) -> Reply {
-        match command.auction.as_str() {
+    async fn submit(&self, _shard: ShardId, epoch: u64, command: EncodedCommand) -> Reply {
+        match command.command().auction.as_str() {
             "ok" => Reply::Verdict(verdict(Ok(()))),
             "low" => Reply::Verdict(verdict(Err(Reason::Low))),
             "leader" => Reply::NotLeader { hint: Some(3), term: 9 },
@@ -289,7 +292,7 @@ impl Pair {
         self.peers
             .get(OTHER)
             .unwrap()
-            .submit(ShardId(1), 5, &command(auction))
+            .submit(ShardId(1), 5, command(auction).to_bytes())
             .await
     }
 }
@@ -308,6 +311,32 @@ async fn every_reply_variant_round_trips() {
     ];
     for (auction, expect) in table {
         assert_eq!(pair.submit(auction).await, expect, "{auction}");
+    }
+}
+
+#[tokio::test]
+async fn a_malformed_command_is_not_executed_and_the_stream_continues() {
+    let pair = pair(64).await;
+    let peer = pair.peers.get(OTHER).unwrap();
+    for malformed in [Bytes::new(), command("ok").to_bytes().slice(..5)] {
+        assert_eq!(peer.submit(ShardId(1), 5, malformed).await, Reply::NotExecuted);
+    }
+    assert!(matches!(pair.submit("ok").await, Reply::Verdict(_)));
+}
+
+#[test]
+fn commands_share_a_small_request_and_release_a_large_one() {
+    for (len, is_released) in [(1 << 10, false), (1 << 20, true)] {
+        let request = Bytes::from(vec![7; len]);
+        let frame = |command| CommandFrame {
+            command,
+            ..CommandFrame::default()
+        };
+        let commands = vec![frame(request.slice(..50)), frame(request.slice(50..))];
+        let mut batch = CommandBatch { commands };
+        super::command_server::unshare_if_large(&mut batch);
+        assert_eq!(request.is_unique(), is_released, "{len} bytes");
+        assert_eq!(batch.commands[0].command, request[..50]);
     }
 }
 
@@ -336,8 +365,7 @@ async fn a_broken_stream_leaves_outcomes_unknown() {
     let mut pair = pair(64).await;
     assert!(matches!(pair.submit("ok").await, Reply::Verdict(_)));
     let peer = pair.peers.get(OTHER).unwrap();
-    let slow = command("slow");
-    let slow = peer.submit(ShardId(1), 5, &slow);
+    let slow = peer.submit(ShardId(1), 5, command("slow").to_bytes());
     tokio::pin!(slow);
     assert!(futures_util::poll!(&mut slow).is_pending());
     pair.kill_server();

@@ -17,7 +17,7 @@ use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Phase,
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
-use router::ports::{Auctions as _, ShardClocks as _};
+use router::ports::{Auctions as _, OutgoingCommand, ShardClocks as _};
 use sfu::{Media, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -94,6 +94,7 @@ impl StreamReporter {
 
     /// Retries until the command gets a verdict. Tries the leader hint, the known leader, or else each replica in turn.
     async fn submit_with_retries(&self, command: &Command) -> Result<(), auction::Reason> {
+        let outgoing = OutgoingCommand::new(&self.shards, command.clone());
         let mut hint = None;
         for attempt in 0_usize.. {
             let map = self.map.borrow().clone();
@@ -108,7 +109,7 @@ impl StreamReporter {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             };
-            match self.shards.submit(node, shard, map.epoch, command.clone()).await {
+            match self.shards.submit(node, shard, map.epoch, outgoing.clone()).await {
                 Reply::Verdict(verdict) => return verdict.outcome,
                 Reply::NotLeader { hint: Some(leader), .. } => hint = Some(NodeId(leader)),
                 _ => {}

@@ -1,6 +1,6 @@
 //! Protobuf encoding of auction commands and definitions.
 
-use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_id, required};
+use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_id, required, splice};
 use auction::{
     Action, Actor, ApprovalStatus, Command, Currency, Definition, Id, ProxyBid, Reserve, Rights, ShardTime, Terms,
     TimeRule,
@@ -39,9 +39,13 @@ impl ProtoCodec for Command {
             action: action_from_proto(required(proto.action, "command.action")?)?,
         })
     }
+
+    fn to_bytes(&self) -> Bytes {
+        splice::encode_command(self)
+    }
 }
 
-fn action_to_proto(action: &Action) -> Pb {
+pub(super) fn action_to_proto(action: &Action) -> Pb {
     match action {
         Action::Create(definition) => Pb::Create(definition.to_proto()),
         Action::Edit { version, definition } => Pb::Edit(pb::Edit {

@@ -17,12 +17,14 @@ pub(crate) mod raft_proto;
 mod rebalance;
 mod record;
 mod snapshot;
+mod splice;
 #[cfg(test)]
 mod tests;
 mod view;
 
 pub(crate) use rebalance::{source_from_proto, source_to_proto};
 pub(crate) use snapshot::decode_cold_summary;
+pub use splice::EncodedCommand;
 
 use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
 use auction::{Actor, ClockStall, Id, LeaderEpoch, ShardEntry, ShardTime, TimedCommand, WallTime};
@@ -251,6 +253,14 @@ fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Ent
         }
     }
     pb::Entry {
+        commands,
+        ..entry_header_to_proto(entry)
+    }
+}
+
+/// An entry without its commands.
+fn entry_header_to_proto(entry: &ShardEntry) -> pb::Entry {
+    pb::Entry {
         office: Some(epoch_to_proto(entry.epoch)),
         n: entry.seq,
         at: entry.at.0,
@@ -263,7 +273,7 @@ fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Ent
             })
             .collect(),
         holds: entry.stalls.iter().map(stall_to_proto).collect(),
-        commands,
+        commands: Vec::new(),
         wall: entry
             .wall
             .map(|WallTime { ms, error_ms }| pb::WallTime { ms, error_ms }),

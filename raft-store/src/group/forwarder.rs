@@ -99,6 +99,7 @@ pub(super) async fn forward_proposals(lease_keeper: LeaseKeeper, id: u64, mut wa
     while let Some(Proposal {
         term,
         payload,
+        commands,
         accepted,
     }) = waiting.recv().await
     {
@@ -106,8 +107,9 @@ pub(super) async fn forward_proposals(lease_keeper: LeaseKeeper, id: u64, mut wa
         let (responder, outcome) = ProgressResponder::complete_only();
         let leader = LeaderId::new(term, id);
         let submitted = raft
-            .write(EncodedPayload::encode_in_format(
+            .write(EncodedPayload::splice(
                 payload,
+                commands,
                 lease_keeper.cluster_version.entry_format(),
             ))
             .with_leader(leader)

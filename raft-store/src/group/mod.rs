@@ -58,6 +58,7 @@ use crate::{
     types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
 };
 use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
+use bytes::Bytes;
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;
 use openraft::{
@@ -92,6 +93,8 @@ type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>
 struct Proposal {
     term: u64,
     payload: Payload,
+    /// The encodings of the payload's commands, if the proposer has them.
+    commands: Vec<Bytes>,
     /// Receives the outcome channel once openraft has accepted the proposal. Dropped if it never does.
     accepted: oneshot::Sender<WriteReceiver>,
 }
@@ -287,12 +290,22 @@ impl Group {
 
     /// Proposes one payload; see `ReplicatedLog::propose`.
     pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
+        self.write_spliced(term, payload, Vec::new())
+    }
+
+    fn write_spliced(
+        &self,
+        term: u64,
+        payload: Payload,
+        commands: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
         let (accepted, outcome) = oneshot::channel();
         if self
             .proposals
             .try_send(Proposal {
                 term,
                 payload,
+                commands,
                 accepted,
             })
             .is_err()
@@ -380,8 +393,13 @@ fn classify_start_error(
 }
 
 impl ReplicatedLog for Group {
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
-        let written = self.write(term, payload);
+    fn propose(
+        &self,
+        term: u64,
+        payload: Payload,
+        commands: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
+        let written = self.write_spliced(term, payload, commands);
         Box::pin(async move {
             match written.await? {
                 ApplyResponse::Entry(applied) => Ok(applied),

@@ -30,6 +30,7 @@ pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
 use crate::{
     clock::ClockStatus,
+    codec::EncodedCommand,
     error::{HealthProblem, OpenError, ReadError},
     group::{Group, GroupContext, GroupRegistry, LocalReplica},
     health::NodeHealth,
@@ -215,7 +216,8 @@ impl Host {
     }
 
     /// Submits a command to the local replica of `shard`. It is never forwarded to another node.
-    pub async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply {
+    pub async fn submit(&self, shard: ShardId, epoch: u64, command: impl Into<EncodedCommand>) -> Reply {
+        let command: EncodedCommand = command.into();
         let map = self.inner.map.borrow().clone();
         if epoch != map.epoch {
             return Reply::WrongEpoch { epoch: map.epoch };
@@ -224,7 +226,7 @@ impl Host {
         if let Some(local) = &local
             && !mutant_skips_dedup()
         {
-            match local.group.replica.cold_verdict(&command).await {
+            match local.group.replica.cold_verdict(command.command()).await {
                 // The auction is final, so the leader would return the same verdict.
                 Ok(Some(verdict)) => return Reply::Verdict(verdict),
                 Ok(None) => {}
@@ -242,12 +244,12 @@ impl Host {
     }
 
     /// Like `submit`, without a future. A command that the proposer can take is timestamped before this returns.
-    pub fn send(&self, shard: ShardId, epoch: u64, command: Command, reply_to: ReplyTo) {
+    pub fn send(&self, shard: ShardId, epoch: u64, command: EncodedCommand, reply_to: ReplyTo) {
         let is_current = self.inner.map.borrow().epoch == epoch;
         if is_current
             && let Some(local) = self.inner.replica(shard)
             && let Some(proposer) = &local.proposer
-            && !local.group.replica.is_cold_or_lost(&command.auction)
+            && !local.group.replica.is_cold_or_lost(&command.command().auction)
         {
             proposer.send(command, reply_to);
             return;

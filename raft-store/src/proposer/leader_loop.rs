@@ -11,12 +11,14 @@
 
 use super::{ProposerShared, Waiter, not_leader, rounds::Round};
 use crate::{
+    codec::ProtoCodec as _,
     metrics,
     proposer::leader_state::{Batch, EpochFlow, LeaderState, ProposalOutcome},
     state::replicated_log::{Leadership, ProposeError},
     types::{Payload, TraceContext},
 };
 use auction::{ApplyResult, EventKind, Reply, ShardEntry};
+use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesOrdered};
 use opentelemetry::trace::TraceContextExt;
 use std::{
@@ -94,7 +96,11 @@ fn repropose_stale_entry(shared: &ProposerShared, term: u64, entry: Option<Shard
         && crate::testing::is_enabled(crate::testing::Mutant::StaleEntryReplayed)
     {
         // The result is not needed.
-        drop(tokio::spawn(shared.log.propose(term, Payload::entry(entry))));
+        drop(tokio::spawn(shared.log.propose(
+            term,
+            Payload::entry(entry),
+            Vec::new(),
+        )));
     }
 }
 
@@ -131,7 +137,7 @@ async fn start_epoch(
         epoch: id,
         ..ShardEntry::default()
     });
-    let proposed = shared.log.propose(now.term, marker);
+    let proposed = shared.log.propose(now.term, marker, Vec::new());
     let result = tokio::select! {
         biased;
         () = shared.stop.cancelled() => return Err(EpochEnd::Stop),
@@ -251,7 +257,8 @@ impl<'a> LeaderLoop<'a> {
                     self.metrics.tick_delay(ms);
                 }
                 let traces = traces(leader, &batch);
-                ready.push((batch.entry, traces));
+                let commands = take_encoded(leader, &batch);
+                ready.push((batch.entry, commands, traces));
             }
             let load = leader.load();
             self.metrics
@@ -260,15 +267,15 @@ impl<'a> LeaderLoop<'a> {
                 .record_stall(leader.clock().stalled_total_ms(), leader.clock().stalls_too_often());
             (leader.next_poll(mono, wall.ms, &state.shard), linger_until)
         };
-        for (entry, traces) in ready {
-            self.propose(entry, traces);
+        for (entry, commands, traces) in ready {
+            self.propose(entry, commands, traces);
         }
         // Exact to the microsecond, so that shards with the same next poll share a timer wake-up.
         let poll = next.map(|at| now + Duration::from_micros((at * 1_000).saturating_sub(mono_us)));
         poll.into_iter().chain(linger_until).min()
     }
 
-    fn propose(&mut self, entry: ShardEntry, traces: Traces) {
+    fn propose(&mut self, entry: ShardEntry, commands: Vec<Bytes>, traces: Traces) {
         self.metrics.proposed(entry.commands.len());
         self.metrics.stalls_logged(entry.stalls.len());
         let (n, sent) = (entry.seq, Instant::now());
@@ -280,7 +287,7 @@ impl<'a> LeaderLoop<'a> {
             entry: Arc::new(entry),
             traces: traces.contexts,
         };
-        let proposed = self.shared.log.propose(self.term, payload);
+        let proposed = self.shared.log.propose(self.term, payload, commands);
         let spans = traces.spans;
         let proposal = async move {
             let result = proposed.await;
@@ -403,6 +410,19 @@ async fn sleep_until(when: Option<Instant>) {
         Some(when) => tokio::time::sleep_until(when).await,
         None => std::future::pending().await,
     }
+}
+
+/// The encodings of a batch's commands. Each comes from the original sender, because a retry that joined it may differ
+/// in fields that the body hash does not cover. The leader's own commands are encoded here.
+fn take_encoded(leader: &mut LeaderState<Waiter>, batch: &Batch) -> Vec<Bytes> {
+    let mut encoded = Vec::with_capacity(batch.tickets.len());
+    for (ticket, timed) in batch.tickets.iter().zip(&batch.entry.commands) {
+        encoded.push(match ticket.and_then(|ticket| leader.waiter_mut(ticket)) {
+            Some(waiter) => std::mem::take(&mut waiter.encoded),
+            None => timed.command.to_bytes(),
+        });
+    }
+    encoded
 }
 
 /// Traces of an entry's sampled commands. The contexts go into the log, and the spans last until the entry is applied.

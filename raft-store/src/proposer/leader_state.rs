@@ -257,6 +257,8 @@ impl<W> LeaderState<W> {
     }
 
     /// Submits a command. Returns the waiter with its reply if that is immediate, and otherwise keeps it.
+    ///
+    /// The command must reach its entry unmodified, because followers get its sender's bytes (`codec::EncodedCommand`).
     pub fn submit(&mut self, mono: u64, shard: &Shard, command: Command, waiter: W) -> Option<(W, Reply)> {
         let body = body_hash(&command.action);
         let key = key_of(&command);
@@ -614,6 +616,11 @@ impl<W> LeaderState<W> {
     #[must_use]
     pub fn waiter(&self, ticket: Ticket) -> Option<&W> {
         self.pending.first(ticket)
+    }
+
+    /// Like `waiter`, for modification.
+    pub fn waiter_mut(&mut self, ticket: Ticket) -> Option<&mut W> {
+        self.pending.first_mut(ticket)
     }
 }
 

@@ -31,6 +31,7 @@ pub mod rounds;
 
 use crate::{
     clock::source::NodeTime,
+    codec::EncodedCommand,
     health::AdmissionLevel,
     metrics,
     proposer::{
@@ -40,6 +41,7 @@ use crate::{
     state::replicated_log::{Leadership, ReplicatedLog},
 };
 use auction::{Command, Reply, ReplyTo, ShardTime};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ShardId;
 use std::{
@@ -85,6 +87,8 @@ pub struct LeaderReading {
 struct Waiter {
     responder: Responder,
     span: Span,
+    /// The encoding of this sender's command, until it moves into a batch.
+    encoded: Bytes,
 }
 
 enum Responder {
@@ -189,12 +193,13 @@ impl Proposer {
 
 impl ProposerHandle {
     /// Submits a command and waits for its verdict or another `Reply`. Dropping the future does not cancel the command.
-    pub async fn submit(&self, command: Command) -> Reply {
+    pub async fn submit(&self, command: impl Into<EncodedCommand>) -> Reply {
+        let (command, encoded) = command.into().into_parts();
         #[cfg(feature = "sim")]
         let speculative_reply = crate::testing::is_enabled(crate::testing::Mutant::AckBeforeCommit)
             .then(|| self.shared.speculative_reply(&command));
         let (channel, reply) = oneshot::channel();
-        let waiter = self.waiter(&command, Responder::Channel(channel));
+        let waiter = self.waiter(&command, encoded, Responder::Channel(channel));
         self.shared.admit(command, waiter).await;
         #[cfg(feature = "sim")]
         if let Some(speculative_reply) = speculative_reply
@@ -207,8 +212,9 @@ impl ProposerHandle {
     }
 
     /// Like `submit`, without a future. Only a command that must wait out a leader change gets a task.
-    pub fn send(&self, command: Command, reply_to: ReplyTo) {
-        let waiter = self.waiter(&command, Responder::Address(reply_to));
+    pub fn send(&self, command: EncodedCommand, reply_to: ReplyTo) {
+        let (command, encoded) = command.into_parts();
+        let waiter = self.waiter(&command, encoded, Responder::Address(reply_to));
         match self.shared.try_admit(command, waiter) {
             Admission::Admitted => {}
             Admission::Immediate(waiter, reply) => waiter.reply(reply),
@@ -219,9 +225,13 @@ impl ProposerHandle {
         }
     }
 
-    fn waiter(&self, command: &Command, responder: Responder) -> Waiter {
+    fn waiter(&self, command: &Command, encoded: Bytes, responder: Responder) -> Waiter {
         let span = tracing::info_span!("shard.submit", shard = self.shared.shard.0, auction = %command.auction);
-        Waiter { responder, span }
+        Waiter {
+            responder,
+            span,
+            encoded,
+        }
     }
 
     /// Advances and reads the shard's clock. Returns `None` outside a leader epoch.

@@ -107,6 +107,11 @@ impl<W> PendingCommands<W> {
         self.commands.get(&ticket).map(|entry| &entry.first)
     }
 
+    /// Like `first`, for modification.
+    pub fn first_mut(&mut self, ticket: Ticket) -> Option<&mut W> {
+        self.commands.get_mut(&ticket).map(|entry| &mut entry.first)
+    }
+
     /// Removes a command and returns its waiters.
     pub fn complete(&mut self, ticket: Ticket) -> impl Iterator<Item = W> + use<W> {
         let entry = self.commands.remove(&ticket);

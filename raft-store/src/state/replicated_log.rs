@@ -12,6 +12,7 @@
 
 use crate::{error::ReadError, state::ReplicatedState, types::Payload};
 use auction::{ApplyResult, AuctionId, FinalizedAuction};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 use placement::NodeId;
@@ -51,7 +52,14 @@ pub enum ProposeError {
 pub trait ReplicatedLog: Send + Sync + 'static {
     /// Proposes a payload as the leader of `term`, and resolves when it is applied locally. Calls from one task are
     /// pipelined and logged in call order. Dropping the future does not cancel the proposal.
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>>;
+    ///
+    /// `commands` holds the encodings of the entry's commands in order, or is empty to have them encoded.
+    fn propose(
+        &self,
+        term: u64,
+        payload: Payload,
+        commands: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>>;
 
     /// The locally applied state.
     fn state(&self) -> &RwLock<ReplicatedState>;

@@ -8,12 +8,14 @@ use auction::{
     Action, Actor, ApplyResult, AuctionId, Command, Currency, Definition, Id, Money, RejectionLimits, Rights, Terms,
     WallTime,
 };
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
 use raft_store::{
     Leadership, ProposeError, ReplicatedLog, ReplicatedState,
     clock::source::NodeTime,
+    codec::ProtoCodec as _,
     proposer::{Proposer, ProposerHandle, leader_state::LeaderOptions, rounds::Rounds},
     state::feed::EventFeed,
     types::Payload,
@@ -55,6 +57,8 @@ pub(crate) struct FakeLog {
     pub(crate) wall: AtomicU64,
     /// The wall-clock readings recorded in proposed entries.
     pub(crate) walls: Mutex<Vec<WallTime>>,
+    /// The encodings of all proposed commands.
+    pub(crate) encoded: Mutex<Vec<Bytes>>,
     /// The result of `ReplicatedLog::top_received_at`. `None` means now.
     pub(crate) received_at: Mutex<Option<Instant>>,
 }
@@ -71,6 +75,7 @@ impl FakeLog {
             proposals: AtomicU64::new(0),
             wall: AtomicU64::new(1_000_000),
             walls: Mutex::default(),
+            encoded: Mutex::default(),
             received_at: Mutex::new(None),
         });
         let weak = Arc::downgrade(&log);
@@ -149,10 +154,21 @@ impl FakeLog {
 }
 
 impl ReplicatedLog for FakeLog {
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
+    fn propose(
+        &self,
+        term: u64,
+        payload: Payload,
+        commands: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
         self.proposals.fetch_add(1, Ordering::Relaxed);
         if let Payload::Entry { entry, .. } = &payload {
             self.walls.lock().extend(entry.wall);
+            let applied: Vec<Bytes> = entry.commands.iter().map(|timed| timed.command.to_bytes()).collect();
+            assert_eq!(
+                commands, applied,
+                "followers would apply other commands than the leader"
+            );
+            self.encoded.lock().extend(commands);
         }
         let (responder, result) = oneshot::channel();
         let sent = self.queue.send((term, payload, responder));

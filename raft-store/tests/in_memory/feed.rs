@@ -3,6 +3,7 @@
 use crate::in_memory::fake_log::{FakeLog, bid, definition, id, seller};
 use auction::{Action, ApplyResult, Command, FeedItem, FeedPosition, LeaderEpoch, ShardEntry, ShardTime, TimedCommand};
 use auction::{AuctionId, FinalizedAuction};
+use bytes::Bytes;
 use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
 use parking_lot::RwLock;
 use raft_store::{Leadership, Payload, ProposeError, ReadError, ReplicatedLog, ReplicatedState, state::feed};
@@ -212,8 +213,13 @@ struct CorruptColdLog {
 }
 
 impl ReplicatedLog for CorruptColdLog {
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
-        self.log.propose(term, payload)
+    fn propose(
+        &self,
+        term: u64,
+        payload: Payload,
+        commands: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
+        self.log.propose(term, payload, commands)
     }
 
     fn state(&self) -> &RwLock<ReplicatedState> {

@@ -4,7 +4,12 @@
 use crate::in_memory::fake_log::{FakeLog, Fault, bid, definition, follows, id, leads, seller};
 use auction::{Action, Command, EventKind, FeedItem, Phase, Reason, Reply, Verdict, WallTime};
 use futures_util::{StreamExt, future::join_all};
-use raft_store::{Leadership, ReplicatedLog, health::AdmissionLevel, proposer::ProposerHandle};
+use raft_store::{
+    Leadership, ReplicatedLog,
+    codec::{EncodedCommand, ProtoCodec as _},
+    health::AdmissionLevel,
+    proposer::ProposerHandle,
+};
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -238,6 +243,24 @@ async fn losing_leadership_fails_all_pending_commands() {
             .outcome,
         Ok(())
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_gets_the_original_senders_bytes_and_not_those_of_a_joined_retry() {
+    let (log, proposer) = live().await;
+    let original = bid(&id("lamp"), "ann", "b1", 150);
+    let request = original.to_bytes();
+    let retry = Command {
+        first_sent: Some(auction::ShardTime(1)),
+        ..original
+    };
+    log.encoded.lock().clear();
+    let received = EncodedCommand::decode(request.clone()).unwrap();
+    let (first, second) = tokio::join!(proposer.submit(received), proposer.submit(retry));
+    assert!(matches!(&first, Reply::Verdict(v) if v.outcome == Ok(())), "{first:?}");
+    assert_eq!(first, second);
+    let logged: Vec<_> = log.encoded.lock().iter().map(|bytes| bytes.as_ptr()).collect();
+    assert_eq!(logged, [request.as_ptr()]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,6 +15,7 @@
 use super::submit::{CommandSubmitter, bid_span, shed};
 use crate::{
     http::problem::Problem,
+    ports::OutgoingCommand,
     routing::{
         ATTEMPT_CHECK_INTERVAL, Route,
         admission::{Admission, Permit, QueuedBid},
@@ -55,6 +56,7 @@ impl<R: VerdictReceiver> Bid<R> {
 /// A bid whose first attempt is in flight. It keeps its permit across retries.
 struct SentBid<R> {
     bid: Bid<R>,
+    outgoing: OutgoingCommand,
     route: Route,
     permit: Permit,
 }
@@ -181,18 +183,27 @@ impl<R: VerdictReceiver> ShardBids<R> {
             Ok(route) => route,
             Err(error) => return bid.finish(&self.submitter, Err(error.into())),
         };
-        let (command, span) = (bid.command.clone(), bid.span.clone());
+        let port = self.submitter.routes.auctions.clone();
+        let outgoing = OutgoingCommand::new(&*port, bid.command.clone());
+        let (command, span) = (outgoing.clone(), bid.span.clone());
         let mut table = self.table.lock();
         table.last_token += 1;
         let (token, is_first) = (table.last_token, table.by_token.is_empty());
-        table.by_token.insert(token, SentBid { bid, route, permit });
+        table.by_token.insert(
+            token,
+            SentBid {
+                bid,
+                outgoing,
+                route,
+                permit,
+            },
+        );
         drop(table);
         if is_first {
             self.wake_sweeper.notify_one();
         }
-        let port = self.submitter.routes.auctions.clone();
         let reply_to = ReplyTo::new(self, token);
-        span.in_scope(|| port.send(route.node, route.shard, route.epoch, &command, reply_to));
+        span.in_scope(|| port.send(route.node, route.shard, route.epoch, command, reply_to));
     }
 
     async fn send_in_turn(self: Arc<Self>, bid: Bid<R>, queued: QueuedBid) {
@@ -209,7 +220,7 @@ impl<R: VerdictReceiver> ShardBids<R> {
     fn retry(&self, sent: SentBid<R>, first_reply: Reply) {
         let (submitter, span) = (self.submitter.clone(), sent.bid.span.clone());
         let retries = async move {
-            let (routes, command) = (&submitter.routes, &sent.bid.command);
+            let (routes, command) = (&submitter.routes, &sent.outgoing);
             let outcome = routes.submit_from(sent.route, Some(first_reply), command).await;
             sent.finish(&submitter, outcome.map_err(Problem::from));
         };

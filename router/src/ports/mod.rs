@@ -15,8 +15,8 @@ pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats, ROOM_MESSAGES_PER_S};
 pub use ranking::top_auctions;
 pub use recordings::{ClockMark, InitSegment, Recording, Recordings, Segment};
 pub use shards::{
-    Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, Records,
-    ShardClocks,
+    Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, OutgoingCommand,
+    Records, ShardClocks,
 };
 pub use streams::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, Streams};
 

@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing, Verdict,
 };
+use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
@@ -57,15 +58,39 @@ pub enum Freshness {
     AtLeast(u64),
 }
 
+/// A command and its encoding, which all attempts share and the leader logs. It is immutable, so the two always agree.
+#[derive(Clone, Debug)]
+pub struct OutgoingCommand {
+    command: Command,
+    bytes: Bytes,
+}
+
+impl OutgoingCommand {
+    /// Encodes a command for `port`.
+    #[must_use]
+    pub fn new(port: &dyn Auctions, command: Command) -> OutgoingCommand {
+        let bytes = port.encode(&command);
+        OutgoingCommand { command, bytes }
+    }
+
+    /// The command and its encoding.
+    #[must_use]
+    pub fn into_parts(self) -> (Command, Bytes) {
+        (self.command, self.bytes)
+    }
+}
+
 /// Commands, reads and feeds of the auctions in the shards' replicas.
 #[async_trait]
 pub trait Auctions: Send + Sync + 'static {
+    /// Encodes a command in the log's format, for [`OutgoingCommand`].
+    fn encode(&self, command: &Command) -> Bytes;
+
     /// Sends a command to `node`, the presumed leader of `shard`. Transport errors become `Reply::Unknown`.
-    async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply;
+    async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: OutgoingCommand) -> Reply;
 
     /// Like `submit`, but delivers the reply to an address, and has no timeout. The default spawns a task.
-    fn send(self: Arc<Self>, node: NodeId, shard: ShardId, epoch: u64, command: &Command, reply_to: ReplyTo) {
-        let command = command.clone();
+    fn send(self: Arc<Self>, node: NodeId, shard: ShardId, epoch: u64, command: OutgoingCommand, reply_to: ReplyTo) {
         tokio::spawn(async move { reply_to.send(self.submit(node, shard, epoch, command).await) });
     }
 

@@ -22,7 +22,7 @@ mod retry;
 use crate::{
     http::problem::{EdgeCode, Problem},
     metrics,
-    ports::{Auctions, ClusterMapSource, Freshness, PortError, ShardClocks},
+    ports::{Auctions, ClusterMapSource, Freshness, OutgoingCommand, PortError, ShardClocks},
 };
 use auction::{AuctionId, AuctionView, Command, Event, Reason, Reply, Verdict};
 use parking_lot::RwLock;
@@ -182,6 +182,7 @@ impl ShardRouter {
     /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(&self, command: Command) -> Result<Verdict, RouteError> {
         let route = self.route(self.shard_of(&command.auction))?;
+        let command = OutgoingCommand::new(&*self.auctions, command);
         self.submit_from(route, None, &command).await
     }
 
@@ -190,7 +191,7 @@ impl ShardRouter {
         &self,
         route: Route,
         first_reply: Option<Reply>,
-        command: &Command,
+        command: &OutgoingCommand,
     ) -> Result<Verdict, RouteError> {
         let shard = route.shard;
         let verdict = self

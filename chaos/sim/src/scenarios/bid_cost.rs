@@ -39,7 +39,7 @@ const DEADLINE_MS: u64 = 60_000;
 
 /// What is counted, summed over the nodes, with its budget per bid and per tick of one shard.
 const BUDGETS: [(&str, f64, f64); 7] = [
-    ("allocations", 44.0, 200.0),
+    ("allocations", 43.0, 200.0),
     ("task wake-ups", 8.0, 70.0),
     ("log entries", 0.12, 1.1),
     ("append requests", 0.26, 2.5),

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod golden;
+mod splice;
 
 use super::{DecodeError, MAX_CLUSTER_VERSION, MAX_ENTRY_FORMAT, ProtoCodec};
 use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};

@@ -170,6 +170,18 @@ async fn first_sent_values(
 }
 
 #[tokio::test]
+async fn a_bid_is_encoded_once_for_all_retries() {
+    for http in [true, false] {
+        let kit = TestEdge::new().await;
+        let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
+        kit.live(&seller, "tea").await;
+        let before = kit.fake.encode_count();
+        let attempts = first_sent_values(&kit, &bidder, http, "k", None).await.len();
+        assert_eq!(kit.fake.encode_count() - before, 1, "{attempts} attempts, http: {http}");
+    }
+}
+
+#[tokio::test]
 async fn first_sent_is_the_same_in_every_retry() {
     let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);

@@ -54,6 +54,7 @@ struct Inner {
     received: Vec<(u64, Option<Id>)>,
     /// The `first_sent` of each command received.
     sent: Vec<Option<u64>>,
+    encode_count: usize,
     followers: BTreeMap<AuctionId, Vec<(u64, mpsc::UnboundedSender<FeedItem>)>>,
     /// Feeds from these nodes stay open but deliver nothing.
     mute: BTreeSet<u64>,
@@ -119,6 +120,7 @@ impl Fake {
             scripted: VecDeque::new(),
             received: Vec::new(),
             sent: Vec::new(),
+            encode_count: 0,
             followers: BTreeMap::new(),
             mute: BTreeSet::new(),
             clock_stalled: false,
@@ -254,6 +256,11 @@ impl Fake {
             .iter()
             .filter(|asked| **asked == after)
             .count()
+    }
+
+    /// Number of calls of `Auctions::encode`.
+    pub(crate) fn encode_count(&self) -> usize {
+        self.inner.lock().encode_count
     }
 
     /// Number of commands received.

@@ -6,6 +6,7 @@ use auction::{
     AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict,
     rules::phase::Access,
 };
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use marketplace::{
@@ -17,8 +18,8 @@ use marketplace::{
 };
 use placement::{NodeId, ShardId};
 use router::ports::{
-    Accounts, Auctions, ClockEstimate, ClusterMapSource as _, Freshness, MediaJobs, Orders, PortError, Records,
-    ShardClocks,
+    Accounts, Auctions, ClockEstimate, ClusterMapSource as _, Freshness, MediaJobs, Orders, OutgoingCommand, PortError,
+    Records, ShardClocks,
 };
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -38,7 +39,13 @@ impl Auctions for Fake {
         Ok(inner.shard.standing(auction, bidder))
     }
 
-    async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: Command) -> Reply {
+    fn encode(&self, _: &Command) -> Bytes {
+        self.inner.lock().encode_count += 1;
+        Bytes::new()
+    }
+
+    async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: OutgoingCommand) -> Reply {
+        let (command, _) = command.into_parts();
         // `stall` holds this lock to block commands.
         let _slow = self.slow.clone().lock_owned().await;
         let mut inner = self.inner.lock();
