@@ -15,7 +15,7 @@
 
 use super::{
     mutants::{self, WalMutant},
-    record::{RecordKind, SegmentFormat, WalRecord},
+    record::{MAX_COUNTER, RecordKind, SegmentFormat, WalRecord},
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -196,12 +196,16 @@ pub(super) fn parse_tally(payload: &[u8]) -> Result<Vec<TallyRow>, String> {
             let bytes = row[at..].first_chunk::<8>();
             bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))
         };
-        TallyRow {
+        let row = TallyRow {
             group: row.first_chunk::<4>().map_or(0, |bytes| u32::from_le_bytes(*bytes)),
             last_seq: word(4),
             first: word(12),
             end: word(20),
+        };
+        if row.first > row.end || row.last_seq.max(row.end) > MAX_COUNTER {
+            return Err(format!("the tally of shard {} is out of range", row.group));
         }
+        Ok(row)
     });
-    Ok(rows.collect())
+    rows.collect()
 }

@@ -37,6 +37,8 @@
 pub mod bench;
 mod disk_status;
 mod error;
+#[doc(hidden)]
+pub mod fuzzing;
 mod group_index;
 pub mod inspect;
 mod integrity;

@@ -13,7 +13,7 @@
 //!
 //! `log_store` and `inspect` use it. The writer and recovery read nothing of a payload but its first u64.
 
-use super::record::{RecordKind, WalRecord};
+use super::record::{MAX_COUNTER, RecordKind, WalRecord};
 use crate::{
     codec::raft_proto,
     types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote},
@@ -83,6 +83,9 @@ pub(crate) fn read_log_id(bytes: &Bytes) -> Result<LogId, String> {
 fn take_log_id(bytes: &mut Bytes) -> Result<LogId, String> {
     let mut word = || bytes.try_get_u64_le().map_err(|_| malformed("log id"));
     let (index, term, replica) = (word()?, word()?, word()?);
+    if index > MAX_COUNTER {
+        return Err(format!("log index {index} is out of range"));
+    }
     Ok(LogId {
         leader_id: LeaderId::new(term, replica),
         index,

@@ -43,6 +43,9 @@ const MAGIC: [u8; 7] = *b"RUSHWAL";
 pub(super) const VERSION: u8 = 2;
 /// Maximum payload size, far above the largest batch of commands. More means corruption.
 pub(super) const MAX_PAYLOAD_LEN: usize = 256 * 1024 * 1024;
+/// Maximum segment number, batch number, sequence number and log index. No writer gets near it, and the headroom keeps
+/// arithmetic on recovered values from overflowing.
+pub(super) const MAX_COUNTER: u64 = u64::MAX / 2;
 
 const FLAG_LAST: u8 = 1;
 const FLAG_COPY: u8 = 2;
@@ -74,7 +77,7 @@ pub(crate) enum RecordKind {
 }
 
 impl RecordKind {
-    fn from_number(n: u8) -> Option<RecordKind> {
+    pub(super) fn from_number(n: u8) -> Option<RecordKind> {
         Some(match n {
             1 => RecordKind::Entry,
             2 => RecordKind::Vote,

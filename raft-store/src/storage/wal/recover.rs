@@ -24,7 +24,7 @@ use super::{
     group_index::{self, GroupIndex},
     integrity::IntegrityCheck,
     mutants::{self, WalMutant},
-    record::{ParsedRecord, RecordKind, RecordMeta, SegmentFormat, SegmentHeader, WalRecord},
+    record::{MAX_COUNTER, ParsedRecord, RecordKind, RecordMeta, SegmentFormat, SegmentHeader, WalRecord},
     scan::{ScanItem, SegmentScanner},
     segment::{self, Segment},
 };
@@ -228,6 +228,7 @@ fn replay(
     };
     let tail = segments.len().saturating_sub(1 + usize::from(blank.is_some()));
     for (i, (seq, path)) in segments.iter().enumerate() {
+        check_counter(path, 0, "segment number", *seq)?;
         if i > 0 && *seq != replay.out.next_seq {
             replay.integrity.note_loss(path, 0);
             replay.previous_format = None;
@@ -267,6 +268,14 @@ pub(super) fn corruption_error(path: &Path, at: usize, what: impl Into<String>) 
         at,
         what: what.into(),
     }
+}
+
+/// Rejects a number that no writer can have produced. A valid checksum does not rule that out.
+fn check_counter(path: &Path, at: usize, name: &str, value: u64) -> Result<(), WalError> {
+    if value > MAX_COUNTER {
+        return Err(corruption_error(path, at, format!("{name} {value} is out of range")));
+    }
+    Ok(())
 }
 
 struct Replay<'a, 'b> {
@@ -323,6 +332,7 @@ impl Replay<'_, '_> {
                 }
             }
         })?;
+        check_counter(path, end.offset, "batch number", scanner.next_batch())?;
         self.out.scanner = scanner;
         if !is_tail && !end.has_footer {
             self.integrity.note_loss(path, end.offset);
@@ -357,7 +367,11 @@ impl Replay<'_, '_> {
             return self.integrity.check_tally(&mut self.out.group_index, &rows);
         }
         let record = WalRecord::new(found.group, found.kind, Vec::new(), payload.clone());
+        if matches!(found.kind, RecordKind::Entry | RecordKind::Purge) {
+            check_counter(path, found.payload_start, "log index", record.index())?;
+        }
         if found.kind.belongs_to_group() {
+            check_counter(path, found.offset, "sequence number", found.meta.group_seq)?;
             self.integrity.check_record(&mut self.out.group_index, found, &record);
             self.out.group_index.apply(seq, &record);
         }

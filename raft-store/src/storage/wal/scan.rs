@@ -55,7 +55,7 @@ pub(super) struct SegmentScanner {
 impl SegmentScanner {
     /// The number of the next batch to write.
     pub(super) fn next_batch(&self) -> u64 {
-        self.last.map_or(1, |(batch, _)| batch + 1)
+        self.last.map_or(1, |(batch, _)| batch.saturating_add(1))
     }
 
     /// Scans one segment into `sink`. Only the last segment (`is_tail`) can have a torn end.
@@ -101,9 +101,9 @@ impl SegmentScanner {
         let durable = match self.last {
             _ if is_tail && mutants::is_enabled(WalMutant::CorruptionTreatedAsTorn) => return None,
             _ if !is_tail => 0,
-            Some((batch, true)) => batch + 2,
-            Some((batch, false)) => batch + 1,
-            None => header.batch.max(1) + 1,
+            Some((batch, true)) => batch.saturating_add(2),
+            Some((batch, false)) => batch.saturating_add(1),
+            None => header.batch.max(1).saturating_add(1),
         };
         let valid_records = || {
             let offsets = (at..file.len()).step_by(8);
