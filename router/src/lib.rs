@@ -80,3 +80,5 @@ pub use redis_state::RedisState;
 pub use room::RoomStats;
 pub use util::ids::is_show;
 pub use webhooks::{WebhookConfig, WebhookEndpoint};
+#[doc(hidden)]
+pub use ws::command::describe_ws_command;

@@ -1,10 +1,8 @@
-//! Parses and handles client frames.
-//!
-//! Frames are read field by field from untyped JSON, so that a bid with an invalid amount still gets a response under
-//! its own id. A malformed frame counts as a strike, and too many strikes close the connection.
+//! Handles client frames. A malformed frame counts as a strike, and too many strikes close the connection.
 
 use super::{
     Close, Flow, Joined, Session, SocketState,
+    command::{self, BidCommand, ClientCommand, JoinCommand},
     reply_queue::{InFlightGuard, Reply, ReplyQueue},
     shows::{self, JoinRole},
 };
@@ -14,24 +12,17 @@ use crate::{
         User,
         visibility::{authorize_read, authorize_view},
     },
-    dto::{Amount, REACTIONS, VerdictBody},
+    dto::VerdictBody,
     frames::{ServerFrame, encode},
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Freshness},
     presence,
     room::{Mode, RoomGuard, StartPoint, audience::Viewer},
-    util::ids::is_show,
 };
-use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime, Verdict,
-    money::MONEY_MAX,
-};
+use auction::{Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Reason, Rights, Verdict};
 use axum::extract::ws::Utf8Bytes;
-use serde_json::{Map, Value};
 use std::sync::Arc;
 use tokio::sync::mpsc;
-
-type Fields = Map<String, Value>;
 
 impl Session {
     pub(super) fn handle_frame(&mut self, text: &str) -> Flow {
@@ -44,29 +35,21 @@ impl Session {
             });
             return Flow::Close(Close::Malformed);
         }
-        if let Some((a, id, amount, sent)) = parse_plain_bid(text) {
-            return self.bid(a, id, Ok(Action::Bid { amount }), sent);
-        }
-        let fields = match serde_json::from_str::<Value>(text) {
-            Ok(Value::Object(fields)) => fields,
-            Ok(_) => return self.strike("a frame must be a JSON object"),
-            Err(error) => return self.strike(&error.to_string()),
-        };
-        match fields.get("t").and_then(Value::as_str) {
-            Some("ping") => self.ping(&fields),
-            Some("hello") => self.hello(&fields),
-            Some("join") => self.join(&fields),
-            Some("leave") => self.leave(&fields),
-            Some("watch") => self.set_watch(&fields, true),
-            Some("unwatch") => self.set_watch(&fields, false),
-            Some("bid") => self.slow_bid(&fields),
-            Some("chat") => self.chat(&fields),
-            Some("capture") => self.capture(&fields),
-            Some("latency" | "seen") => self.record_latency(&fields),
-            Some("react") => self.react(&fields),
-            _ => self.strike(
-                "t must be one of hello, join, leave, watch, unwatch, bid, chat, react, ping, capture, latency",
-            ),
+        match command::parse(text) {
+            Ok(ClientCommand::Ping(c)) => self.ping(&c),
+            Ok(ClientCommand::Hello { token }) => self.hello(&token),
+            Ok(ClientCommand::Join(join)) => self.join(join),
+            Ok(ClientCommand::Leave(a)) => {
+                self.leave_room(&a);
+                Flow::Continue
+            }
+            Ok(ClientCommand::Watch { target, is_wanted }) => self.set_watch(target, is_wanted),
+            Ok(ClientCommand::Bid(bid)) => self.bid(bid),
+            Ok(ClientCommand::Chat { room, id, text }) => self.chat(room, id, text),
+            Ok(ClientCommand::Capture { media }) => self.capture(&media),
+            Ok(ClientCommand::Latency { legs }) => self.record_latency(&legs),
+            Ok(ClientCommand::React { room, kind }) => self.react(room, kind),
+            Err(detail) => self.strike(&detail),
         }
     }
 
@@ -94,23 +77,15 @@ impl Session {
         });
     }
 
-    fn ping(&mut self, fields: &Fields) -> Flow {
-        match fields.get("c") {
-            Some(Value::Number(c)) => {
-                self.send(&ServerFrame::Pong {
-                    c,
-                    s: self.state.uptime.fractional_ms(),
-                });
-                Flow::Continue
-            }
-            _ => self.strike("ping needs a number c"),
-        }
+    fn ping(&mut self, c: &serde_json::Number) -> Flow {
+        self.send(&ServerFrame::Pong {
+            c,
+            s: self.state.uptime.fractional_ms(),
+        });
+        Flow::Continue
     }
 
-    fn hello(&mut self, fields: &Fields) -> Flow {
-        let Some(token) = fields.get("token").and_then(Value::as_str) else {
-            return self.strike("hello needs a token");
-        };
+    fn hello(&mut self, token: &str) -> Flow {
         match self.state.tokens.verify(token) {
             Ok(user) => {
                 let is_other_user = self.user.as_ref().is_some_and(|old| old.id != user.id);
@@ -133,18 +108,15 @@ impl Session {
         }
     }
 
-    fn join(&mut self, fields: &Fields) -> Flow {
-        let Some(a) = room_id(fields) else {
-            return self.strike("join needs an auction id a, or a show id show");
-        };
-        let from = match (optional_u64(fields, "epoch"), optional_u64(fields, "offset")) {
-            (Ok(Some(epoch)), Ok(Some(offset))) => Some(FeedPosition { epoch, offset }),
-            (Ok(_), Ok(_)) => None,
-            _ => return self.strike("epoch and offset must be unsigned integers"),
-        };
-        let Some(mode) = join_mode(fields) else {
-            return self.strike("mode must be events or state");
-        };
+    fn join(&mut self, request: JoinCommand) -> Flow {
+        let JoinCommand {
+            room: a,
+            wants_show,
+            lot,
+            from,
+            mode,
+            is_background,
+        } = request;
         self.leave_room(&a);
         let joins_max = self.state.options.joins_max;
         // Pending joins count too, even for auctions that the client has left, because each holds a task.
@@ -164,13 +136,13 @@ impl Session {
             auction: a.clone(),
             join: self.joins,
             mode,
-            is_background: fields.get("background").and_then(Value::as_bool) == Some(true),
+            is_background,
             subscription: None,
             role: JoinRole::Direct,
         });
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let user = self.user.as_ref().map(|u| (u.id.clone(), u.rights));
-        let (wants_show, resume) = (is_show(&a) || !fields.contains_key("a"), id(fields, "lot").zip(from));
+        let resume = lot.zip(from);
         tokio::spawn(async move {
             let entered = if wants_show {
                 Box::pin(shows::enter_show(&state, &replies, join, &a, resume)).await
@@ -186,14 +158,6 @@ impl Session {
         Flow::Continue
     }
 
-    fn leave(&mut self, fields: &Fields) -> Flow {
-        let Some(a) = room_id(fields) else {
-            return self.strike("leave needs an auction id a, or a show id show");
-        };
-        self.leave_room(&a);
-        Flow::Continue
-    }
-
     pub(super) fn viewer(&self) -> Viewer {
         match &self.user {
             Some(user) => Viewer::User(presence::viewer_hash(user.id.as_str())),
@@ -201,32 +165,21 @@ impl Session {
         }
     }
 
-    /// The slow path for maximum bids and invalid ones, which still get a response under their own id.
-    fn slow_bid(&mut self, fields: &Fields) -> Flow {
-        let (Some(a), Some(id)) = (id(fields, "a"), id(fields, "id")) else {
-            return self.strike("bid needs an auction id a, an id and an amount");
-        };
-        let amount = match fields
-            .get("amount")
-            .map(|v| serde_json::from_value::<Amount>(v.clone()))
-        {
-            Some(Ok(Amount::Valid(amount))) => Ok(amount),
-            Some(Ok(Amount::TooBig)) => Err(Problem::reason(Reason::TooBig)),
-            Some(Err(error)) => Err(Problem::reason(Reason::Invalid).with_detail(error.to_string())),
-            None => Err(Problem::reason(Reason::Invalid).with_detail("amount is missing")),
-        };
-        let sent = optional_u64(fields, "sent");
-        let invalid = || Problem::reason(Reason::Invalid).with_detail("sent must be an unsigned integer");
-        let amount = amount.and_then(|amount| sent.map(|_| amount).map_err(|()| invalid()));
-        let action = match fields.get("max") {
-            None | Some(Value::Bool(false)) => amount.map(|amount| Action::Bid { amount }),
-            Some(Value::Bool(true)) => amount.map(max_bid),
-            Some(_) => Err(Problem::reason(Reason::Invalid).with_detail("max must be true or false")),
-        };
-        self.bid(a, id, action, sent.unwrap_or_default().map(ShardTime))
-    }
-
-    fn bid(&mut self, a: AuctionId, id: Id, action: Result<Action, Problem>, first_sent: Option<ShardTime>) -> Flow {
+    fn bid(&mut self, bid: BidCommand) -> Flow {
+        let BidCommand {
+            auction: a,
+            id,
+            amount,
+            is_max,
+            first_sent,
+        } = bid;
+        let action = amount.map(|amount| {
+            if is_max {
+                max_bid(amount)
+            } else {
+                Action::Bid { amount }
+            }
+        });
         let admitted = action.and_then(|action| Ok((action, self.admit_bid()?)));
         let (action, (actor, in_flight)) = match admitted {
             Ok(admitted) => admitted,
@@ -273,12 +226,8 @@ impl Session {
     }
 
     /// Counts a reaction if the connection has joined the auction. Needs no authentication.
-    fn react(&mut self, fields: &Fields) -> Flow {
-        let kind = fields.get("kind").and_then(Value::as_str);
-        let kind = REACTIONS.iter().position(|known| Some(*known) == kind);
-        let (Some(a), Some(kind)) = (room_id(fields).map(|a| self.chat_room(a)), kind) else {
-            return self.strike("react needs an auction id a, and a kind: heart, clap, fire or wow");
-        };
+    fn react(&mut self, room: Id, kind: usize) -> Flow {
+        let a = self.chat_room(room);
         let entry = self.joined.iter().find(|entry| entry.auction == a);
         if let Some(subscription) = entry.and_then(|entry| entry.subscription.as_ref()) {
             subscription.room().add_reaction(kind);
@@ -286,14 +235,8 @@ impl Session {
         Flow::Continue
     }
 
-    fn chat(&mut self, fields: &Fields) -> Flow {
-        let (Some(a), Some(id), Some(text)) = (
-            room_id(fields).map(|a| self.chat_room(a)),
-            id(fields, "id"),
-            fields.get("text").and_then(Value::as_str),
-        ) else {
-            return self.strike("chat needs an auction id a, an id and a text");
-        };
+    fn chat(&mut self, room: Id, id: Id, text: String) -> Flow {
+        let a = self.chat_room(room);
         let user = match self.authenticated_user() {
             Ok(user) => user,
             Err(problem) => {
@@ -315,7 +258,7 @@ impl Session {
             from: user.id.clone(),
             name: user.name.clone(),
             id: id.clone(),
-            text: text.to_owned(),
+            text,
             event: None,
             is_announcement: false,
             at_ms: 0,
@@ -411,48 +354,4 @@ fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf
         verdict,
         problem,
     })
-}
-
-/// The zero-copy fast path for ordinary bids, which dominate under load. `None` selects the slow path.
-fn parse_plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<ShardTime>)> {
-    #[derive(serde::Deserialize)]
-    struct Frame<'a> {
-        t: &'a str,
-        a: &'a str,
-        id: &'a str,
-        amount: Money,
-        sent: Option<u64>,
-        /// Any value selects the slow path.
-        max: Option<serde::de::IgnoredAny>,
-    }
-    let frame: Frame<'_> = serde_json::from_str(text).ok()?;
-    let valid = frame.t == "bid" && frame.amount <= MONEY_MAX && frame.max.is_none();
-    let (a, id) = (Id::parse(frame.a)?, Id::parse(frame.id)?);
-    valid.then_some((a, id, frame.amount, frame.sent.map(ShardTime)))
-}
-
-fn join_mode(fields: &Fields) -> Option<Mode> {
-    match fields.get("mode") {
-        None | Some(Value::Null) => Some(Mode::Events),
-        Some(mode) if mode == "events" => Some(Mode::Events),
-        Some(mode) if mode == "state" => Some(Mode::State),
-        Some(_) => None,
-    }
-}
-
-/// The auction or show that a frame addresses.
-fn room_id(fields: &Fields) -> Option<Id> {
-    id(fields, "a").or_else(|| id(fields, "show"))
-}
-
-fn id(fields: &Fields, key: &str) -> Option<Id> {
-    fields.get(key).and_then(Value::as_str).and_then(Id::parse)
-}
-
-/// An optional unsigned integer field. `Err` if it has another type.
-fn optional_u64(fields: &Fields, key: &str) -> Result<Option<u64>, ()> {
-    match fields.get(key) {
-        None | Some(Value::Null) => Ok(None),
-        Some(value) => value.as_u64().map(Some).ok_or(()),
-    }
 }

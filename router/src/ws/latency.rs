@@ -32,11 +32,7 @@ const LEG_MAX: f64 = 60_000.0;
 const SAMPLE_BURST: u64 = 10;
 
 impl Session {
-    pub(super) fn capture(&mut self, fields: &Map<String, Value>) -> Flow {
-        let media = fields.get("media").and_then(Value::as_str);
-        let Some(media) = media.filter(|media| (1..=128).contains(&media.len())) else {
-            return self.strike("capture needs the name of a media session");
-        };
+    pub(super) fn capture(&mut self, media: &str) -> Flow {
         let (streams, uptime) = (&self.state.streams, &self.state.uptime);
         if let Some(fetch) = streams.fetch_capture_mapping(media) {
             let (replies, media, uptime) = (self.replies.clone(), media.to_owned(), uptime.clone());
@@ -51,10 +47,7 @@ impl Session {
         Flow::Continue
     }
 
-    pub(super) fn record_latency(&mut self, fields: &Map<String, Value>) -> Flow {
-        let Some(Value::Object(legs)) = fields.get("legs") else {
-            return self.strike("latency needs legs");
-        };
+    pub(super) fn record_latency(&mut self, legs: &Map<String, Value>) -> Flow {
         if self.samples >= SAMPLE_BURST + self.begun.elapsed().as_secs() {
             return Flow::Continue;
         }

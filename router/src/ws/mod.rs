@@ -15,6 +15,7 @@
 //!
 //! Tokens are sent in frames, never in cookies, which rules out cross-site WebSocket hijacking.
 
+pub(crate) mod command;
 mod connection;
 pub(crate) mod handshake;
 mod inbound;

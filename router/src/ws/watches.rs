@@ -1,28 +1,25 @@
 //! The `watch` and `unwatch` frames, which subscribe a socket to [`crate::live_updates`].
 
-use super::{Flow, Session};
+use super::{Flow, Session, command::WatchTarget};
 use crate::{
     frames::ServerFrame,
     http::problem::{EdgeCode, Problem},
     live_updates::WatchTopic,
 };
-use auction::{Id, Reason};
-use serde_json::{Map, Value};
+use auction::Reason;
 
 /// Topics that one socket may watch.
 const WATCHES_MAX: usize = 100;
 
 impl Session {
     /// Starts a watch, or ends it. Starting one again sends the current version again.
-    pub(super) fn set_watch(&mut self, fields: &Map<String, Value>, is_wanted: bool) -> Flow {
-        let text = |name: &str| fields.get(name).and_then(Value::as_str);
+    pub(super) fn set_watch(&mut self, target: WatchTarget, is_wanted: bool) -> Flow {
         let user = self.user.as_ref().map(|user| user.id.clone());
-        let topic = match (text("what"), text("a").and_then(Id::parse)) {
-            (Some("media"), Some(a)) => Some(WatchTopic::Media(a)),
-            (Some("order"), Some(a)) => user.is_some().then_some(WatchTopic::Order(a)),
-            (Some("bidders"), Some(a)) => user.is_some().then_some(WatchTopic::Bidders(a)),
-            (Some("me"), _) => user.clone().map(WatchTopic::Account),
-            _ => return self.strike("what must be me, or media, order or bidders with an auction id a"),
+        let topic = match target {
+            WatchTarget::Media(a) => Some(WatchTopic::Media(a)),
+            WatchTarget::Order(a) => user.is_some().then_some(WatchTopic::Order(a)),
+            WatchTarget::Bidders(a) => user.is_some().then_some(WatchTopic::Bidders(a)),
+            WatchTarget::OwnAccount => user.clone().map(WatchTopic::Account),
         };
         let Some(topic) = topic else {
             return self.refuse_watch(Problem::unauthenticated("send hello with a token first"));
