@@ -31,6 +31,8 @@
 
 mod config;
 mod error;
+#[doc(hidden)]
+pub mod fuzzing;
 mod media;
 pub mod metrics;
 mod net;

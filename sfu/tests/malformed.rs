@@ -5,7 +5,7 @@
 //!   third party --> all ports        replays them, verbatim and corrupted, along with forged packets
 //! ```
 //!
-//! `src/testing/fuzz.rs` tests the parsers individually.
+//! `chaos/fuzz` tests the parsers individually.
 
 #![allow(clippy::print_stdout)]
 

@@ -11,8 +11,9 @@ use crate::metrics;
 use crate::net::path::Path;
 use crate::net::tcp::TcpConnections;
 use quinn_udp::{Transmit, UdpSockRef, UdpSocketState};
+use socket2::{Domain, Socket, Type};
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 /// Maximum bytes per system call: the largest UDP payload over IPv4.
@@ -105,9 +106,11 @@ impl SendBatch {
 }
 
 /// The kernel's support for GSO and batched receiving. It probes a throwaway socket, because probing enables GRO, with
-/// which a reader would receive coalesced datagrams.
+/// which a reader would receive coalesced datagrams. The socket stays unbound, because a host may have no
+/// loopback address.
 pub(crate) fn offload_state() -> std::io::Result<UdpSocketState> {
-    let probe = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let open = |domain| Socket::new(domain, Type::DGRAM, None);
+    let probe = open(Domain::IPV4).or_else(|_| open(Domain::IPV6))?;
     UdpSocketState::new(UdpSockRef::from(&probe))
 }
 
@@ -194,6 +197,7 @@ impl Egress {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use std::net::Ipv4Addr;
 
     fn address(port: u16) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, port))

@@ -164,7 +164,7 @@ impl RelaySocket {
         let recovered = track.read(|state| {
             let first = nearest32(state.ring.newest()?, first);
             let cached = |number| state.ring.get(number).map(|stored| &stored.raw);
-            fec::recover(first..first + u64::from(count), length, sum, cached)
+            fec::recover(first..first.saturating_add(u64::from(count)), length, sum, cached)
         });
         if let Some((sequence, packet)) = recovered {
             metrics::fec_recovered();

@@ -106,7 +106,7 @@ pub(crate) fn kinds(offer: &Offer) -> Result<Vec<RtpCodecKind>, MediaError> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use crate::{Media, Options, TonicControl};
@@ -115,7 +115,7 @@ pub(crate) mod tests {
 
     /// An offer in the style of OBS (libdatachannel): credentials in every section, an `LS` group beside BUNDLE,
     /// and one codec per kind. It also has a candidate, which OBS gathers only after the answer.
-    pub(crate) fn obs(video: &str) -> String {
+    fn obs(video: &str) -> String {
         let fingerprint = ["3C"; 32].join(":");
         let ice = "a=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\na=rtcp-mux\r\n";
         format!(
@@ -133,7 +133,7 @@ pub(crate) mod tests {
         )
     }
 
-    pub(crate) const OBS_H264: &str = "a=rtpmap:96 H264/90000\r\na=rtcp-fb:96 nack\r\na=rtcp-fb:96 nack pli\r\na=rtcp-fb:96 goog-remb\r\n\
+    const OBS_H264: &str = "a=rtpmap:96 H264/90000\r\na=rtcp-fb:96 nack\r\na=rtcp-fb:96 nack pli\r\na=rtcp-fb:96 goog-remb\r\n\
          a=fmtp:96 profile-level-id=42e01f;packetization-mode=1;level-asymmetry-allowed=1\r\n";
 
     #[track_caller]

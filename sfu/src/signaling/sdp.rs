@@ -5,6 +5,7 @@
 
 use crate::MediaError;
 use forward::Codec;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum media sections per offer.
 const MEDIA_MAX: usize = 32;
@@ -61,8 +62,10 @@ pub(crate) struct Section {
     pub(crate) sends: bool,
     /// The supported formats, in the peer's order.
     pub(crate) formats: Vec<Format>,
-    /// RTX payload types, each with the payload type that it repairs (`apt`).
-    rtx: Vec<(u8, Option<u8>)>,
+    /// The RTX payload types.
+    rtx: Vec<u8>,
+    /// The `a=fmtp` value of each payload type.
+    fmtp: BTreeMap<u8, String>,
     /// Id of the TWCC header extension, if offered.
     pub(crate) twcc_id: Option<u8>,
 }
@@ -85,6 +88,28 @@ pub(crate) fn is_token(value: &str, lengths: std::ops::RangeInclusive<usize>) ->
     lengths.contains(&value.len()) && value.bytes().all(|b| b.is_ascii_graphic())
 }
 
+/// Splits a line into its type and value. `None` for a blank line.
+pub(crate) fn split_line(line: &str) -> Result<Option<(&str, &str)>, MediaError> {
+    let line = line.trim_end();
+    if line.contains(char::is_control) {
+        return Err(MediaError::BadSdp("control character in a line"));
+    }
+    match line.split_once('=') {
+        Some((key, value)) if key.len() == 1 => Ok(Some((key, value))),
+        None if line.is_empty() => Ok(None),
+        _ => Err(MediaError::BadSdp("a line is not of the form key=value")),
+    }
+}
+
+/// Splits an `a=rtpmap` or `a=fmtp` value into its payload type and the rest.
+fn split_payload_type(value: &str) -> Option<(u8, &str)> {
+    let (payload_type, rest) = value.split_once(' ')?;
+    Some((
+        payload_type.parse::<u8>().ok().filter(|number| *number <= 127)?,
+        rest.trim(),
+    ))
+}
+
 fn fingerprint(value: &str) -> Option<[u8; 32]> {
     let (algorithm, hex) = value.split_once(' ')?;
     if !algorithm.eq_ignore_ascii_case("sha-256") {
@@ -93,7 +118,9 @@ fn fingerprint(value: &str) -> Option<[u8; 32]> {
     let mut out = [0; 32];
     let mut parts = hex.trim().split(':');
     for byte in &mut out {
-        *byte = u8::from_str_radix(parts.next().filter(|p| p.len() == 2)?, 16).ok()?;
+        // `from_str_radix` alone would accept a sign.
+        let is_hex_byte = |part: &&str| part.len() == 2 && part.bytes().all(|b| b.is_ascii_hexdigit());
+        *byte = u8::from_str_radix(parts.next().filter(is_hex_byte)?, 16).ok()?;
     }
     parts.next().is_none().then_some(out)
 }
@@ -117,7 +144,8 @@ impl OfferParser {
         };
         let listed: Vec<&str> = words.collect();
         let port_ok = port.split('/').next().is_some_and(|p| p.parse::<u16>().is_ok());
-        if !port_ok || !is_token(name, 1..=32) || !is_token(protocol, 1..=32) || listed.len() > FORMATS_MAX {
+        let listed_ok = (1..=FORMATS_MAX).contains(&listed.len());
+        if !port_ok || !is_token(name, 1..=32) || !is_token(protocol, 1..=32) || !listed_ok {
             return Err(bad);
         }
         if self.sections.len() >= MEDIA_MAX {
@@ -138,6 +166,7 @@ impl OfferParser {
             sends: true,
             formats: Vec::new(),
             rtx: Vec::new(),
+            fmtp: BTreeMap::new(),
             twcc_id: None,
         });
         Ok(())
@@ -187,52 +216,55 @@ impl Section {
                 }
             }
             "rtpmap" => {
-                let Some((payload_type, map)) = value.split_once(' ') else {
-                    return Ok(());
-                };
-                let codec = map.split('/').next().and_then(Codec::by_name);
-                if let (Ok(payload_type @ 0..=127), true) = (payload_type.parse(), map.starts_with("rtx/"))
-                    && self.rtx.len() < FORMATS_MAX
-                {
-                    self.rtx.push((payload_type, None));
-                }
-                let kind_fits = codec.is_some_and(|c| c.is_video() == (self.kind == Kind::Video));
-                if let (Ok(payload_type @ 0..=127), Some(codec), true) = (payload_type.parse(), codec, kind_fits)
-                    && self.formats.len() < FORMATS_MAX
-                {
-                    self.formats.push(Format {
-                        payload_type,
-                        codec,
-                        fmtp: String::new(),
-                        rtpmap: map.trim().into(),
-                        rtx: None,
-                    });
+                if let Some((payload_type, map)) = split_payload_type(value) {
+                    self.add_format(payload_type, map);
                 }
             }
             "fmtp" => {
-                let Some((payload_type, parameters)) = value.split_once(' ') else {
-                    return Ok(());
-                };
-                let wanted = payload_type.parse::<u8>().ok();
-                if let Some(format) = self.formats.iter_mut().find(|f| Some(f.payload_type) == wanted) {
-                    format.fmtp = parameters.trim().into();
-                }
-                if let Some((_, of)) = self.rtx.iter_mut().find(|rtx| Some(rtx.0) == wanted) {
-                    *of = parameters.trim().strip_prefix("apt=").and_then(|apt| apt.parse().ok());
+                if let Some((payload_type, parameters)) = split_payload_type(value) {
+                    self.fmtp.insert(payload_type, parameters.into());
                 }
             }
             _ => {}
         }
         Ok(())
     }
-}
 
-impl Section {
-    /// Links formats to their RTX payload types. Attributes may come in any order, so this runs after parsing.
-    fn link_rtx(&mut self) {
+    /// Records an `a=rtpmap`. The answer may use only the payload types of the `m=` line, and each for one format.
+    fn add_format(&mut self, payload_type: u8, map: &str) {
+        let is_listed = self.listed.split(' ').any(|listed| listed.parse() == Ok(payload_type));
+        let is_taken = self.rtx.contains(&payload_type) || self.formats.iter().any(|f| f.payload_type == payload_type);
+        if !is_listed || is_taken {
+            return;
+        }
+        let codec = map.split('/').next().and_then(Codec::by_name);
+        if map.starts_with("rtx/") {
+            self.rtx.push(payload_type);
+        } else if let Some(codec) = codec.filter(|codec| codec.is_video() == (self.kind == Kind::Video)) {
+            self.formats.push(Format {
+                payload_type,
+                codec,
+                fmtp: String::new(),
+                rtpmap: map.into(),
+                rtx: None,
+            });
+        }
+    }
+
+    /// Links formats to their parameters and RTX payload types. Attributes may come in any order, so this runs after
+    /// parsing.
+    fn link_formats(&mut self) {
+        let repaired_by = |rtx: &u8| -> Option<u8> {
+            let mut parameters = self.fmtp.get(rtx)?.split(';');
+            parameters.find_map(|p| p.trim().strip_prefix("apt="))?.parse().ok()
+        };
         for format in &mut self.formats {
-            let own = |rtx: &&(u8, Option<u8>)| rtx.1 == Some(format.payload_type);
-            format.rtx = self.rtx.iter().find(own).map(|rtx| rtx.0);
+            format.fmtp = self.fmtp.get(&format.payload_type).cloned().unwrap_or_default();
+            format.rtx = self
+                .rtx
+                .iter()
+                .copied()
+                .find(|rtx| repaired_by(rtx) == Some(format.payload_type));
         }
     }
 }
@@ -248,19 +280,13 @@ impl Offer {
         }
         let mut parser = OfferParser::default();
         for line in text.lines() {
-            let line = line.trim_end();
-            if line.bytes().any(|b| b.is_ascii_control()) {
-                return Err(MediaError::BadSdp("control character in a line"));
-            }
-            match line.split_once('=') {
+            match split_line(line)? {
                 Some(("m", value)) => parser.media(value)?,
                 Some(("a", attribute)) => {
                     let (name, value) = attribute.split_once(':').unwrap_or((attribute, ""));
                     parser.attribute(name, value.trim())?;
                 }
-                Some((key, _)) if key.len() == 1 => {}
-                None if line.is_empty() => {}
-                _ => return Err(MediaError::BadSdp("a line is not of the form key=value")),
+                _ => {}
             }
         }
         parser.finish()
@@ -275,6 +301,10 @@ impl OfferParser {
         if self.sections.iter().any(|s| s.mid.is_empty()) {
             return Err(MediaError::BadSdp("a media section has no a=mid"));
         }
+        let mut mids = BTreeSet::new();
+        if !self.sections.iter().all(|s| mids.insert(&s.mid)) {
+            return Err(MediaError::BadSdp("two media sections have the same a=mid"));
+        }
         if self.sections.len() > 1 && !self.bundled {
             return Err(MediaError::BadSdp("media sections must be bundled (a=group:BUNDLE)"));
         }
@@ -283,7 +313,7 @@ impl OfferParser {
                 "the supported codecs are VP8, H264, VP9, AV1 and opus",
             ));
         }
-        self.sections.iter_mut().for_each(Section::link_rtx);
+        self.sections.iter_mut().for_each(Section::link_formats);
         Ok(Offer {
             ufrag: self
                 .ufrag

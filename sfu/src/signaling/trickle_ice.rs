@@ -2,7 +2,7 @@
 
 use crate::MediaError;
 use crate::signaling::candidates::Candidates;
-use crate::signaling::sdp::is_token;
+use crate::signaling::sdp::{is_token, split_line};
 
 /// The peer's ICE credentials, if present, and its candidates.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -34,21 +34,20 @@ impl Fragment {
         }
         let mut fragment = Fragment::default();
         let mut mid = None;
-        for line in text.lines().map(str::trim_end).filter(|l| !l.is_empty()) {
-            match line.split_once('=') {
-                Some(("a", attribute)) => match attribute.split_once(':') {
-                    Some(("ice-ufrag", value)) if is_token(value, 4..=256) => fragment.ufrag = Some(value.into()),
-                    Some(("ice-pwd", value)) if is_token(value, 22..=256) => fragment.password = Some(value.into()),
-                    Some(("ice-ufrag" | "ice-pwd", _)) => return Err(MediaError::BadSdp("malformed ICE credentials")),
-                    Some(("mid", value)) => mid = Some(value.to_string()),
-                    Some(("candidate", _)) if fragment.candidates.len() < 64 => {
-                        fragment.candidates.push((mid.clone(), attribute.into()));
-                    }
-                    Some(("candidate", _)) => return Err(MediaError::BadSdp("too many candidates")),
-                    _ => {}
-                },
-                Some((key, _)) if key.len() == 1 => {}
-                _ => return Err(MediaError::BadSdp("a line is not of the form key=value")),
+        for line in text.lines() {
+            let Some(("a", attribute)) = split_line(line)? else {
+                continue;
+            };
+            match attribute.split_once(':') {
+                Some(("ice-ufrag", value)) if is_token(value, 4..=256) => fragment.ufrag = Some(value.into()),
+                Some(("ice-pwd", value)) if is_token(value, 22..=256) => fragment.password = Some(value.into()),
+                Some(("ice-ufrag" | "ice-pwd", _)) => return Err(MediaError::BadSdp("malformed ICE credentials")),
+                Some(("mid", value)) => mid = Some(value.to_string()),
+                Some(("candidate", _)) if fragment.candidates.len() < 64 => {
+                    fragment.candidates.push((mid.clone(), attribute.into()));
+                }
+                Some(("candidate", _)) => return Err(MediaError::BadSdp("too many candidates")),
+                _ => {}
             }
         }
         Ok(fragment)

@@ -12,7 +12,7 @@
 
 pub(crate) mod capture_time;
 mod fence;
-mod resolution;
+pub(crate) mod resolution;
 pub(crate) mod sps;
 pub(crate) mod tap;
 

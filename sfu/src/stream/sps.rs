@@ -50,11 +50,13 @@ impl BitReader<'_> {
 /// The cropped width and height in a sequence parameter set.
 pub(crate) fn size(sps: &[u8]) -> Option<(u16, u16)> {
     let mut bytes = Vec::with_capacity(sps.len());
+    let mut zeros = 0;
     for &byte in sps.get(1..)? {
-        // Remove emulation prevention bytes (00 00 03).
-        if !(byte == 3 && bytes.ends_with(&[0, 0])) {
+        // Remove emulation prevention bytes (00 00 03). Each one ends its run of zeros, so a 03 after it is data.
+        if byte != 3 || zeros < 2 {
             bytes.push(byte);
         }
+        zeros = if byte == 0 { zeros + 1 } else { 0 };
     }
     let mut bits = BitReader { bytes: &bytes, at: 24 };
     let profile = *bytes.first()?;

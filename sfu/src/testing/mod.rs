@@ -6,6 +6,4 @@ mod audio_batching;
 pub mod bench;
 pub(crate) mod fixtures;
 #[cfg(test)]
-mod fuzz;
-#[cfg(test)]
 mod no_alloc;

@@ -48,12 +48,13 @@ impl FecEncoder {
     /// Adds an outgoing packet, and returns the parity to send after it if it completes the group. A gap in the
     /// sequence numbers starts a new group.
     pub fn add(&mut self, number: u64, packet: &[u8], is_video: bool) -> Option<&FecEncoder> {
+        let end = number.checked_add(1)?;
         if self.is_complete || number != self.numbers.end {
             self.numbers = number..number;
             (self.length, self.is_complete) = (0, false);
             self.sum.clear();
         }
-        self.numbers.end += 1;
+        self.numbers.end = end;
         self.length ^= packet.len() as u16;
         if packet.len() > self.sum.len() {
             self.sum.resize(packet.len(), 0);
@@ -132,7 +133,8 @@ impl FecPolicy {
             } else {
                 ENABLE_LOSS_PPM
             };
-            self.is_lossy = lost * 1_000_000 >= threshold * sampled;
+            // `sent` is the peer's datagram counter, so it can have any value.
+            self.is_lossy = u128::from(lost) * 1_000_000 >= u128::from(threshold) * u128::from(sampled);
             (self.sent, self.received) = (sent, received);
         }
         self.is_lossy && rtt_ms >= HIGH_RTT_MS

@@ -196,7 +196,10 @@ impl<'a> Reader<'a> {
     /// Reads the body of a subscribe frame.
     fn subscribe(&mut self) -> Option<Frame<'a>> {
         let (stream, request_id) = (self.u64()?, self.u32()?);
-        let count = usize::from(self.u8()?).min(TRACKS_MAX);
+        let count = usize::from(self.u8()?);
+        if count > TRACKS_MAX {
+            return None;
+        }
         let next: Option<Vec<(u8, u32)>> = (0..count).map(|_| Some((self.u8()?, self.u32()?))).collect();
         Some(Frame::Subscribe {
             stream,
