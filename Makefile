@@ -103,5 +103,10 @@ sim: ## the shards' real code in a simulated world: SEEDS=5000, ARGS="--from 100
 
 # Runs until it finds something or is told to stop. What it runs (raft-store/auction/fuzz/drive.rs) is a plain test, too, and the
 # lint stage compiles the target on the pinned compiler. Once: `rustup toolchain install nightly && cargo install cargo-fuzz`.
-fuzz: ## the auction core's fuzz target; needs cargo-fuzz and a nightly compiler (ARGS go to libFuzzer: "-max_total_time=60")
+# The parser targets (chaos/fuzz) use the pinned compiler, and the dev profile for its overflow checks.
+fuzz: ## the auction core, with cargo-fuzz and nightly (ARGS="-max_total_time=60"); FUZZ=parsers or FUZZ=stun: all parsers or one (ARGS="--seconds 60")
+ifeq ($(FUZZ),)
 	cd raft-store/auction && $(CARGO) +nightly fuzz run apply -- $(ARGS)
+else
+	$(CARGO) run --locked -p fuzz -- $(FUZZ) $(ARGS)
+endif

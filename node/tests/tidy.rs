@@ -74,6 +74,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "local-cluster",
         ],
     ),
+    ("fuzz", &["forward", "raft-store", "router", "sfu", "testkit"]),
     ("sim", &["auction", "placement", "client", "judge", "testkit"]),
     (
         "node",
