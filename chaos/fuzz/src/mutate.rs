@@ -46,7 +46,15 @@ fn mutate(input: &mut Vec<u8>, donor: &[u8], rng: &mut Rng) {
     let at = index(rng, input.len());
     let (replaced, replacement) = match rng.below(12) {
         // Almost any change to the bytes of JSON breaks its syntax, so half of its mutations replace a whole value.
-        _ if input[0] == b'{' && rng.one_in(2) => (json_value(input, at), rng.pick(TOKENS).into()),
+        _ if input[0] == b'{' && rng.one_in(2) => {
+            let value = json_value(input, at);
+            let quote = if input.get(value.start) == Some(&b'"') {
+                "\""
+            } else {
+                ""
+            };
+            (value, [quote, rng.pick(TOKENS), quote].concat().into_bytes())
+        }
         0 | 1 => (at..at + 1, vec![input[at] ^ (1 << rng.below(8))]),
         2 => (at..at + 1, vec![rng.next_u64() as u8]),
         3..=5 => {
