@@ -76,7 +76,7 @@ bench-media: build ## a viewer's cost beside Medooze, Janus and str0m (builds th
 	install -D $(TARGET)/release/examples/forwarder out/peers/bin/forwarder
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 $(ARGS)
 
-chaos: build ## a chaos plan: ARGS="chaos/plans/smoke.toml --out out/chaos"
+chaos: build ## 20 minutes of random faults and operations: ARGS="--seed 2", or a plan: ARGS="chaos/plans/smoke.toml"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run $(ARGS)
 
 api: build ## the HTTP API held against its own description, so many cases of each operation: ARGS="1000"

@@ -35,23 +35,17 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run checkers C1-C14 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
+    /// Run checkers C1-C18 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
     Check {
         /// `rushroom-history/1` files, read as one history.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Run a fault plan against a local three-node cluster, and check the recorded history.
-    Run {
-        /// A plan file, such as those in chaos/plans.
-        plan: PathBuf,
-        /// Output directory for history.jsonl, report.json and the nodes' configuration, data and logs.
-        #[arg(long)]
-        out: PathBuf,
-        /// Seed of the workload and faults. Defaults to the plan's seed, or 1.
-        #[arg(long)]
-        seed: Option<u64>,
-    },
+    /// Run a fault plan against a local cluster, check the recorded history and write an HTML report.
+    ///
+    /// Each node gets a network namespace. Disk faults need root. Faults that this machine cannot inject are skipped,
+    /// with the reason.
+    Run(run::Options),
     /// Make every alert in docs/ops/alerts.yml fire and resolve in a real Prometheus.
     ///
     /// Takes about eight minutes. Needs prometheus, strace and root (to mount a small disk). See `make alerts`.
@@ -150,7 +144,7 @@ fn main() -> ExitCode {
     let mut text = String::new();
     let status = match Args::parse().command {
         Command::Check { files } => check_files(&files, &mut text),
-        Command::Run { plan, out, seed } => block_on(run::run(&plan, &out, seed, &mut text)),
+        Command::Run(options) => block_on(run::run(&options, &mut text)),
         Command::Alerts(options) => block_on(alerts::run(&options, &mut text)),
         Command::Bench { benchmark } => bench(&benchmark, &mut text),
         Command::Mutation { seed } => mutation::run_all(seed, &mut text)

@@ -1,22 +1,28 @@
 //! `chaos run`: executes a plan against a real cluster, records the history and checks it.
 //!
 //! ```text
-//!   plan --> Cluster (processes)            Recorder --> DIR/history.jsonl --> check --> DIR/report.json
+//!   plan --> Testbed (processes)            Recorder --> DIR/history.jsonl --> check --> DIR/report.{json,html}
 //!              ^     ^                          ^      (also samples each replica's role at 10 Hz)
-//!   nemesis ---'     '--- workload: bidders, readers, viewers, chatters
-//!                    '--- video: a WHIP publisher, and WHEP viewers at every node
-//!   finally: heal, wait for all closes, dump every replica's log through its own node
+//!   nemesis ---'     '--- workload: a seller, bidders, readers, viewers, chatters
+//!                    '--- marketplace: shows, proxy bids, orders
+//!                    '--- video: a WHIP publisher, and WHEP viewers at every edge
+//!   finally: heal, wait for all closes, dump every replica's log through its own node, restore every backup
 //! ```
 //!
-//! The main thread owns the cluster and runs the nemesis. Clients are tasks. They only record what happens, and leave
+//! The main thread owns the testbed and runs the nemesis. Clients are tasks. They only record what happens, and leave
 //! its evaluation to the checkers.
 
 mod dump;
+mod marketplace;
 mod nemesis;
 mod plan;
 mod recorder;
+mod report;
+mod restore;
 mod role_log;
 mod rolling_upgrade;
+mod schedule;
+mod testbed;
 mod video;
 mod viewers;
 mod workload;
@@ -24,176 +30,238 @@ mod workload;
 pub(crate) use plan::Plan;
 pub(crate) use recorder::Recorder;
 
-use crate::harness::{
-    clock,
-    cluster::{self, Cluster},
-};
-use anyhow::{Context as _, Result};
+use crate::harness::{clock, cluster};
+use anyhow::{Context as _, Result, bail};
+use client::ApiOptions;
 use judge::{
     check::{Status, check},
-    history::{End, History, Meta, Record},
+    history::{End, History, Record},
 };
+use marketplace::Marketplace;
+use nemesis::Nemesis;
+use role_log::RoleLog;
 use std::{
+    cell::{Cell, RefCell},
     fmt::Write as _,
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
+use testbed::{Environment, Testbed, sandbox};
 use tokio_util::sync::CancellationToken;
+use viewers::EventViewers;
+use workload::{Seller, SharedAuctions};
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// A plan file, such as those in chaos/plans. Defaults to the 20-minute plan `composed`.
+    plan: Option<PathBuf>,
+    /// Output directory for the history, the reports and the nodes' files. Defaults to out/chaos-NAME-SEED.
+    #[arg(long)]
+    out: Option<PathBuf>,
+    /// Seed of the workload and faults. Defaults to the plan's seed, or 1.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Replaces the plan's duration. The run still lasts until every kind of fault has had its turn.
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// Run all nodes on loopback, and skip the faults that need namespaces.
+    #[arg(long)]
+    loopback: bool,
+    /// Refuse to run if this machine cannot inject one of the plan's faults.
+    #[arg(long)]
+    no_skip: bool,
+}
+
+impl Options {
+    /// The command that runs the same schedule again.
+    fn replay(&self, seed: u64) -> String {
+        let plan = self.plan.as_ref().map(|path| format!("{} ", path.display()));
+        let seconds = self.seconds.map(|seconds| format!(" --seconds {seconds}"));
+        let loopback = if self.loopback { " --loopback" } else { "" };
+        let (plan, seconds) = (plan.unwrap_or_default(), seconds.unwrap_or_default());
+        format!("make chaos ARGS=\"{plan}--seed {seed}{seconds}{loopback}\"")
+    }
+}
 
 /// Executes a plan, appends the report to `out` and returns the verdict.
-pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut String) -> Result<Status> {
-    let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
-    let plan: Plan = toml::from_str(&text).with_context(|| format!("in {}", path.display()))?;
-    let seed = seed.unwrap_or_else(|| plan.seed.unwrap_or(1));
-    std::fs::create_dir_all(dir)?;
+pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
+    let mut plan = Plan::load(options.plan.as_deref())?;
+    plan.seconds = options.seconds.unwrap_or(plan.seconds);
+    let seed = options.seed.or(plan.seed).unwrap_or(1);
+    let default_dir = || format!("out/chaos-{}-{seed}", plan.name).into();
+    let dir = std::path::absolute(options.out.clone().unwrap_or_else(default_dir))?;
     let binary = cluster::binary()?;
+    if !sandbox::is_inside() {
+        testbed::clear_output(&dir)?;
+        Environment::install_services(&plan, &dir);
+        match (!options.loopback).then(sandbox::check_available) {
+            Some(Ok(())) => return sandbox::run_inside(&binary),
+            Some(Err(error)) => writeln!(out, "ran on loopback, since namespaces are unavailable: {error:#}")?,
+            None => writeln!(out, "ran on loopback")?,
+        }
+    }
+    let environment = Environment::prepare(&plan, &dir).await?;
+    for (kind, reason) in &environment.skipped {
+        if options.no_skip {
+            bail!("cannot inject {}: {reason}", kind.as_str());
+        }
+        tracing::warn!("skipping {}: {reason}", kind.as_str());
+        writeln!(out, "skipped {}: {reason}", kind.as_str())?;
+    }
     tracing::info!(plan = plan.name, seed, "starting");
     let began = Instant::now();
-    let (mut cluster, edges) = start_cluster(&plan, &binary, dir).await?;
-    let api = cluster.api(REQUEST_TIMEOUT, seed)?;
+    let cluster = testbed::Options {
+        dir: dir.clone(),
+        binary,
+        shards: plan.shards,
+        tls: plan.tls,
+        secret: format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()),
+    };
+    let testbed = Testbed::start(cluster, &plan.nodes, environment).await?;
     let started_ms = began.elapsed().as_millis() as u64;
-    let file = dir.join("history.jsonl");
-    let recorder = Arc::new(Recorder::create(&file)?);
-    recorder.write(&Record::Meta(meta(&plan, seed)));
-    let healed = execute(&plan, seed, &mut cluster, &recorder, &api, edges).await?;
+    let errors = record_history(&plan, seed, &testbed).await?;
+    let run = report::Run {
+        plan: plan.name.clone(),
+        replay: options.replay(seed),
+        started_ms,
+        seconds: began.elapsed().as_secs(),
+        errors,
+        panics: testbed.panics(),
+    };
+    let status = judge_history(&plan, run, &dir, out)?;
+    if status != Status::Pass {
+        for id in testbed.node_ids() {
+            testbed.environment.preserve_data(&testbed.home(id))?;
+        }
+    }
+    Ok(status)
+}
+
+/// Runs the plan into `history.jsonl`, and returns what went wrong outside the checkers' view.
+async fn record_history(plan: &Plan, seed: u64, testbed: &Testbed) -> Result<Vec<String>> {
+    let recorder = Arc::new(Recorder::create(&testbed.options.dir.join("history.jsonl"))?);
+    recorder.write(&Record::Meta(
+        plan.meta(seed, |kind| !testbed.environment.skipped.contains_key(&kind)),
+    ));
+    let mut errors = Vec::new();
+    if let Err(error) = execute(plan, seed, testbed, &recorder, &mut errors).await {
+        errors.push(error);
+    }
+    testbed.shut_down();
     recorder.write(&Record::End(End {
         t: clock::now(),
         ops: recorder.ops(),
-        healed,
+        healed: errors.is_empty(),
     }));
     recorder.finish()?;
-    let panics = cluster.panics();
-    drop(cluster);
-    let history = History::read(&[&file])?;
-    let report = check(&history);
-    report.print(&history, out)?;
-    let failed = rolling_upgrade::failed_bids(&history);
-    let _ = writeln!(out, "{failed}");
-    let json = serde_json::json!({
-        "plan": plan.name, "seed": seed, "started_ms": started_ms, "seconds": began.elapsed().as_secs(),
-        "panics": panics, "bids": failed.bids, "failed_bids": failed.unanswered, "repeated_bids": failed.retried, "replay": format!("chaos run {} --out DIR --seed {seed}", path.display()), "check": report.json(),
-    });
-    std::fs::write(dir.join("report.json"), serde_json::to_string_pretty(&json)?)?;
-    if plan.has_rolling_restart() && failed.unanswered > 0 {
-        out.push_str("fail: a bid got no verdict during the rolling upgrade\n");
-        return Ok(Status::Fail);
-    }
-    if panics.is_empty() {
-        return Ok(report.status());
-    }
-    out.push_str(&format!("fail: a node panicked:\n{}\n", panics.join("\n")));
-    Ok(Status::Fail)
+    Ok(errors.iter().map(|error| format!("{error:#}")).collect())
 }
 
-/// Starts the plan's nodes. Also returns the base URLs that clients use.
-async fn start_cluster(plan: &Plan, binary: &Path, dir: &Path) -> Result<(Cluster, Vec<String>)> {
-    let options = cluster::Options {
-        dir: dir.into(),
-        shards: plan.shards,
-        tls: plan.tls,
-        proxy_port: None,
-        extra_config: String::new(),
-    };
-    // Shard nodes always keep their edge, through which their logs are dumped.
-    let roles: &[&str] = if plan.stateless.is_empty() {
-        &[]
-    } else {
-        &["shard", "edge"]
-    };
-    let mut cluster = Cluster::start_with_roles(binary, &options, roles)?;
-    cluster.all_ready().await?;
-    let mut edges = Vec::new();
-    for (id, node) in plan.stateless_nodes() {
-        let url = cluster.add_stateless(id, &node.role, &node.region).await?;
-        edges.extend((node.role == "edge").then_some(url));
-    }
-    let edges = if edges.is_empty() { cluster.urls() } else { edges };
-    Ok((cluster, edges))
-}
-
-/// Runs the workload and faults, waits for all closes and dumps the logs. Returns whether the cluster recovered.
+/// Runs the workload and faults, and collects the final state. After a step has failed, the rest still runs if it can,
+/// so that the checkers can tell whether anything was lost.
 async fn execute(
     plan: &Plan,
     seed: u64,
-    cluster: &mut Cluster,
+    testbed: &Testbed,
     recorder: &Arc<Recorder>,
-    api: &client::Api,
-    edges: Vec<String>,
-) -> Result<bool> {
-    let edge_api = client::Api::new(client::ApiOptions {
-        nodes: edges.clone(),
-        attempt: REQUEST_TIMEOUT,
-        // Two clients with one seed would generate the same idempotency keys.
-        seed: !seed,
-        ..client::ApiOptions::default()
-    })?;
-    let stop = CancellationToken::new();
+    errors: &mut Vec<anyhow::Error>,
+) -> Result<()> {
+    // Two clients with one seed would generate the same idempotency keys.
+    let api_options = |salt: u64| ApiOptions {
+        seed: seed ^ salt,
+        ..ApiOptions::default()
+    };
+    let api = testbed.api(&plan.nodes.client_nodes(), api_options(u64::MAX))?;
+    let (edges, stop) = (api.nodes(), CancellationToken::new());
     let broadcast = match &plan.video {
-        Some(video) => Some(video::start(plan, video, seed, edges.clone(), &edge_api, recorder).await?),
+        Some(video) => Some(video::start(plan, video, seed, &api, recorder).await?),
         None => None,
     };
-    let auctions = workload::create_auctions(plan, api, recorder, seed).await?;
+    let auctions = Arc::new(SharedAuctions::new(plan.rule.min_inc));
+    let viewers = EventViewers::new(plan, &auctions, edges, recorder, seed, &stop);
+    let seller = Seller::open(plan, edges, &auctions, &viewers, recorder, seed).await?;
+    let seller = tokio::spawn(seller.relist_until(stop.clone()));
+    let shard_api = testbed.api(&testbed.member_ids(), api_options(1 << 63))?;
     let rules_probe = match plan.upgrade_to {
-        Some(_) => Some(rolling_upgrade::RulesProbe::open(api, seed).await?),
+        Some(_) => Some(rolling_upgrade::RulesProbe::open(&shard_api, seed).await?),
         None => None,
     };
-    let role_samplers = role_log::start(
-        &cluster.api(role_log::SAMPLE_TIMEOUT, seed)?,
-        &auctions.shards(),
+    let role_log = RoleLog::start(testbed, &auctions, recorder)?;
+    let clients = workload::start(plan, &auctions, &api, recorder, seed, &stop).await?;
+    let marketplace = Marketplace::start(plan, edges, recorder, seed, &stop).await?;
+    let backups = RefCell::default();
+    let nemesis = Nemesis {
+        plan,
+        testbed,
+        auctions: &auctions,
+        broadcast: broadcast.as_ref(),
+        role_log: &role_log,
         recorder,
-    );
-    let event_viewers = viewers::start(plan, &auctions, edges, recorder, seed, &stop);
-    let clients = workload::start(plan, &auctions, &edge_api, recorder, seed, &stop).await?;
-    nemesis::run(plan, &auctions, broadcast.as_ref(), cluster, api, recorder).await?;
+        backups: &backups,
+        steps_started: Cell::new(0),
+    };
+    errors.extend(nemesis.run(seed).await.err());
     if let Some(broadcast) = broadcast {
         broadcast.finish().await;
     }
     stop.cancel();
     clients.wait().await;
+    errors.extend(seller.await?.err());
+    let orders = marketplace
+        .finish()
+        .await
+        .map_err(|error| errors.push(error))
+        .unwrap_or_default();
     tracing::info!("workload stopped; waiting for the last close");
-    let healed = auctions.all_closed(api, Duration::from_secs(plan.close_seconds)).await;
-    drop(role_samplers);
-    let converged = dump::dump_logs(&auctions, api, recorder).await?;
-    event_viewers.finish().await;
+    errors.extend(
+        auctions
+            .wait_until_closed(&api, Duration::from_secs(plan.close_seconds))
+            .await
+            .err(),
+    );
+    drop(role_log);
+    errors.extend(dump::dump_logs(&auctions, testbed, recorder).await.err());
+    viewers.finish().await;
     if let Some(rules_probe) = rules_probe {
-        rules_probe.finish(api).await?;
-        rolling_upgrade::check_downgrade_refused(cluster).await?;
+        rules_probe.finish(&shard_api).await?;
+        rolling_upgrade::check_downgrade_refused(testbed).await?;
     }
-    Ok(healed && converged)
+    testbed.shut_down();
+    for backup in backups.take() {
+        tracing::info!("restoring {}", backup.name);
+        let restored = restore::restore(&backup, &testbed.options, &auctions.ids(), &orders).await;
+        recorder.write(&Record::RestoredBackup(restored));
+    }
+    Ok(())
 }
 
-fn meta(plan: &Plan, seed: u64) -> Meta {
-    let rule = &plan.rule;
-    Meta {
-        format: 1,
-        run: format!("{}-{seed}-{}", plan.name, clock::now()),
-        commit: std::env::var("RUSHROOM_COMMIT").unwrap_or_default(),
-        profile: plan.profile.clone(),
-        seed,
-        nodes: vec![1, 2, 3],
-        replicas: 3,
-        start_price: rule.start_price,
-        min_inc: rule.min_inc,
-        floor_ms: rule.floor_ms,
-        k_ppm: rule.k_ppm,
-        cap_ppm: rule.cap_ppm,
-        eps_ms: rule.eps_ms,
-        clock_policy: "stop".into(),
-        window: plan.window,
-        rto_max_ms: plan.rto_max_ms,
-        neighbour_max_ms: plan.neighbour_max_ms,
-        frozen_max_ms: plan.video.as_ref().map(|video| video.frozen_max_ms),
-        republish_max_ms: plan.video.as_ref().map(|video| video.republish_max_ms),
-        viewers: Some(plan.people.viewers * plan.people.auctions),
-        video_viewers: plan
-            .video
-            .as_ref()
-            .map(|video| video.viewers_per_node * plan.client_nodes()),
-        // This is not configurable, so nodes use the default.
-        refusals_ms: Some(auction::RejectionLimits::default().retention_ms),
-        canary: None,
+/// Checks the history, writes the reports and appends a summary to `out`.
+fn judge_history(plan: &Plan, mut run: report::Run, dir: &Path, out: &mut String) -> Result<Status> {
+    let history = History::read(&[dir.join("history.jsonl")])?;
+    let report = check(&history);
+    let bids = rolling_upgrade::failed_bids(&history);
+    if plan.has_rolling_upgrade() && bids.unanswered > 0 {
+        run.errors
+            .push("a bid got no verdict during the rolling upgrade".into());
     }
+    let json = serde_json::json!({
+        "plan": run.plan, "seed": report::meta(&history).seed, "started_ms": run.started_ms, "seconds": run.seconds,
+        "panics": run.panics, "errors": run.errors, "replay": run.replay, "check": report.json(),
+        "bids": bids.bids, "failed_bids": bids.unanswered, "repeated_bids": bids.retried,
+    });
+    std::fs::write(dir.join("report.json"), serde_json::to_string_pretty(&json)?)?;
+    let page = dir.join("report.html");
+    std::fs::write(&page, report::html(&run, &history, &report)).context("writing report.html")?;
+    report.print(&history, out)?;
+    writeln!(out, "{bids}")?;
+    for problem in run.errors.iter().chain(&run.panics) {
+        writeln!(out, "fail: {problem}")?;
+    }
+    writeln!(out, "report: {}", page.display())?;
+    let status = run.status(&report);
+    if status != Status::Pass {
+        writeln!(out, "logs: {}/node*/node.log\nreplay: {}", dir.display(), run.replay)?;
+    }
+    Ok(status)
 }

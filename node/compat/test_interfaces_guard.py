@@ -100,7 +100,8 @@ class CommandLine(unittest.TestCase):
         self.assertEqual(self.breaks("rushroom admin status", arguments), expected)
 
     def test_new_required_argument(self):
-        self.assertEqual(self.breaks("chaos run", {}), ["chaos run #1: now required", "chaos run --out: now required"])
+        self.assertEqual(self.breaks("chaos check", {}), ["chaos check #1: now required"])
+        self.assertIn("rushroom node cert --ca: now required", self.breaks("rushroom node cert", {}))
         self.assertEqual(self.breaks("rushroom config", {}), ["rushroom config: now needs a subcommand"])
         self.assertIn("rushroom node cert: now needs one of a group of flags", self.breaks("rushroom node cert", {}))
 

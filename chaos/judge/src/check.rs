@@ -1,12 +1,12 @@
 //! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> HistoryIndex --> c01 … c14 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c18 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
 //! inconclusive (no end record, too little coverage, missing logs), and never counts as a pass. Every checker is O(n
-//! log n) or better, and is tested against injected bugs by `chaos mutation`.
+//! log n) or better, and is tested against injected bugs.
 //!
 //! The rules are reimplemented here instead of imported from `auction`, so that a bug in the product cannot mask
 //! itself. There is no search for a linearization: every response carries its version, and that witness is checked in
@@ -26,6 +26,7 @@ mod c11_chat;
 mod c12_gaps;
 mod c13_coverage;
 mod c14_neighbours;
+mod marketplace;
 mod timestamps;
 
 /// The history format's hash chain, for code that generates histories.
@@ -87,7 +88,7 @@ pub struct Finding {
 /// The result of one checker.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// `C1` to `C14`.
+    /// `C1` to `C18`.
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,
@@ -240,6 +241,10 @@ pub fn check(history: &History) -> Report {
         c12_gaps::check(&index),
         c13_coverage::check(&index),
         c14_neighbours::check(&index),
+        marketplace::c15_backups::check(&index),
+        marketplace::c16_proxy_bids::check(&index),
+        marketplace::c17_shows::check(&index),
+        marketplace::c18_orders::check(&index),
     ];
     Report { results }
 }

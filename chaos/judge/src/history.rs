@@ -4,6 +4,10 @@
 //! Fields that do not apply are omitted, and readers ignore unknown ones. Each record keeps its file and line number,
 //! so that a violation can be reported with the lines that show it.
 
+mod marketplace;
+
+pub use marketplace::{ORDER_STATUSES, OrderState, ProxyBid, RestoredBackup, Sale, ShowState};
+
 use serde::{Deserialize, Serialize};
 use std::{io::Write, path::Path};
 
@@ -59,6 +63,12 @@ pub struct Meta {
     /// Event viewers that the run started, including any that never connected (C10).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub viewers: Option<u64>,
+    /// Event viewers that the run started for each auction, if the number of auctions is not known in advance (C10).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auction_viewers: Option<u64>,
+    /// Fault types that must each take effect at least once (C13).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub required_faults: Vec<String>,
     /// Video viewers that the run started, including any that received no frame.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub video_viewers: Option<u64>,
@@ -275,9 +285,9 @@ pub struct FaultEvent {
     pub f: String,
     /// Target nodes.
     pub tgt: Vec<u64>,
-    /// Details that depend on the fault type.
+    /// Details that depend on the fault type. `outage` is true if the fault leaves no quorum.
     pub d: serde_json::Value,
-    /// `installed`, `skipped`, or `indeterminate`.
+    /// `installed`, `skipped` or `indeterminate`. At the stop also `ineffective`, or `failed` if it did not heal.
     pub eff: String,
 }
 
@@ -404,6 +414,20 @@ pub enum Record {
     /// See [`Backlog`].
     #[serde(rename = "behind")]
     Backlog(Backlog),
+    /// See [`ProxyBid`].
+    #[serde(rename = "max")]
+    ProxyBid(ProxyBid),
+    /// See [`Sale`].
+    Sale(Sale),
+    /// See [`ShowState`].
+    #[serde(rename = "show")]
+    ShowState(ShowState),
+    /// See [`OrderState`].
+    #[serde(rename = "order")]
+    OrderState(OrderState),
+    /// See [`RestoredBackup`].
+    #[serde(rename = "backup")]
+    RestoredBackup(RestoredBackup),
     /// See [`End`].
     End(End),
 }
@@ -551,7 +575,8 @@ mod tests {
     #[test]
     fn every_record_type_keeps_its_tag() {
         for tag in [
-            "meta", "inv", "ret", "evt", "sub", "log", "nem", "role", "med", "held", "behind", "end",
+            "meta", "inv", "ret", "evt", "sub", "log", "nem", "role", "med", "held", "behind", "max", "sale", "show",
+            "order", "backup", "end",
         ] {
             let record: Record = serde_json::from_value(serde_json::json!({ "k": tag })).unwrap();
             assert_eq!(serde_json::to_value(record).unwrap()["k"], tag);

@@ -4,8 +4,8 @@
 //! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
 
 use crate::history::{
-    Backlog, ClockStall, Completion, End, FaultEvent, History, Invocation, Located, Location, Log, Meta, Nanos, Record,
-    Role, Subscription, VideoFrame, ViewerEvent,
+    Backlog, ClockStall, Completion, End, FaultEvent, History, Invocation, Located, Location, Log, Meta, Nanos,
+    OrderState, ProxyBid, Record, RestoredBackup, Role, Sale, ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -104,6 +104,11 @@ pub(crate) struct HistoryIndex<'h> {
     pub(crate) backlogs: Vec<(&'h Backlog, Location)>,
     pub(crate) roles: Vec<&'h Role>,
     pub(crate) frames: Vec<(&'h VideoFrame, Location)>,
+    pub(crate) proxy_bids: Vec<(&'h ProxyBid, Location)>,
+    pub(crate) sales: Vec<(&'h Sale, Location)>,
+    pub(crate) shows: Vec<(&'h ShowState, Location)>,
+    pub(crate) orders: Vec<(&'h OrderState, Location)>,
+    pub(crate) backups: Vec<(&'h RestoredBackup, Location)>,
     /// Latest time of any operation, viewer or nemesis record.
     pub(crate) last: Nanos,
     /// Earliest such time.
@@ -168,6 +173,11 @@ impl<'h> HistoryIndex<'h> {
             Record::Backlog(behind) => self.backlogs.push((behind, at.location)),
             Record::Role(role) => self.roles.push(role),
             Record::VideoFrame(med) => self.frames.push((med, at.location)),
+            Record::ProxyBid(bid) => self.proxy_bids.push((bid, at.location)),
+            Record::Sale(sale) => self.sales.push((sale, at.location)),
+            Record::ShowState(show) => self.shows.push((show, at.location)),
+            Record::OrderState(order) => self.orders.push((order, at.location)),
+            Record::RestoredBackup(backup) => self.backups.push((backup, at.location)),
             Record::Log(log) if log.ty != "chat" => {
                 let auction = self.auctions.entry(&log.a).or_default();
                 auction.shard = log.shard;

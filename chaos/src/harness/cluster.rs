@@ -10,25 +10,15 @@ use local_cluster::{INITIAL_MEMBERS, Member, Node, NodeConfig, Ports, Signal};
 use std::{
     ops::Range,
     path::{Path, PathBuf},
-    process::{Command, ExitStatus, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
 /// Below the kernel's ephemeral ports.
-const PORT_RANGE: Range<u16> = 12_000..30_000;
+pub(crate) const PORT_RANGE: Range<u16> = 12_000..30_000;
 
 /// The lowest id of a node without the `shard` role.
 pub(crate) const FIRST_STATELESS_ID: u64 = 101;
-
-/// A node in a different region than node `id`.
-pub(crate) fn far_from(id: u64) -> u64 {
-    let region = INITIAL_MEMBERS
-        .iter()
-        .find(|node| node.id == id)
-        .map(|node| node.region);
-    let far = INITIAL_MEMBERS.iter().find(|node| Some(node.region) != region);
-    far.map_or(id, |node| node.id)
-}
 
 /// How to set up a cluster.
 #[derive(Clone)]
@@ -56,21 +46,13 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Writes the configuration and starts all nodes, without waiting for readiness.
     pub(crate) fn start(binary: &Path, options: &Options) -> Result<Cluster> {
-        Cluster::start_with_roles(binary, options, &[])
-    }
-
-    /// Like [`Cluster::start`], with only these roles on the initial members. No roles means all.
-    pub(crate) fn start_with_roles(binary: &Path, options: &Options, roles: &[&str]) -> Result<Cluster> {
         let ports = Ports::random(INITIAL_MEMBERS.len(), PORT_RANGE)?;
         let mut advertised = ports.clone();
         if let Some((id, proxy_port)) = options.proxy_port {
             advertised[id as usize - 1].grpc = proxy_port;
         }
-        let mut bootstrap = local_cluster::bootstrap_lines(options.shards, &advertised);
-        // Upgrade tests bootstrap with release 0.1.0, which knows this key only by its old name.
-        if !knows_key(binary, "initial_members")? {
-            bootstrap = bootstrap.replace("initial_members", "founders");
-        }
+        let bootstrap = local_cluster::bootstrap_lines(options.shards, &advertised);
+        let bootstrap = for_binary(binary, bootstrap)?;
         if options.tls {
             let tls_dir = options.dir.join("tls");
             if tls_dir.exists() {
@@ -90,7 +72,7 @@ impl Cluster {
             if home.join("node.toml").exists() {
                 std::fs::remove_dir_all(&home)?;
             }
-            cluster.write_config(member, ports, &bootstrap, roles)?;
+            cluster.write_config(member, ports, &bootstrap, &[])?;
         }
         for member in INITIAL_MEMBERS {
             cluster.spawn(member.id)?;
@@ -212,14 +194,9 @@ impl Cluster {
     /// Stops a node gracefully with SIGTERM, and waits for a successful exit.
     pub(crate) async fn stop(&mut self, id: u64, within: Duration) -> Result<()> {
         self.node(id)?.signal(Signal::TERM)?;
-        let status = self.ended(id, within).await?;
+        let status = self.node(id)?.wait_for_exit(within).await?;
         ensure!(status.success(), "node {id} did not stop cleanly: {status}");
         Ok(())
-    }
-
-    /// Waits for a node to exit.
-    pub(crate) async fn ended(&mut self, id: u64, within: Duration) -> Result<ExitStatus> {
-        self.node(id)?.wait_for_exit(within).await
     }
 
     /// Reaps a node that has exited, so that it can be started again.
@@ -257,11 +234,15 @@ impl Cluster {
     }
 }
 
-/// Whether a binary's default config file mentions `key`.
-fn knows_key(binary: &Path, key: &str) -> Result<bool> {
+/// Adapts bootstrap lines to `binary`. Release 0.1.0 knows `initial_members` only by its old name.
+pub(crate) fn for_binary(binary: &Path, bootstrap: String) -> Result<String> {
     let output = Command::new(binary).args(["config", "default"]).output();
     let output = output.with_context(|| format!("starting {}", binary.display()))?;
-    Ok(String::from_utf8_lossy(&output.stdout).contains(key))
+    Ok(if String::from_utf8_lossy(&output.stdout).contains("initial_members") {
+        bootstrap
+    } else {
+        bootstrap.replace("initial_members", "founders")
+    })
 }
 
 /// A random free port below the ephemeral range.

@@ -1,4 +1,4 @@
-//! Signals and restarts the external services that `.ci/full DIR` has started.
+//! Controls the external services that the scripts in `.ci/services` run.
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -38,13 +38,18 @@ impl Service {
         Ok(())
     }
 
+    /// The command that installs, starts or stops the service.
+    pub(crate) fn script(&self, verb: &str) -> Command {
+        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.ci/services");
+        let mut command = Command::new(scripts.join(self.name));
+        command.arg(verb).arg(&self.dir);
+        command
+    }
+
     /// Restarts the service with its existing state, and waits until it is up.
     pub(crate) async fn restart(&self) -> Result<()> {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../.ci/services")
-            .join(self.name);
-        let (mut command, name) = (Command::new(script), self.name);
-        command.arg("start").arg(&self.dir).stdout(Stdio::null());
+        let (mut command, name) = (self.script("start"), self.name);
+        command.stdout(Stdio::null());
         let status = tokio::task::spawn_blocking(move || command.status()).await??;
         ensure!(status.success(), "{name} failed to restart");
         Ok(())

@@ -1,11 +1,14 @@
 //! Dumps every replica's log of every auction at the end of a run. Each node exports only its own replica.
 
-use super::{Recorder, workload::SharedAuctions};
-use anyhow::{Context as _, Result};
-use client::{Api, wire::Event};
+use super::{Recorder, testbed::Testbed, workload::SharedAuctions};
+use anyhow::{Context as _, Result, anyhow};
+use client::{Api, ApiOptions, wire::Event};
 use judge::history::{Log, Record};
 use serde::Deserialize;
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 /// How long replicas may take to catch up after the last close.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -18,20 +21,30 @@ struct ExportTrailer {
     term: Option<u64>,
 }
 
-/// Writes all logs to the history. Returns whether all replicas reached the same length.
-pub(crate) async fn dump_logs(auctions: &SharedAuctions, api: &Api, recorder: &Recorder) -> Result<bool> {
-    let mut converged = true;
+/// Writes all logs to the history. Fails if the cluster is unhealthy or its replicas do not reach the same length.
+pub(crate) async fn dump_logs(auctions: &SharedAuctions, testbed: &Testbed, recorder: &Recorder) -> Result<()> {
+    let mut result = testbed.wait_until_healthy().await.map(drop);
+    let placement = testbed.placement().await?;
+    let until = Instant::now() + CATCH_UP_TIMEOUT;
+    let connect = |id| Ok((id, testbed.api(&[id], ApiOptions::default())?.pinned(0)));
+    let apis = testbed
+        .node_ids()
+        .into_iter()
+        .map(connect)
+        .collect::<Result<BTreeMap<_, _>>>()?;
     for a in auctions.ids() {
-        let until = Instant::now() + CATCH_UP_TIMEOUT;
+        let replicas = placement.get(&auctions.shard(&a)).into_iter().flatten();
         let logs = loop {
             let mut logs = Vec::new();
-            for node in 0..api.nodes().len() {
-                logs.push(replica_log(api, node, &a).await);
+            for api in replicas.clone().filter_map(|id| apis.get(id)) {
+                logs.push(replica_log(api, &a).await);
             }
             let lengths: Vec<_> = logs.iter().map(|log| log.as_ref().map_or(0, Vec::len)).collect();
-            let same = lengths.iter().all(|n| *n > 0 && *n == lengths[0]);
-            if same || Instant::now() > until {
-                converged &= same;
+            if lengths.iter().all(|n| *n > 0 && *n == lengths[0]) {
+                break logs;
+            }
+            if Instant::now() > until {
+                result = result.and(Err(anyhow!("the replicas of {a} have {lengths:?} events")));
                 break logs;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -43,11 +56,11 @@ pub(crate) async fn dump_logs(auctions: &SharedAuctions, api: &Api, recorder: &R
             }
         }
     }
-    Ok(converged)
+    result
 }
 
-async fn replica_log(api: &Api, node: usize, a: &str) -> Result<Vec<Log>> {
-    let text = api.pinned(node).export(a, true).await?;
+async fn replica_log(api: &Api, a: &str) -> Result<Vec<Log>> {
+    let text = api.export(a, true).await?;
     let mut lines: Vec<&str> = text.lines().skip(1).collect();
     let trailer: ExportTrailer = serde_json::from_str(lines.pop().context("an empty export")?)?;
     let events = lines.into_iter().map(serde_json::from_str::<Event>);

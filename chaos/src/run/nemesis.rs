@@ -1,164 +1,161 @@
-//! The nemesis: injects a plan's faults into the real processes, and records each from its start until recovery.
+//! The nemesis: runs a schedule against the testbed, and records each step from its start until it has healed.
+//!
+//! Every step looks for evidence that it took effect, such as dropped packets or a node that reports corruption. A
+//! fault that silently did nothing would make a pass meaningless.
+
+mod disk;
+mod effect;
+mod environment;
+mod network;
+mod operations;
+mod process;
+mod targets;
+
+pub(crate) use operations::Backup;
 
 use super::{
-    Plan, Recorder,
-    plan::{Fault, FaultKind},
+    Recorder,
+    plan::{FaultKind, Plan},
+    role_log::RoleLog,
     rolling_upgrade,
+    schedule::{self, RandomRounds, Step},
+    testbed::Testbed,
     video::Broadcast,
     workload::SharedAuctions,
 };
-use crate::harness::{
-    clock,
-    cluster::{self, Cluster},
-};
+use crate::harness::clock;
 use anyhow::{Context as _, Result};
-use client::Api;
+use effect::Effect;
 use judge::history::{FaultEvent, Record};
+use serde_json::json;
 use std::{
-    sync::Arc,
-    time::{Duration, Instant},
+    cell::{Cell, RefCell},
+    time::Duration,
 };
+use tokio::time::{Instant, sleep, sleep_until};
 
-/// How long a node may take to stop, or to be ready after a restart.
-const READY_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Injects each fault at its time, and returns when the plan's duration has elapsed.
-pub(crate) async fn run(
-    plan: &Plan,
-    auctions: &Arc<SharedAuctions>,
-    broadcast: Option<&Broadcast>,
-    cluster: &mut Cluster,
-    api: &Api,
-    recorder: &Arc<Recorder>,
-) -> Result<()> {
-    let began = Instant::now();
-    for (id, fault) in plan.faults.iter().enumerate() {
-        sleep_until_offset(began, Duration::from_millis(fault.at_ms)).await;
-        let targets = targets(plan, fault.f, auctions, broadcast, api).await?;
-        inject(plan, id as u64 + 1, fault, targets, cluster, recorder).await?;
-    }
-    sleep_until_offset(began, Duration::from_secs(plan.seconds)).await;
-    Ok(())
+/// What faults need to know about the run.
+pub(crate) struct Nemesis<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) testbed: &'a Testbed,
+    pub(crate) auctions: &'a SharedAuctions,
+    pub(crate) broadcast: Option<&'a Broadcast>,
+    pub(crate) role_log: &'a RoleLog,
+    pub(crate) recorder: &'a Recorder,
+    /// The backups that reported success.
+    pub(crate) backups: &'a RefCell<Vec<Backup>>,
+    pub(crate) steps_started: Cell<u64>,
 }
 
-async fn sleep_until_offset(began: Instant, after: Duration) {
-    tokio::time::sleep_until((began + after).into()).await;
-}
-
-/// The nodes that a fault targets at this moment.
-async fn targets(
-    plan: &Plan,
-    f: FaultKind,
-    auctions: &SharedAuctions,
-    broadcast: Option<&Broadcast>,
-    api: &Api,
-) -> Result<Vec<u64>> {
-    let origin = || {
-        broadcast
-            .and_then(Broadcast::origin)
-            .context("no node receives the seller's stream")
-    };
-    Ok(match f {
-        FaultKind::KillLeader | FaultKind::PauseLeader => vec![leader(api, auctions.hot_shard()).await?],
-        FaultKind::KillFollower => vec![1 + leader(api, auctions.hot_shard()).await? % 3],
-        FaultKind::KillAll | FaultKind::Roll | FaultKind::Upgrade => vec![1, 2, 3],
-        FaultKind::KillOrigin => vec![origin()?],
-        FaultKind::KillRelay if plan.stateless.is_empty() => vec![cluster::far_from(origin()?)],
-        FaultKind::KillRelay => vec![far_sfu(plan, origin()?)?],
-        FaultKind::KillEdge | FaultKind::DrainEdge => {
-            let edge = plan.stateless_nodes().find(|(_, node)| node.role == "edge");
-            vec![edge.context("the plan has no edge-only node")?.0]
+impl Nemesis<'_> {
+    /// Runs the written faults, then random ones until the plan's time is up and every kind has had its turn.
+    ///
+    /// Fails if the cluster does not recover from a step.
+    pub(crate) async fn run(&self, seed: u64) -> Result<()> {
+        let began = Instant::now();
+        let end = began + Duration::from_secs(self.plan.seconds);
+        for (at, steps) in schedule::written(&self.plan.faults, seed) {
+            sleep_until(began + at).await;
+            self.run_round(&steps).await?;
         }
-    })
-}
-
-/// An SFU-only node in another region than `origin`.
-fn far_sfu(plan: &Plan, origin: u64) -> Result<u64> {
-    let mut sfus = plan.stateless_nodes().filter(|(_, node)| node.role == "sfu");
-    let home = plan.stateless_nodes().find(|(id, _)| *id == origin);
-    let home = &home.context("the origin is not an SFU-only node")?.1.region;
-    let far = sfus.find(|(_, node)| node.region != *home);
-    Ok(far.context("the plan has SFU-only nodes in one region only")?.0)
-}
-
-async fn inject(
-    plan: &Plan,
-    id: u64,
-    fault: &Fault,
-    targets: Vec<u64>,
-    cluster: &mut Cluster,
-    recorder: &Recorder,
-) -> Result<()> {
-    let record = |ev: &str| {
-        let (d, eff) = (serde_json::json!({ "for_ms": fault.for_ms }), "installed".into());
-        let (t, f, tgt) = (clock::now(), fault.f.as_str().into(), targets.clone());
-        recorder.write(&Record::FaultEvent(FaultEvent {
-            t,
-            id,
-            ev: ev.into(),
-            f,
-            tgt,
-            d,
-            eff,
-        }));
-    };
-    tracing::info!(fault = fault.f.as_str(), ?targets, "fault");
-    record("start");
-    let settle = Duration::from_millis(fault.for_ms);
-    match fault.f {
-        FaultKind::Roll => rolling_upgrade::restart_all(cluster, settle, plan.upgrade_to).await?,
-        FaultKind::Upgrade => {
-            rolling_upgrade::upgrade(
-                plan.upgrade_to
-                    .context("an `upgrade` fault needs `upgrade_to` in the plan")?,
-                cluster,
-                settle,
-            )
-            .await?;
-        }
-        _ => disrupt_and_restore(fault, &targets, cluster).await?,
-    }
-    record("stop");
-    Ok(())
-}
-
-/// Kills, stops or pauses the targets, restores them after `for_ms` and waits until they are ready.
-async fn disrupt_and_restore(fault: &Fault, targets: &[u64], cluster: &mut Cluster) -> Result<()> {
-    let pause = fault.f == FaultKind::PauseLeader;
-    for node in targets {
-        match fault.f {
-            FaultKind::PauseLeader => cluster.freeze(*node, true)?,
-            FaultKind::DrainEdge => cluster.stop(*node, READY_TIMEOUT).await?,
-            _ => cluster.kill(*node)?,
-        }
-    }
-    tokio::time::sleep(Duration::from_millis(fault.for_ms)).await;
-    for node in targets {
-        if pause {
-            cluster.freeze(*node, false)?;
-        } else {
-            cluster.spawn(*node)?;
-        }
-    }
-    for node in targets {
-        cluster.ready(*node, READY_TIMEOUT).await?;
-    }
-    Ok(())
-}
-
-/// Polls the nodes until one reports a live leader for `shard`.
-async fn leader(api: &Api, shard: u32) -> Result<u64> {
-    let until = Instant::now() + Duration::from_secs(10);
-    while Instant::now() < until {
-        for node in 0..api.nodes().len() {
-            if let Ok(cluster) = api.pinned(node).cluster().await
-                && let Some(leader) = cluster.leader(shard)
-                && cluster.nodes.iter().any(|n| n.id == leader && n.alive)
-            {
-                return Ok(leader);
+        if let Some(spec) = &self.plan.random {
+            let mut rounds = RandomRounds::new(spec, seed);
+            let mut unused = spec.kinds();
+            while Instant::now() < end || !unused.is_empty() {
+                let (pause, steps) = rounds.next_round();
+                unused.retain(|kind| steps.iter().all(|step| step.kind != *kind));
+                sleep(pause).await;
+                self.run_round(&steps).await?;
+                // The next fault may destroy a disk, which is safe only when every shard has all its replicas.
+                self.testbed.wait_until_healthy().await?;
             }
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        sleep_until(end).await;
+        Ok(())
     }
-    None.context("no node reports a leader for the shard")
+
+    /// Lets every step finish even if one fails, so that no fault stays installed.
+    async fn run_round(&self, steps: &[Step]) -> Result<()> {
+        let results = futures_util::future::join_all(steps.iter().map(|step| self.run_step(step))).await;
+        results.into_iter().collect()
+    }
+
+    async fn run_step(&self, step: &Step) -> Result<()> {
+        sleep(step.delay).await;
+        let (id, name) = (self.steps_started.get() + 1, step.kind.as_str());
+        self.steps_started.set(id);
+        let record = |ev: &str, targets: &[u64], eff: &str, d| {
+            self.recorder.write(&Record::FaultEvent(FaultEvent {
+                t: clock::now(),
+                id,
+                ev: ev.into(),
+                f: name.into(),
+                tgt: targets.into(),
+                d,
+                eff: eff.into(),
+            }));
+        };
+        if let Some(reason) = self.testbed.environment.skipped.get(&step.kind) {
+            record("start", &[], "skipped", json!({ "evidence": reason }));
+            return Ok(());
+        }
+        let targets = self
+            .targets(step)
+            .await
+            .with_context(|| format!("choosing a target for {name}"))?;
+        let outage = !step.kind.is_operation() && targets == self.testbed.member_ids();
+        let details = json!({ "for_ms": step.length.as_millis() as u64, "outage": outage });
+        tracing::info!(id, ?targets, "{name} starts");
+        record("start", &targets, "installed", details);
+        let result = self.apply(id, step, &targets).await;
+        let (eff, evidence) = match &result {
+            Ok(Effect::Observed(evidence)) => ("installed", evidence.clone()),
+            Ok(Effect::Missing(reason)) => ("ineffective", reason.clone()),
+            Err(error) => ("failed", format!("{error:#}")),
+        };
+        tracing::info!(id, eff, "{name} ends: {evidence}");
+        record("stop", &targets, eff, json!({ "evidence": evidence }));
+        result.map(drop).with_context(|| format!("{name} on {targets:?}"))
+    }
+
+    async fn apply(&self, id: u64, step: &Step, targets: &[u64]) -> Result<Effect> {
+        use FaultKind as Kind;
+        let (testbed, upgrade_to) = (self.testbed, self.plan.upgrade_to);
+        let first = || targets.first().copied().context("the step has no target");
+        match step.kind {
+            Kind::Kill | Kind::KillLeader | Kind::KillFollower | Kind::KillAll | Kind::KillEdge | Kind::DrainEdge => {
+                process::kill(testbed, step, targets).await
+            }
+            Kind::KillOrigin | Kind::KillRelay => {
+                let broadcast = self.broadcast.context("the plan has no video")?;
+                process::kill_sfu(testbed, broadcast, step, first()?).await
+            }
+            Kind::Pause | Kind::PauseLeader => process::pause(testbed, step, targets).await,
+            Kind::Partition | Kind::OneWayPartition | Kind::BridgePartition | Kind::PacketLoss => {
+                network::drop_packets(testbed, id, step, targets).await
+            }
+            Kind::Delay => network::delay(testbed, step, first()?).await,
+            Kind::WipeDisk => disk::wipe(testbed, step, first()?).await,
+            Kind::CorruptWal | Kind::CorruptSnapshot => disk::corrupt(testbed, step, first()?).await,
+            Kind::FillDisk => disk::fill(testbed, step, first()?).await,
+            Kind::PowerLoss => disk::lose_power(testbed, step, targets).await,
+            Kind::ClockStep => environment::step_clock(testbed, step, first()?).await,
+            Kind::HangRedis | Kind::HangArchive => environment::hang_service(testbed, step).await,
+            Kind::Join => operations::join(testbed, self.role_log, first()?).await,
+            Kind::Drain => operations::drain(testbed, first()?).await,
+            Kind::Rebalance => operations::rebalance(testbed, self.auctions.hot_shard(), first()?).await,
+            Kind::Decommission => operations::decommission(testbed, first()?).await,
+            Kind::Backup => operations::back_up(testbed, id, self.backups).await,
+            Kind::RollingRestart => operations::rolling_restart(testbed).await,
+            Kind::Roll => {
+                rolling_upgrade::restart_all(testbed, step.length, upgrade_to).await?;
+                Ok(Effect::Observed("all nodes run the next build".into()))
+            }
+            Kind::Upgrade => {
+                let version = upgrade_to.context("the plan has no `upgrade_to`")?;
+                rolling_upgrade::upgrade(version, testbed, step.length).await?;
+                Ok(Effect::Observed(format!("all nodes report version {version}")))
+            }
+        }
+    }
 }

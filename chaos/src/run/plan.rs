@@ -1,7 +1,22 @@
 //! The TOML plan of a chaos run: its workload, faults and limits. A plan's first comment says what it tests.
 
-use crate::harness::cluster::FIRST_STATELESS_ID;
+mod faults;
+mod topology;
+
+pub(crate) use faults::{Fault, FaultKind, Target};
+pub(crate) use topology::{NodeSpec, Role, Topology};
+
+use crate::harness::clock;
+use anyhow::{Context as _, Result, ensure};
+use judge::history::Meta;
 use serde::Deserialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+/// The plan of `chaos run` without arguments.
+const DEFAULT_PLAN: &str = include_str!("../../plans/composed.toml");
 
 /// One plan file.
 #[derive(Clone, Debug, Deserialize)]
@@ -25,43 +40,154 @@ pub(crate) struct Plan {
     /// Number of missed events that a resuming viewer must be able to replay.
     #[serde(default = "window")]
     pub(crate) window: u64,
-    /// Nodes without replicas. If there are any, clients use only their edges, and shard nodes run no SFU.
+    /// By default three nodes with all roles.
     #[serde(default)]
-    pub(crate) stateless: Vec<StatelessNode>,
+    pub(crate) nodes: Topology,
+    /// Config keys of every node, such as `"log.segment_bytes"`.
+    #[serde(default)]
+    settings: BTreeMap<String, toml::Value>,
     pub(crate) rule: Rule,
     pub(crate) people: WorkloadSpec,
     /// Without it the run has no video.
     pub(crate) video: Option<Video>,
     #[serde(default, rename = "fault")]
     pub(crate) faults: Vec<Fault>,
+    /// Faults that the seed chooses. They follow the written ones.
+    pub(crate) random: Option<RandomSchedule>,
 }
 
 impl Plan {
-    pub(crate) fn has_rolling_restart(&self) -> bool {
-        self.faults.iter().any(|fault| fault.f == FaultKind::Roll)
+    /// Reads and validates a plan file, or the default plan.
+    pub(crate) fn load(path: Option<&Path>) -> Result<Plan> {
+        let Some(path) = path else {
+            return Plan::parse(DEFAULT_PLAN);
+        };
+        let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
+        Plan::parse(&text).with_context(|| format!("in {}", path.display()))
     }
 
-    /// The stateless nodes with their ids.
-    pub(crate) fn stateless_nodes(&self) -> impl Iterator<Item = (u64, &StatelessNode)> {
-        (FIRST_STATELESS_ID..).zip(&self.stateless)
+    fn parse(text: &str) -> Result<Plan> {
+        let plan: Plan = toml::from_str(text)?;
+        let has = |kinds: &[FaultKind]| kinds.iter().any(|kind| plan.kinds().contains(kind));
+        ensure!(
+            plan.video.is_some() || !has(&[FaultKind::KillOrigin, FaultKind::KillRelay]),
+            "`kill-origin` and `kill-relay` need a [video] section"
+        );
+        ensure!(
+            !plan.nodes.stateless_edges().is_empty() || !has(&[FaultKind::KillEdge, FaultKind::DrainEdge]),
+            "`kill-edge` and `drain-edge` need an edge without the shard role"
+        );
+        ensure!(
+            plan.upgrade_to.is_some() == has(&[FaultKind::Upgrade]),
+            "`upgrade` and `upgrade_to` must be used together"
+        );
+        for fault in &plan.faults {
+            let (name, end_ms) = (fault.f.as_str(), fault.at_ms.saturating_add(fault.for_ms));
+            ensure!(end_ms / 1000 < plan.seconds, "a `{name}` outlasts the plan's `seconds`");
+            if let (Some(Target::Node(id)), false) = (fault.on, has(&[FaultKind::Join])) {
+                let exists = plan.nodes.nodes().iter().any(|node| node.id == id);
+                ensure!(exists, "a `{name}` is on node {id}, which the plan does not have");
+            }
+        }
+        plan.random.as_ref().map_or(Ok(()), RandomSchedule::validate)?;
+        Ok(plan)
     }
 
-    /// The number of nodes that clients connect to.
-    pub(crate) fn client_nodes(&self) -> u64 {
-        match self.stateless.iter().filter(|node| node.role == "edge").count() {
-            0 => 3,
-            edges => edges as u64,
+    /// Every kind of fault and operation in the plan.
+    pub(crate) fn kinds(&self) -> BTreeSet<FaultKind> {
+        let random = self.random.iter().flat_map(RandomSchedule::kinds);
+        self.faults.iter().map(|fault| fault.f).chain(random).collect()
+    }
+
+    pub(crate) fn has_rolling_upgrade(&self) -> bool {
+        self.kinds().contains(&FaultKind::Roll)
+    }
+
+    /// `settings` as a node's environment variables.
+    pub(crate) fn setting_variables(&self) -> Vec<(String, String)> {
+        let variable = |(key, value): (&String, &toml::Value)| {
+            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            (format!("RUSHROOM_{}", key.replace('.', "_").to_uppercase()), value)
+        };
+        self.settings.iter().map(variable).collect()
+    }
+
+    /// The first record of a run's history. Each kind of fault that `is_possible` must take effect.
+    pub(crate) fn meta(&self, seed: u64, is_possible: impl Fn(FaultKind) -> bool) -> Meta {
+        let (rule, people, video) = (&self.rule, &self.people, self.video.as_ref());
+        let nodes = self.nodes.ids_with(Role::Shard);
+        let required = self.kinds().into_iter().filter(|kind| is_possible(*kind));
+        Meta {
+            format: 1,
+            run: format!("{}-{seed}-{}", self.name, clock::now()),
+            commit: std::env::var("RUSHROOM_COMMIT").unwrap_or_default(),
+            profile: self.profile.clone(),
+            seed,
+            replicas: nodes.len().min(3) as u64,
+            nodes,
+            start_price: rule.start_price,
+            min_inc: rule.min_inc,
+            floor_ms: rule.floor_ms,
+            k_ppm: rule.k_ppm,
+            cap_ppm: rule.cap_ppm,
+            eps_ms: rule.eps_ms,
+            clock_policy: "stop".into(),
+            window: self.window,
+            rto_max_ms: self.rto_max_ms,
+            neighbour_max_ms: self.neighbour_max_ms,
+            frozen_max_ms: video.map(|video| video.frozen_max_ms),
+            republish_max_ms: video.map(|video| video.republish_max_ms),
+            viewers: (!people.relist).then_some(people.viewers * people.auctions),
+            auction_viewers: people.relist.then_some(people.viewers),
+            required_faults: required.map(|kind| kind.as_str().into()).collect(),
+            video_viewers: video.map(|video| video.viewers_per_node * self.nodes.client_nodes().len() as u64),
+            // This is not configurable, so nodes use the default.
+            refusals_ms: Some(auction::RejectionLimits::default().retention_ms),
+            canary: None,
         }
     }
 }
 
-/// An edge-only or SFU-only node.
+/// Rounds of one fault each, some of them during an operation.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct StatelessNode {
-    /// `edge` or `sfu`.
-    pub(crate) role: String,
-    pub(crate) region: String,
+pub(crate) struct RandomSchedule {
+    pub(crate) faults: Vec<FaultKind>,
+    #[serde(default)]
+    pub(crate) operations: Vec<FaultKind>,
+    /// Share of the rounds that have an operation.
+    #[serde(default)]
+    pub(crate) operation_percent: u64,
+    /// Minimum and maximum duration of a fault.
+    pub(crate) for_ms: [u64; 2],
+    /// Minimum and maximum time from a healthy cluster to the next round.
+    pub(crate) pause_ms: [u64; 2],
+}
+
+impl RandomSchedule {
+    pub(crate) fn kinds(&self) -> BTreeSet<FaultKind> {
+        self.faults.iter().chain(&self.operations).copied().collect()
+    }
+
+    /// A run continues until it has used every kind, so each must be able to occur.
+    fn validate(&self) -> Result<()> {
+        let (faults, operations) = (&self.faults, &self.operations);
+        ensure!(
+            !faults.iter().any(|kind| kind.is_operation()) && operations.iter().all(|kind| kind.is_operation()),
+            "`random.faults` takes only faults, and `random.operations` only operations"
+        );
+        ensure!(
+            operations.is_empty() || self.operation_percent > 0,
+            "`random.operations` needs an `operation_percent`"
+        );
+        ensure!(
+            !operations.contains(&FaultKind::RollingRestart)
+                || faults.is_empty()
+                || faults.iter().any(|kind| kind.allows_restarts()),
+            "`rolling-restart` needs a fault that stops no shard node, such as `packet-loss`"
+        );
+        Ok(())
+    }
 }
 
 /// The edge's default `viewer_lag_max`. A viewer that lags further gets a snapshot.
@@ -87,6 +213,12 @@ pub(crate) struct Rule {
 pub(crate) struct WorkloadSpec {
     pub(crate) auctions: u64,
     pub(crate) duration_ms: u64,
+    /// Whether a new auction replaces each one that closes.
+    #[serde(default)]
+    pub(crate) relist: bool,
+    /// Sellers who run one show after another, with proxy bids and orders.
+    #[serde(default)]
+    pub(crate) shows: u64,
     /// Share of operations that go to the first auction.
     pub(crate) hot_percent: u64,
     pub(crate) bidders: u64,
@@ -105,66 +237,12 @@ pub(crate) struct WorkloadSpec {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Video {
-    /// Viewers that start at each node. They fail over when their node dies.
+    /// Viewers that start at each edge. They fail over when their node dies.
     pub(crate) viewers_per_node: u64,
     /// Longest allowed freeze while a relay dies and another node is up.
     pub(crate) frozen_max_ms: u64,
     /// Time allowed for the seller to publish to another node after the origin dies.
     pub(crate) republish_max_ms: u64,
-}
-
-/// A scheduled fault.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Fault {
-    /// Start time, from the start of the workload.
-    pub(crate) at_ms: u64,
-    pub(crate) f: FaultKind,
-    /// Duration.
-    pub(crate) for_ms: u64,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum FaultKind {
-    /// SIGKILL the leader of the hot auction's shard, then restart it.
-    KillLeader,
-    /// SIGSTOP that leader, then SIGCONT.
-    PauseLeader,
-    /// SIGKILL a follower of that shard.
-    KillFollower,
-    /// SIGKILL all three nodes at once.
-    KillAll,
-    /// SIGKILL the node that receives the seller's stream.
-    KillOrigin,
-    /// SIGKILL a relay, in a different region than the origin if there is one.
-    KillRelay,
-    /// SIGKILL an edge-only node.
-    KillEdge,
-    /// SIGTERM an edge-only node, which must exit cleanly.
-    DrainEdge,
-    /// SIGTERM each node in turn and restart it with `RUSHROOM_NEXT_BIN`, waiting `for_ms` after each.
-    Roll,
-    /// Raise the cluster version to the plan's `upgrade_to`. All nodes must report it after `for_ms`.
-    Upgrade,
-}
-
-impl FaultKind {
-    /// The fault's name in a history.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            FaultKind::KillLeader => "kill-leader",
-            FaultKind::PauseLeader => "pause-leader",
-            FaultKind::KillFollower => "kill-follower",
-            FaultKind::KillAll => "kill-all",
-            FaultKind::KillOrigin => "kill-origin",
-            FaultKind::KillRelay => "kill-relay",
-            FaultKind::KillEdge => "kill-edge",
-            FaultKind::DrainEdge => "drain-edge",
-            FaultKind::Roll => "roll",
-            FaultKind::Upgrade => "upgrade",
-        }
-    }
 }
 
 #[cfg(test)]
@@ -174,46 +252,36 @@ mod tests {
 
     #[test]
     fn the_checked_in_plans_are_valid() {
-        let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("plans");
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans");
         let mut names = Vec::new();
         for entry in std::fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
-            let plan: Plan = toml::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
+            let plan = Plan::load(Some(&path)).unwrap();
             assert_eq!(path.file_stem().unwrap().to_str().unwrap(), plan.name);
-            let last = plan
-                .faults
-                .iter()
-                .map(|fault| fault.at_ms + fault.for_ms)
-                .max()
-                .unwrap_or(0);
-            assert!(
-                last < plan.seconds * 1000,
-                "{}: a fault outlasts the workload",
-                plan.name
-            );
-            let of_video = |f: &Fault| matches!(f.f, FaultKind::KillOrigin | FaultKind::KillRelay);
-            assert!(
-                plan.video.is_some() || !plan.faults.iter().any(of_video),
-                "{}: a video fault in a plan without video",
-                plan.name
-            );
-            let upgrades = plan.faults.iter().any(|fault| fault.f == FaultKind::Upgrade);
-            assert_eq!(
-                upgrades,
-                plan.upgrade_to.is_some(),
-                "{}: `upgrade` and `upgrade_to` must be used together",
-                plan.name
-            );
             names.push(plan.name);
         }
         assert!(names.contains(&"smoke".to_owned()));
     }
 
     #[test]
-    fn a_misspelt_key_is_an_error() {
-        let error = toml::from_str::<Fault>("at_ms = 1\nf = \"kill-leader\"\nfor_m = 2")
-            .unwrap_err()
-            .to_string();
-        assert!(error.contains("for_m"), "{error}");
+    fn a_mistake_in_a_plan_is_named() {
+        let plan = include_str!("../../plans/neighbours.toml");
+        let fault = |fields: &str| format!("{plan}\n[[fault]]\nat_ms = 1\n{fields}");
+        for (text, expected) in [
+            (fault("f = 'kill'\nfor_m = 2"), "for_m"),
+            (fault("f = 'explode'\nfor_ms = 2"), "explode"),
+            (fault("f = 'kill'\nfor_ms = 2\non = 9"), "node 9"),
+            (fault("f = 'kill'\nfor_ms = 9999999"), "outlasts"),
+            (fault("f = 'kill-edge'\nfor_ms = 2"), "an edge without the shard role"),
+            (fault("f = 'upgrade'\nfor_ms = 2"), "upgrade_to"),
+            (format!("nodes = []\n{plan}"), "at least one shard node"),
+            (
+                format!("{plan}\n[random]\nfaults = ['join']\nfor_ms = [1, 1]\npause_ms = [1, 1]"),
+                "only faults",
+            ),
+        ] {
+            let error = format!("{:#}", Plan::parse(&text).unwrap_err());
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }

@@ -3,42 +3,81 @@
 //! `GET /api/v1/cluster` describes the responding node's own replicas. Each node has its own polling task, so a paused
 //! or dead node only leaves a gap in its own samples. Polling must not disturb the run: it uses separate connections,
 //! one request in flight per node, a short timeout and no retries. Only shards with auctions of the run are recorded,
-//! which bounds the file: 3 nodes and 8 shards give 240 lines of about 90 bytes a second.
+//! and a role only when it or its term has changed.
 //!
 //! A role change that is reverted between two samples is missed. Live nodes also leave gaps while a peer is paused.
 //! Their response includes the peers' streams, so it waits for the peer, and by then its roles are stale and the
 //! request has timed out.
 
-use super::Recorder;
+use super::{Recorder, testbed::Testbed, workload::SharedAuctions};
 use crate::harness::clock;
-use client::{Api, wire::Cluster};
+use anyhow::Result;
+use client::{Api, ApiOptions, wire::Cluster};
 use judge::history::{Backlog, Record, Role};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{task::JoinSet, time::MissedTickBehavior};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of one sample, which also bounds how stale a recorded role can be.
-pub(crate) const SAMPLE_TIMEOUT: Duration = Duration::from_millis(250);
+const SAMPLE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Starts one polling task per node. Dropping the set stops them. `api` must use `SAMPLE_TIMEOUT`.
-pub(crate) fn start(api: &Api, shards: &BTreeSet<u32>, recorder: &Arc<Recorder>) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
-    for node in 0..api.nodes().len() {
-        tasks.spawn(poll_node(api.pinned(node), shards.clone(), recorder.clone()));
-    }
-    tasks
+/// One polling task per shard node. Dropping it stops them.
+pub(crate) struct RoleLog {
+    tasks: RefCell<JoinSet<()>>,
+    auctions: Arc<SharedAuctions>,
+    recorder: Arc<Recorder>,
 }
 
-async fn poll_node(api: Api, shards: BTreeSet<u32>, recorder: Arc<Recorder>) {
+impl RoleLog {
+    pub(crate) fn start(
+        testbed: &Testbed,
+        auctions: &Arc<SharedAuctions>,
+        recorder: &Arc<Recorder>,
+    ) -> Result<RoleLog> {
+        let log = RoleLog {
+            tasks: RefCell::default(),
+            auctions: auctions.clone(),
+            recorder: recorder.clone(),
+        };
+        testbed
+            .member_ids()
+            .into_iter()
+            .try_for_each(|id| log.follow(testbed, id))?;
+        Ok(log)
+    }
+
+    pub(crate) fn follow(&self, testbed: &Testbed, id: u64) -> Result<()> {
+        let options = ApiOptions {
+            attempt: SAMPLE_TIMEOUT,
+            ..ApiOptions::default()
+        };
+        let api = testbed.api(&[id], options)?.pinned(0);
+        let task = poll_node(api, self.auctions.clone(), self.recorder.clone());
+        self.tasks.borrow_mut().spawn(task);
+        Ok(())
+    }
+}
+
+async fn poll_node(api: Api, auctions: Arc<SharedAuctions>, recorder: Arc<Recorder>) {
     let mut tick = tokio::time::interval(SAMPLE_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut recorded = HashMap::new();
     loop {
         tick.tick().await;
-        if let Ok(cluster) = api.cluster().await {
-            let t = clock::now();
-            roles(&cluster, &shards, t).for_each(|role| recorder.write(&Record::Role(role)));
-            backlogs(&cluster, &shards, t).for_each(|behind| recorder.record_backlog(behind));
+        let Ok(cluster) = api.cluster().await else { continue };
+        let (t, shards) = (clock::now(), auctions.shards());
+        for role in roles(&cluster, &shards, t) {
+            let state = (role.role.clone(), role.term);
+            if recorded.insert(role.shard, state.clone()) != Some(state) {
+                recorder.write(&Record::Role(role));
+            }
         }
+        backlogs(&cluster, &shards, t).for_each(|behind| recorder.record_backlog(behind));
     }
 }
 

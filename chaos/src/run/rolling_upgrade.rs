@@ -14,7 +14,7 @@
 //!
 //! What clients observe meanwhile is recorded in the history and left to the checkers.
 
-use crate::harness::cluster::{self, Cluster};
+use super::testbed::Testbed;
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{Api, ApiError, Role, wire::NewAuction};
 use judge::history::{History, Record};
@@ -22,12 +22,10 @@ use std::{
     collections::BTreeMap,
     fmt,
     path::{Path, PathBuf},
-    process::{Command, Output, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
-/// How long a node may take to stop, or to be ready again.
-const NODE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long replicas may take to converge.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The error code of every version mismatch.
@@ -39,27 +37,21 @@ fn next_binary() -> Result<PathBuf> {
     Ok(path.into())
 }
 
-fn admin(binary: &Path, grpc: &str, args: &str) -> Result<Output> {
-    let out = Command::new(binary)
-        .args(["admin", "--node", grpc, "--who", "chaos"])
-        .args(args.split_whitespace())
-        .output()?;
-    Ok(out)
-}
-
 /// Restarts all nodes with the next build, one after the other.
 ///
 /// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
-pub(super) async fn restart_all(cluster: &mut Cluster, settle: Duration, upgrade_to: Option<u32>) -> Result<()> {
-    let next = next_binary()?;
-    cluster.use_binary(&next);
-    for id in 1..=3 {
-        cluster.stop(id, NODE_TIMEOUT).await?;
-        cluster.spawn(id)?;
-        cluster.ready(id, NODE_TIMEOUT).await?;
+pub(super) async fn restart_all(testbed: &Testbed, settle: Duration, upgrade_to: Option<u32>) -> Result<()> {
+    testbed.binary.replace(next_binary()?);
+    for id in testbed.member_ids() {
+        testbed.stop(id).await?;
+        testbed.restart(id).await?;
         tracing::info!(node = id, "restarted on the next build");
         if let (1, Some(to)) = (id, upgrade_to) {
-            let refused = admin(&next, &cluster.grpc(1)?, &format!("cluster upgrade --to {to}"))?;
+            let mut command = testbed.admin_command_at(1)?;
+            let refused = command
+                .args(["cluster", "upgrade", "--to", &to.to_string()])
+                .output()
+                .await?;
             let output = String::from_utf8_lossy(&refused.stderr).into_owned();
             ensure!(
                 !refused.status.success() && output.contains(VERSION_ERROR),
@@ -72,17 +64,12 @@ pub(super) async fn restart_all(cluster: &mut Cluster, settle: Duration, upgrade
 }
 
 /// Raises the cluster's version.
-pub(super) async fn upgrade(to: u32, cluster: &mut Cluster, settle: Duration) -> Result<()> {
-    let (next, grpc) = (next_binary()?, cluster.grpc(2)?);
-    let done = admin(&next, &grpc, &format!("cluster upgrade --to {to}"))?;
-    ensure!(
-        done.status.success(),
-        "the cluster upgrade failed: {}",
-        String::from_utf8_lossy(&done.stderr)
-    );
+pub(super) async fn upgrade(to: u32, testbed: &Testbed, settle: Duration) -> Result<()> {
+    testbed.admin(&["cluster", "upgrade", "--to", &to.to_string()]).await?;
     tokio::time::sleep(settle).await;
-    for id in 1..=3 {
-        let output = admin(&next, &cluster.grpc(id)?, "--json cluster version")?;
+    for id in testbed.member_ids() {
+        let mut command = testbed.admin_command_at(id)?;
+        let output = command.args(["--json", "cluster", "version"]).output().await?;
         let output: serde_json::Value = serde_json::from_slice(&output.stdout).context("cluster version")?;
         ensure!(
             output["cluster_version"] == to,
@@ -190,36 +177,26 @@ async fn wait_for_convergence(api: &Api, id: &str) -> Result<()> {
 }
 
 /// Checks that the old build can neither open an upgraded data directory nor join the cluster.
-pub(super) async fn check_downgrade_refused(cluster: &mut Cluster) -> Result<()> {
-    let (old, next) = (cluster::binary()?, next_binary()?);
-    let (config_path, log) = cluster.files(3)?;
-    let log_offset = std::fs::read_to_string(&log)?.len();
-    cluster.stop(3, NODE_TIMEOUT).await?;
-    cluster.use_binary(&old);
-    cluster.spawn(3)?;
-    let status = cluster
-        .ended(3, NODE_TIMEOUT)
-        .await
-        .context("the old build kept running on a newer data directory")?;
-    let output = std::fs::read_to_string(&log)?;
+pub(super) async fn check_downgrade_refused(testbed: &Testbed) -> Result<()> {
+    let (old, id) = (&testbed.options.binary, 3);
+    testbed.stop(id).await?;
+    let log_offset = testbed.read_log(id)?.len();
+    let next = testbed.binary.replace(old.clone());
+    testbed.spawn(id)?;
+    let status = testbed.wait_for_exit(id).await;
+    let status = status.context("the old build kept running on a newer data directory")?;
     ensure!(
-        !status.success() && output[log_offset..].contains(VERSION_ERROR),
+        !status.success() && testbed.read_log(id)?[log_offset..].contains(VERSION_ERROR),
         "the old build exited ({status}) without reporting the version mismatch"
     );
-    cluster.use_binary(&next);
-    cluster.spawn(3)?;
-    cluster.ready(3, NODE_TIMEOUT).await?;
-    check_join_refused(&old, &config_path, &cluster.grpc(1)?)
+    testbed.binary.replace(next);
+    testbed.restart(id).await?;
+    check_join_refused(old, &testbed.home(4), &testbed.grpc(1)?)
 }
 
 /// Checks that a fourth node running the old build is refused.
-fn check_join_refused(old: &Path, other_config: &Path, seed_node: &str) -> Result<()> {
-    let node_dir = other_config
-        .parent()
-        .and_then(Path::parent)
-        .context("the node has no parent directory")?
-        .join("node4");
-    std::fs::create_dir_all(&node_dir)?;
+fn check_join_refused(old: &Path, node_dir: &Path, seed_node: &str) -> Result<()> {
+    std::fs::create_dir_all(node_dir)?;
     let text = format!(
         "[node]\nid = 4\nzone = \"d\"\nregion = \"tokyo\"\ndir = {}\n[http]\nlisten = \"127.0.0.1:0\"\n[grpc]\nlisten = \"127.0.0.1:0\"\n\
          [cluster]\nsecret = \"{}\"\njoin = \"{seed_node}\"\n",

@@ -35,21 +35,56 @@ use std::{
 /// Time allowed for the first frame to reach each viewer.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(20);
 /// The broadcast's auction outlasts the workload by this much, so that its close does not interrupt the video.
-const EXTRA_DURATION_MS: u64 = 10_000;
+const EXTRA_DURATION_MS: u64 = 3_600_000;
 
 /// A publisher and its viewers.
 pub(crate) struct Broadcast {
     a: String,
     publisher: Publisher,
-    viewers: Vec<Viewer>,
+    nodes: Vec<String>,
+    send_times: Arc<SendTimes>,
+    viewers: Mutex<Vec<RecordedViewer>>,
     origin: Arc<AtomicU64>,
     recorder: Arc<Recorder>,
+}
+
+/// A viewer with its process id, and the node that serves it.
+struct RecordedViewer {
+    viewer: Viewer,
+    p: u64,
+    at: Arc<AtomicU64>,
 }
 
 impl Broadcast {
     /// The node that receives the seller's stream.
     pub(crate) fn origin(&self) -> Option<u64> {
         Some(self.origin.load(Ordering::Relaxed)).filter(|node| *node > 0)
+    }
+
+    /// The number of viewers whose latest session is on `node`.
+    pub(crate) fn viewers_at(&self, node: u64) -> usize {
+        let viewers = self.viewers.lock();
+        viewers.iter().filter(|v| v.at.load(Ordering::Relaxed) == node).count()
+    }
+
+    /// Sends every viewer back to its first edge, and waits until it has video again.
+    pub(crate) async fn rejoin_viewers(&self) -> Result<()> {
+        let viewers = std::mem::take(&mut *self.viewers.lock());
+        for (n, old) in viewers.into_iter().enumerate() {
+            old.viewer.stop().await;
+            self.add_viewer(n, old.p).await?;
+        }
+        Ok(())
+    }
+
+    /// Starts a viewer at the `n`th edge, and waits for its first frame.
+    async fn add_viewer(&self, n: usize, p: u64) -> Result<()> {
+        let viewer = start_viewer(self, n, p)?;
+        let mut seen = viewer.viewer.seen();
+        self.viewers.lock().push(viewer);
+        let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, seen.wait_for(|seen| seen.frames > 0)).await;
+        first.context("a viewer received no first frame")??;
+        Ok(())
     }
 
     /// Stops the publisher and the viewers.
@@ -59,8 +94,8 @@ impl Broadcast {
             .invoke(self.recorder.new_process(), admin_op(&self.a, "unpublish", None));
         self.publisher.stop().await;
         self.recorder.complete(pending, completion("ok"));
-        for viewer in self.viewers {
-            viewer.stop().await;
+        for recorded in self.viewers.into_inner() {
+            recorded.viewer.stop().await;
         }
     }
 }
@@ -70,10 +105,10 @@ pub(crate) async fn start(
     plan: &Plan,
     video: &plan::Video,
     seed: u64,
-    nodes: Vec<String>,
     api: &Api,
     recorder: &Arc<Recorder>,
 ) -> Result<Broadcast> {
+    let nodes = api.nodes();
     let seller = api.guest("presenter", Role::Seller).await?;
     let a = format!("{}-{seed}-video", plan.name);
     let new = NewAuction {
@@ -90,7 +125,7 @@ pub(crate) async fn start(
     presenter.start(&a).await?;
     let send_times = Arc::new(SendTimes::default());
     let whip = Arc::new(RecordedWhip {
-        endpoints: FailoverSignal::new(&nodes, "whip", &a, Some(&seller.token), 0)?,
+        endpoints: FailoverSignal::new(nodes, "whip", &a, Some(&seller.token), 0)?,
         a: a.clone(),
         p: AtomicU64::new(recorder.new_process()),
         recorder: recorder.clone(),
@@ -103,36 +138,31 @@ pub(crate) async fn start(
         ..PublisherOptions::default()
     };
     let publisher = Publisher::start(options, whip)?;
-    let mut broadcast = Broadcast {
+    let broadcast = Broadcast {
         a,
         publisher,
-        viewers: Vec::new(),
+        nodes: nodes.into(),
+        send_times,
+        viewers: Mutex::default(),
         origin,
         recorder: recorder.clone(),
     };
     for n in 0..nodes.len() * video.viewers_per_node as usize {
-        broadcast
-            .viewers
-            .push(start_viewer(&broadcast.a, &nodes, n, &send_times, recorder)?);
-    }
-    for viewer in &broadcast.viewers {
-        let mut seen = viewer.seen();
-        let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, seen.wait_for(|seen| seen.frames > 0)).await;
-        first.context("a viewer received no first frame")??;
+        broadcast.add_viewer(n, recorder.new_process()).await?;
     }
     Ok(broadcast)
 }
 
-fn start_viewer(
-    a: &str,
-    nodes: &[String],
-    first: usize,
-    send_times: &Arc<SendTimes>,
-    recorder: &Arc<Recorder>,
-) -> Result<Viewer> {
-    let whep = Arc::new(FailoverSignal::new(nodes, "whep", a, None, first)?);
-    let (p, a, at) = (recorder.new_process(), a.to_owned(), whep.at.clone());
-    let (send_times, recorder) = (send_times.clone(), recorder.clone());
+fn start_viewer(broadcast: &Broadcast, first: usize, p: u64) -> Result<RecordedViewer> {
+    let whep = Arc::new(FailoverSignal::new(
+        &broadcast.nodes,
+        "whep",
+        &broadcast.a,
+        None,
+        first,
+    )?);
+    let (a, at) = (broadcast.a.clone(), whep.at.clone());
+    let (send_times, recorder) = (broadcast.send_times.clone(), broadcast.recorder.clone());
     let write = move |frame: client::media::VideoFrame| {
         let Some((n, src_t)) = frame.number.and_then(|number| send_times.find(number)) else {
             return;
@@ -151,7 +181,9 @@ fn start_viewer(
         on_picture: Some(OnFrame::new(write)),
         ..ViewerOptions::default()
     };
-    Ok(Viewer::start(options, whep))
+    let at = whep.at.clone();
+    let viewer = Viewer::start(options, whep);
+    Ok(RecordedViewer { viewer, p, at })
 }
 
 fn admin_op(a: &str, arg: &str, node: Option<u64>) -> Invocation {

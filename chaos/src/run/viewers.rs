@@ -1,97 +1,102 @@
 //! Event viewers. Each follows one auction on its own WebSocket, reconnects at random and records what it receives.
 
-use super::{Plan, Recorder, workload::SharedAuctions};
+use super::{Plan, Recorder, plan::WorkloadSpec, workload::SharedAuctions};
 use crate::harness::clock;
-use client::{SeededRng, Socket, SocketEvent, SocketEvents, SocketOptions, wire::Event};
+use client::{SeededRng, Socket, SocketEvent, SocketOptions, wire::Event};
 use judge::history::{Nanos, Record, Subscription, ViewerEvent};
 use std::{sync::Arc, time::Duration};
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// How long viewers stay connected after the dump, to receive the last events.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The tasks of all viewers.
+/// The tasks of all viewers. Clones share them.
+#[derive(Clone)]
 pub(crate) struct EventViewers {
-    tasks: JoinSet<()>,
+    people: WorkloadSpec,
+    nodes: Vec<String>,
+    auctions: Arc<SharedAuctions>,
+    recorder: Arc<Recorder>,
+    seed: u64,
+    tasks: TaskTracker,
+    /// Ends the random reconnects.
+    stop: CancellationToken,
+    /// Ends the viewers.
     done: CancellationToken,
 }
 
 impl EventViewers {
+    pub(crate) fn new(
+        plan: &Plan,
+        auctions: &Arc<SharedAuctions>,
+        nodes: &[String],
+        recorder: &Arc<Recorder>,
+        seed: u64,
+        stop: &CancellationToken,
+    ) -> EventViewers {
+        EventViewers {
+            people: plan.people.clone(),
+            nodes: nodes.into(),
+            auctions: auctions.clone(),
+            recorder: recorder.clone(),
+            seed,
+            tasks: TaskTracker::new(),
+            stop: stop.clone(),
+            done: CancellationToken::new(),
+        }
+    }
+
+    /// Starts the viewers of `a`, the run's `n`th auction.
+    pub(crate) fn follow(&self, n: u64, a: &str) {
+        for v in 0..self.people.viewers {
+            let rng = SeededRng::new(self.seed).fork(1_000 + n * 100 + v);
+            self.tasks
+                .spawn(self.clone().run_viewer(a.into(), (n + v) as usize, rng));
+        }
+    }
+
     /// Waits for the last events, then stops the viewers.
-    pub(crate) async fn finish(mut self) {
+    pub(crate) async fn finish(self) {
         tokio::time::sleep(LINGER).await;
         self.done.cancel();
-        while self.tasks.join_next().await.is_some() {}
+        self.tasks.close();
+        self.tasks.wait().await;
     }
-}
 
-pub(crate) fn start(
-    plan: &Plan,
-    auctions: &Arc<SharedAuctions>,
-    nodes: Vec<String>,
-    recorder: &Arc<Recorder>,
-    seed: u64,
-    stop: &CancellationToken,
-) -> EventViewers {
-    let (mut tasks, done) = (JoinSet::new(), CancellationToken::new());
-    let rng = SeededRng::new(seed);
-    for (n, a) in auctions.ids().into_iter().enumerate() {
-        for v in 0..plan.people.viewers {
-            let mut rng = rng.fork(1_000 + n as u64 * 100 + v);
-            let options = SocketOptions {
-                nodes: nodes.clone(),
-                first: (n as u64 + v) as usize,
-                seed: rng.next_u64(),
-                ..SocketOptions::default()
-            };
-            let (socket, notices) = Socket::open(options);
-            let viewer = ViewerRecorder {
-                p: recorder.new_process(),
-                a: a.clone(),
-                sub: None,
-                seen: 0,
-                recorder: recorder.clone(),
-                auctions: auctions.clone(),
-            };
-            let reconnect_ms = plan.people.reconnect_ms;
-            tasks.spawn(follow(
-                socket,
-                notices,
-                viewer,
-                reconnect_ms,
-                rng,
-                stop.clone(),
-                done.clone(),
-            ));
-        }
-    }
-    EventViewers { tasks, done }
-}
-
-async fn follow(
-    socket: Socket,
-    mut notices: SocketEvents,
-    mut viewer: ViewerRecorder,
-    reconnect_ms: [u64; 2],
-    mut rng: SeededRng,
-    stop: CancellationToken,
-    done: CancellationToken,
-) {
-    socket.join(&viewer.a).await;
-    let mut next = tokio::time::Instant::now() + Duration::from_millis(rng.between(reconnect_ms[0], reconnect_ms[1]));
-    loop {
-        tokio::select! {
-            () = done.cancelled() => return,
-            () = tokio::time::sleep_until(next), if !stop.is_cancelled() => {
-                next = tokio::time::Instant::now() + Duration::from_millis(rng.between(reconnect_ms[0], reconnect_ms[1]));
-                socket.reconnect().await;
+    async fn run_viewer(self, a: String, first: usize, mut rng: SeededRng) {
+        let (socket, mut notices) = Socket::open(SocketOptions {
+            nodes: self.nodes.clone(),
+            first,
+            seed: rng.next_u64(),
+            ..SocketOptions::default()
+        });
+        socket.join(&a).await;
+        let mut viewer = ViewerRecorder {
+            p: self.recorder.new_process(),
+            a,
+            sub: None,
+            has_seen_close: false,
+            recorder: self.recorder.clone(),
+            auctions: self.auctions.clone(),
+        };
+        let [min, max] = self.people.reconnect_ms;
+        let mut next_reconnect = || tokio::time::Instant::now() + Duration::from_millis(rng.between(min, max));
+        let mut next = next_reconnect();
+        // With relisting, viewers who stayed would pile up.
+        while !(self.people.relist && viewer.has_seen_close) {
+            tokio::select! {
+                () = self.done.cancelled() => return,
+                () = tokio::time::sleep_until(next), if !self.stop.is_cancelled() => {
+                    next = next_reconnect();
+                    socket.reconnect().await;
+                }
+                notice = notices.recv() => match notice {
+                    Some(notice) => viewer.handle(&notice),
+                    None => return,
+                },
             }
-            notice = notices.recv() => match notice {
-                Some(notice) => viewer.handle(&notice),
-                None => return,
-            },
         }
+        viewer.close(clock::now());
     }
 }
 
@@ -100,7 +105,7 @@ struct ViewerRecorder {
     p: u64,
     a: String,
     sub: Option<u64>,
-    seen: u64,
+    has_seen_close: bool,
     recorder: Arc<Recorder>,
     auctions: Arc<SharedAuctions>,
 }
@@ -146,6 +151,7 @@ impl ViewerRecorder {
                 position, auction, at, ..
             } if position.offset > 0 => {
                 self.auctions.observe_snapshot(auction);
+                self.has_seen_close |= auction.is_closed();
                 let (h, ct, dl) = (auction.h.clone(), Some(auction.ct), auction.ends_at);
                 let evt = ViewerEvent {
                     seq: position.offset,
@@ -177,6 +183,7 @@ impl ViewerRecorder {
 
     fn event(&mut self, event: &Event, t: Nanos) {
         self.auctions.observe_event(&self.a, event);
+        self.has_seen_close |= event.ty == "close";
         if event.ty == "held" {
             self.recorder
                 .record_stall(t, self.auctions.shard(&self.a), event.ct, event.dms.unwrap_or(0));
@@ -203,7 +210,6 @@ impl ViewerRecorder {
     fn write(&mut self, t: i64, evt: ViewerEvent) {
         // Ignore events that arrive after the connection was closed.
         let Some(sub) = self.sub else { return };
-        self.seen = self.seen.max(evt.seq);
         self.recorder.write(&Record::ViewerEvent(ViewerEvent {
             t,
             p: self.p,

@@ -3,15 +3,17 @@
 //! Each client is sequential, and records every operation just before sending it and just after parsing the response.
 //! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
 
+mod seller;
 mod shared_state;
 
+pub(crate) use seller::Seller;
 pub(crate) use shared_state::SharedAuctions;
 
 use super::{Plan, Recorder};
 use anyhow::Result;
 use client::{
     Api, ApiError, BidError, Role, SeededRng, Session, Socket, SocketEvent, SocketOptions,
-    wire::{Auction, NewAuction, Rush, Verdict},
+    wire::{Auction, Verdict},
 };
 use judge::history::{Completion, Invocation};
 use std::{sync::Arc, time::Duration};
@@ -29,72 +31,6 @@ impl Workload {
     pub(crate) async fn wait(mut self) {
         while self.0.join_next().await.is_some() {}
     }
-}
-
-/// Creates and starts the plan's auctions.
-pub(crate) async fn create_auctions(
-    plan: &Plan,
-    api: &Api,
-    recorder: &Arc<Recorder>,
-    seed: u64,
-) -> Result<Arc<SharedAuctions>> {
-    let seller = api.guest("seller", Role::Seller).await?;
-    let api = api.with_token(&seller.token);
-    let rule = &plan.rule;
-    let p = recorder.new_process();
-    let mut created = Vec::new();
-    for n in 0..plan.people.auctions {
-        let new = NewAuction {
-            id: Some(format!("{}-{seed}-{n}", plan.name)),
-            title: format!("Lot {n}"),
-            currency: "KRW".into(),
-            start_price: rule.start_price,
-            increments: Some(vec![[0, rule.min_inc]]),
-            duration_ms: plan.people.duration_ms,
-            rush: Some(Rush {
-                cut_ppm_max: rule.cap_ppm,
-                cut_per_raise_ppm: rule.k_ppm,
-                floor_ms: rule.floor_ms,
-            }),
-            guests: Some(true),
-            ..NewAuction::default()
-        };
-        let a = new.id.clone().unwrap_or_default();
-        let pending = recorder.invoke(
-            p,
-            Invocation {
-                f: "create".into(),
-                a: a.clone(),
-                ..Invocation::default()
-            },
-        );
-        api.create(&new).await?;
-        recorder.complete(
-            pending,
-            Completion {
-                st: "ok".into(),
-                ..Completion::default()
-            },
-        );
-        let pending = recorder.invoke(
-            p,
-            Invocation {
-                f: "open".into(),
-                a,
-                ..Invocation::default()
-            },
-        );
-        let auction = api.start(&new.id.unwrap_or_default()).await?;
-        recorder.complete(
-            pending,
-            Completion {
-                st: "ok".into(),
-                ..Completion::default()
-            },
-        );
-        created.push(auction);
-    }
-    Ok(Arc::new(SharedAuctions::new(created, rule.min_inc)))
 }
 
 /// Starts all clients.
@@ -283,9 +219,15 @@ impl Client {
     /// Sends chat messages to the hot auction, each after the previous one was echoed.
     async fn chat(mut self) {
         let (socket, mut notices) = self.socket();
-        let a = self.auctions.hot();
+        let mut a = self.auctions.hot();
         socket.join(&a).await;
         while self.think().await {
+            let hot = self.auctions.hot();
+            if hot != a {
+                socket.leave(&a).await;
+                socket.join(&hot).await;
+                a = hot;
+            }
             let idem = self.rng.id("c-");
             let bidder = Some(self.session.user.id.clone());
             let inv = Invocation {

@@ -3,6 +3,7 @@
 use crate::Ports;
 use anyhow::{Context as _, Result, ensure};
 use std::io::Write as _;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -44,7 +45,7 @@ pub struct NodeConfig<'a> {
 
 impl NodeConfig<'_> {
     /// The file's text, for a node whose directory is `home`. No `roles` omit `node.roles`, which release 0.1.0 lacks.
-    pub fn to_toml(&self, home: &Path, roles: &[&str]) -> String {
+    pub fn to_toml(&self, home: &Path, ip: Ipv4Addr, roles: &[&str]) -> String {
         let roles = match roles {
             [] => String::new(),
             roles => format!("roles = {roles:?}\n"),
@@ -53,7 +54,7 @@ impl NodeConfig<'_> {
         let dir = toml_path("", &home.join("data"));
         format!(
             "[node]\nid = {id}\nzone = '{zone}'\nregion = '{region}'\ndir = {dir}\n{roles}\n\
-             [http]\nlisten = '127.0.0.1:{}'\n\n[grpc]\nlisten = '127.0.0.1:{}'\n\n\
+             [http]\nlisten = '{ip}:{}'\n\n[grpc]\nlisten = '{ip}:{}'\n\n\
              [media]\nudp_port = {}\ntrunk_port = {}\n{}\n\n\
              [cluster]\nsecret = '{}'\n{}\n\n{}\n",
             ports.http, ports.grpc, ports.media, ports.trunk, self.media, self.secret, self.cluster, self.extra
@@ -63,13 +64,21 @@ impl NodeConfig<'_> {
 
 /// The `[cluster]` lines that bootstrap [`INITIAL_MEMBERS`], which advertise `ports`.
 pub fn bootstrap_lines(shards: u32, ports: &[Ports]) -> String {
-    let entry = |(Member { id, zone, region }, Ports { http, grpc, trunk, .. }): (&Member, &Ports)| {
+    let members = INITIAL_MEMBERS.into_iter().zip(ports);
+    bootstrap_lines_for(
+        shards,
+        members.map(|(member, ports)| (member, Ipv4Addr::LOCALHOST, *ports)),
+    )
+}
+
+/// The `[cluster]` lines that bootstrap any set of nodes.
+pub fn bootstrap_lines_for<'a>(shards: u32, members: impl Iterator<Item = (Member<'a>, Ipv4Addr, Ports)>) -> String {
+    let entry = |(Member { id, zone, region }, ip, Ports { http, grpc, trunk, .. })| {
         format!(
-            "  'id={id} zone={zone} region={region} grpc=127.0.0.1:{grpc} http=http://127.0.0.1:{http} \
-             trunk=127.0.0.1:{trunk}',\n"
+            "  'id={id} zone={zone} region={region} grpc={ip}:{grpc} http=http://{ip}:{http} trunk={ip}:{trunk}',\n"
         )
     };
-    let members: String = INITIAL_MEMBERS.iter().zip(ports).map(entry).collect();
+    let members: String = members.map(entry).collect();
     format!("shards = {shards}\ninitial_members = [\n{members}]")
 }
 

@@ -8,8 +8,8 @@ mod ports;
 mod process;
 
 pub use config::{
-    INITIAL_MEMBERS, Member, NodeConfig, bootstrap_lines, issue_certificates, issue_node_certificate,
-    issue_stateless_certificate, join_line, tls_section, toml_path, write_private,
+    INITIAL_MEMBERS, Member, NodeConfig, bootstrap_lines, bootstrap_lines_for, issue_certificates,
+    issue_node_certificate, issue_stateless_certificate, join_line, tls_section, toml_path, write_private,
 };
 pub use ports::{PortBlock, Ports, random_free_port};
 pub use process::{Node, wait_until_all_ready};

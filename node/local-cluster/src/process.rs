@@ -5,6 +5,7 @@
 use crate::{NodeConfig, Signal, write_private};
 use anyhow::{Context as _, Result, bail, ensure};
 use rustix::process::{Pid, kill_process};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -43,14 +44,19 @@ impl Node {
     /// Like [`Node::create`], for a node that runs only `roles`, such as `["edge"]`. Without `shard`, `config.cluster`
     /// must be a [`join_line`](crate::join_line).
     pub fn create_with_roles(cluster_dir: &Path, config: &NodeConfig, roles: &[&str]) -> Result<Node> {
+        Node::create_on(Ipv4Addr::LOCALHOST, cluster_dir, config, roles)
+    }
+
+    /// Like [`Node::create_with_roles`], for a node that listens on `ip`.
+    pub fn create_on(ip: Ipv4Addr, cluster_dir: &Path, config: &NodeConfig, roles: &[&str]) -> Result<Node> {
         let home = Node::home_in(cluster_dir, config.member.id);
         std::fs::create_dir_all(&home).with_context(|| format!("creating {}", home.display()))?;
         let config_file = home.join("node.toml");
-        write_private(&config_file, &config.to_toml(&home, roles))?;
+        write_private(&config_file, &config.to_toml(&home, ip, roles))?;
         Ok(Node {
             id: config.member.id,
-            http: format!("http://127.0.0.1:{}", config.ports.http),
-            grpc: format!("127.0.0.1:{}", config.ports.grpc),
+            http: format!("http://{ip}:{}", config.ports.http),
+            grpc: format!("{ip}:{}", config.ports.grpc),
             log_file: home.join("node.log"),
             home,
             config_file,

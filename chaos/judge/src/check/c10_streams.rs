@@ -3,7 +3,7 @@
 //!
 //! A connection starts with a snapshot, or with the event after the requested resume version. On a resume, a snapshot
 //! is allowed only if the viewer missed more events than the declared window keeps. At the end of the run all of its
-//! `viewers` must be connected and have the log's last event.
+//! `viewers` must be connected and have the log's last event. Its `auction_viewers` may leave once they have that event.
 
 use super::CheckResult;
 use crate::{
@@ -75,7 +75,24 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
             Vec::new(),
         );
     }
+    check_auction_viewers(index, &viewers, &mut out);
     out
+}
+
+fn check_auction_viewers(index: &HistoryIndex<'_>, viewers: &HashMap<(u64, &str), ViewerState>, out: &mut CheckResult) {
+    let Some(all) = index.meta().auction_viewers else {
+        return;
+    };
+    for (a, auction) in &index.auctions {
+        let last = auction.versions.len() as u64;
+        let complete = viewers.iter().filter(|(key, v)| key.1 == *a && v.seen == last).count();
+        if (complete as u64) < all {
+            out.fail(
+                format!("{a}: only {complete} of {all} viewers have the last event"),
+                vec![],
+            );
+        }
+    }
 }
 
 fn on_subscription(viewer: &mut ViewerState, sub: &Subscription, location: Location, out: &mut CheckResult) {

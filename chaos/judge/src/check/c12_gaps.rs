@@ -2,14 +2,14 @@
 //! `video`) the longest video freeze.
 //!
 //! Both are always measured. They fail the run only if its metadata sets a limit (`rto_max_ms`, `frozen_max_ms`),
-//! because the acceptable value depends on the plan's faults.
+//! because the acceptable value depends on the plan's faults. Time without a quorum (an `outage` fault) does not count.
 
 mod video;
 
 use super::CheckResult;
 use crate::{
     history::{Location, Nanos},
-    index::HistoryIndex,
+    index::{Fault, HistoryIndex},
 };
 use std::collections::HashMap;
 
@@ -60,10 +60,13 @@ fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<L
             list.push((ret.t, false, ret.st != "unk", location));
         }
     }
+    let outages: Vec<_> = index.faults.iter().filter(|f| f.nem.d["outage"] == true).collect();
     let mut worst = (0, Vec::new());
     let mut record_gap = |gap: &Gap, (t, location): (Nanos, Location)| {
-        if t - gap.since > worst.0 {
-            worst = (t - gap.since, vec![gap.at, location]);
+        let overlap = |fault: &&Fault<'_>| (fault.to.min(t) - fault.from.max(gap.since)).max(0);
+        let length = t - gap.since - outages.iter().map(overlap).sum::<Nanos>();
+        if length > worst.0 {
+            worst = (length, vec![gap.at, location]);
         }
     };
     for ((_, only_bids), points) in &mut points {
@@ -106,4 +109,27 @@ fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<L
         }
     }
     worst
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::history::History;
+    use serde_json::json;
+
+    #[test]
+    fn only_an_outage_shortens_a_gap() {
+        for (outage, expected) in [(false, 9), (true, 3)] {
+            let records = json!([
+                {"k": "inv", "t": 1, "p": 1, "op": 1, "f": "read", "a": "x"},
+                {"k": "nem", "t": 2, "ev": "start", "d": {"outage": outage}},
+                {"k": "nem", "t": 8, "ev": "stop"},
+                {"k": "ret", "t": 10, "p": 1, "op": 1, "st": "ok"},
+            ]);
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
+            let (gap, _) = longest_gap(&HistoryIndex::of(&history), &mut CheckResult::new("C12", ""));
+            assert_eq!(gap, expected);
+        }
+    }
 }

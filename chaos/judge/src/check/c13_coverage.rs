@@ -1,7 +1,7 @@
 //! C13: coverage. A run that exercised too little is inconclusive.
 //!
 //! `docs/history-format.md` lists the minimums. The `smoke` profile is exempt from the counts, but still needs an
-//! accepted bid, an operation during a fault and mostly definite responses.
+//! accepted bid, an operation during a fault, mostly definite responses and an effect of each required fault.
 
 use super::CheckResult;
 use crate::index::{HistoryIndex, Op};
@@ -34,6 +34,11 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         "over 20 % of the operations have an unknown outcome",
     );
     require(overlap > 0, "no operation ran under a fault");
+    for fault in &index.meta().required_faults {
+        let mut stops = index.nemesis.iter().filter(|(nem, _)| nem.ev == "stop");
+        let took_effect = stops.any(|(nem, _)| nem.f == *fault && nem.eff == "installed");
+        require(took_effect, &format!("{fault} never took effect"));
+    }
     if smoke {
         return out;
     }
@@ -117,4 +122,32 @@ fn response_rate(index: &HistoryIndex<'_>) -> f64 {
         .filter(|op| !op.unknown() && op.ret.is_some_and(|(ret, _)| ret.t <= until))
         .count();
     responses as f64 / (super::ms(until - from) / 1e3).max(0.001)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{FaultEvent, History, Meta, Record};
+
+    #[test]
+    fn a_required_fault_must_take_effect() {
+        for (effect, is_reported) in [("installed", false), ("ineffective", true), ("failed", true)] {
+            let meta = Meta {
+                required_faults: vec!["partition".into()],
+                ..Meta::default()
+            };
+            let event = |ev: &str, eff: &str| {
+                Record::FaultEvent(FaultEvent {
+                    ev: ev.into(),
+                    f: "partition".into(),
+                    eff: eff.into(),
+                    ..FaultEvent::default()
+                })
+            };
+            let history = History::of(&[Record::Meta(meta), event("start", "installed"), event("stop", effect)]);
+            let findings = check(&HistoryIndex::of(&history)).findings;
+            let found = findings.iter().any(|f| f.message == "partition never took effect");
+            assert_eq!(found, is_reported, "{effect}");
+        }
+    }
 }

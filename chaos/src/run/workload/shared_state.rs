@@ -1,5 +1,6 @@
 //! The latest known state of each auction, shared by all clients so that they can choose plausible bids.
 
+use anyhow::{Result, ensure};
 use client::{
     Api, SeededRng,
     wire::{Auction, Event},
@@ -22,38 +23,44 @@ struct KnownState {
 
 /// The auctions of a run. Each keeps the highest version that any client has observed.
 pub(crate) struct SharedAuctions {
-    ids: Vec<String>,
+    /// The auctions that clients use now. The first is the hot one.
+    slots: Mutex<Vec<String>>,
     known: Mutex<BTreeMap<String, KnownState>>,
     min_inc: u64,
 }
 
 impl SharedAuctions {
-    pub(crate) fn new(auctions: Vec<Auction>, min_inc: u64) -> SharedAuctions {
-        let ids = auctions.iter().map(|auction| auction.id.clone()).collect();
-        let known = |auction: Auction| {
-            (
-                auction.id,
-                KnownState {
-                    shard: auction.shard,
-                    price: auction.price,
-                    ..KnownState::default()
-                },
-            )
-        };
+    pub(crate) fn new(min_inc: u64) -> SharedAuctions {
         SharedAuctions {
-            ids,
-            known: Mutex::new(auctions.into_iter().map(known).collect()),
+            slots: Mutex::default(),
+            known: Mutex::default(),
             min_inc,
         }
     }
 
+    /// Puts a new auction into the next slot, or into that of a closed one.
+    pub(crate) fn put(&self, slot: usize, auction: Auction) {
+        let known = KnownState {
+            shard: auction.shard,
+            price: auction.price,
+            ..KnownState::default()
+        };
+        self.known.lock().insert(auction.id.clone(), known);
+        let mut slots = self.slots.lock();
+        match slots.get_mut(slot) {
+            Some(closed) => *closed = auction.id,
+            None => slots.push(auction.id),
+        }
+    }
+
+    /// Every auction so far.
     pub(crate) fn ids(&self) -> Vec<String> {
-        self.ids.clone()
+        self.known.lock().keys().cloned().collect()
     }
 
     /// The hot auction.
     pub(crate) fn hot(&self) -> String {
-        self.ids.first().cloned().unwrap_or_default()
+        self.slots.lock().first().cloned().unwrap_or_default()
     }
 
     pub(crate) fn hot_shard(&self) -> u32 {
@@ -69,19 +76,24 @@ impl SharedAuctions {
         self.known.lock().get(a).map_or(0, |known| known.shard)
     }
 
+    fn is_closed(&self, a: &str) -> bool {
+        self.known.lock().get(a).is_some_and(|known| known.closed)
+    }
+
+    pub(crate) fn closed_slots(&self) -> Vec<usize> {
+        let slots = self.slots.lock();
+        (0..slots.len()).filter(|slot| self.is_closed(&slots[*slot])).collect()
+    }
+
     /// Picks the hot auction with probability `hot_percent`, and occasionally a closed one to exercise rejections.
     pub(crate) fn pick(&self, rng: &mut SeededRng, hot_percent: u64) -> Option<String> {
-        let known = self.known.lock();
-        let open: Vec<&String> = self
-            .ids
-            .iter()
-            .filter(|a| known.get(*a).is_some_and(|k| !k.closed))
-            .collect();
+        let slots = self.slots.lock();
+        let open: Vec<&String> = slots.iter().filter(|a| !self.is_closed(a)).collect();
         if rng.chance(3) || open.is_empty() {
-            return rng.pick(&self.ids).cloned();
+            return rng.pick(&slots).cloned();
         }
         match open.first() {
-            Some(hot) if **hot == self.ids[0] && rng.chance(hot_percent) => Some((*hot).clone()),
+            Some(hot) if **hot == slots[0] && rng.chance(hot_percent) => Some((*hot).clone()),
             _ => rng.pick(&open).map(|a| (*a).clone()),
         }
     }
@@ -123,21 +135,15 @@ impl SharedAuctions {
         });
     }
 
-    /// Waits until every auction is closed. Returns false on timeout.
-    pub(crate) async fn all_closed(&self, api: &Api, timeout: Duration) -> bool {
+    /// Waits until every auction is closed.
+    pub(crate) async fn wait_until_closed(&self, api: &Api, timeout: Duration) -> Result<()> {
         let until = Instant::now() + timeout;
-        for a in &self.ids {
-            loop {
-                if api.auction(a).await.is_ok_and(|auction| auction.is_closed()) {
-                    break;
-                }
-                if Instant::now() > until {
-                    tracing::error!(auction = a, "the auction did not close in time");
-                    return false;
-                }
+        for a in self.ids() {
+            while !api.auction(&a).await.is_ok_and(|auction| auction.is_closed()) {
+                ensure!(Instant::now() < until, "{a} did not close in time");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
-        true
+        Ok(())
     }
 }

@@ -1,0 +1,8 @@
+//! Checkers of the features around an auction: backups, proxy bids, shows and orders.
+
+pub(super) mod c15_backups;
+pub(super) mod c16_proxy_bids;
+pub(super) mod c17_shows;
+pub(super) mod c18_orders;
+#[cfg(test)]
+mod tests;

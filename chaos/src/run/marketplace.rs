@@ -1,0 +1,234 @@
+//! The marketplace workload: sellers run shows lot by lot, bidders place proxy bids, and winners check out.
+//!
+//! Every request is repeated until its outcome is known, as the web app does. The checkers (C16 to C18) can therefore
+//! compute the one correct state after each step.
+
+mod orders;
+
+pub(crate) use orders::OrderClient;
+
+use super::{Plan, Recorder, testbed::retry};
+use anyhow::{Context as _, Result, ensure};
+use client::{Api, ApiError, ApiOptions, LotStatus, NewShow, Role, SeededRng, Session, Show, wire::NewAuction};
+use judge::history::{ProxyBid, Record, Sale, ShowState};
+use std::{sync::Arc, time::Duration};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+const LOTS_PER_SHOW: usize = 3;
+const LOT_DURATION_MS: u64 = 5_000;
+const BIDDERS: usize = 3;
+const BIDS_PER_BIDDER: usize = 2;
+/// How long a request or a lot may take, across faults.
+const TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The tasks of all sellers.
+pub(crate) struct Marketplace(JoinSet<Result<SellerOrders>>);
+
+/// The delivered orders of one seller.
+pub(crate) struct SellerOrders {
+    pub(crate) token: String,
+    pub(crate) auctions: Vec<String>,
+}
+
+impl Marketplace {
+    pub(crate) async fn start(
+        plan: &Plan,
+        nodes: &[String],
+        recorder: &Arc<Recorder>,
+        seed: u64,
+        stop: &CancellationToken,
+    ) -> Result<Marketplace> {
+        let mut tasks = JoinSet::new();
+        for n in 0..plan.people.shows {
+            let mut rng = SeededRng::new(seed).fork(0x5409 + n);
+            let api = Api::new(ApiOptions {
+                nodes: nodes.into(),
+                first: n as usize,
+                attempt: Duration::from_secs(3),
+                patience: TIMEOUT,
+                seed: rng.next_u64(),
+                ..ApiOptions::default()
+            })?;
+            let mut bidders = Vec::new();
+            for bidder in 0..BIDDERS {
+                bidders.push(api.guest(&format!("buyer{n}x{bidder}"), Role::Bidder).await?);
+            }
+            let token = api.guest(&format!("host{n}"), Role::Seller).await?.token;
+            let host = ShowHost {
+                api: api.with_token(&token),
+                orders: OrderClient::new(nodes)?,
+                token,
+                bidders,
+                prices: (plan.rule.start_price, plan.rule.min_inc),
+                rng,
+                recorder: recorder.clone(),
+                sold: Vec::new(),
+            };
+            tasks.spawn(host.run(stop.clone()));
+        }
+        Ok(Marketplace(tasks))
+    }
+
+    /// Waits until every seller has finished its current lot.
+    pub(crate) async fn finish(self) -> Result<Vec<SellerOrders>> {
+        self.0.join_all().await.into_iter().collect()
+    }
+}
+
+/// A seller with its audience.
+struct ShowHost {
+    api: Api,
+    orders: OrderClient,
+    token: String,
+    bidders: Vec<Session>,
+    /// The start price and the increment.
+    prices: (u64, u64),
+    rng: SeededRng,
+    recorder: Arc<Recorder>,
+    sold: Vec<String>,
+}
+
+impl ShowHost {
+    async fn run(mut self, stop: CancellationToken) -> Result<SellerOrders> {
+        while !stop.is_cancelled() {
+            let shown = self.run_show(&stop).await.context("the marketplace workload");
+            shown.inspect_err(|error| tracing::error!("{error:#}"))?;
+        }
+        // Later faults must not have undone anything.
+        for a in &self.sold {
+            let state = self.orders.read(&self.token, a, orders::STEPS).await?;
+            self.recorder.write(&Record::OrderState(state));
+        }
+        Ok(SellerOrders {
+            token: self.token,
+            auctions: self.sold,
+        })
+    }
+
+    async fn run_show(&mut self, stop: &CancellationToken) -> Result<()> {
+        let details = NewShow {
+            title: "Chaos".into(),
+            ..NewShow::default()
+        };
+        let id = self.api.create_show(&details).await.context("creating a show")?.id;
+        let mut lots = Vec::new();
+        for _ in 0..LOTS_PER_SHOW {
+            let lot = self.create_lot().await.context("creating a lot")?;
+            self.api.add_lot(&id, &lot, None).await.context("queueing a lot")?;
+            lots.push(lot);
+        }
+        for (n, lot) in lots.iter().enumerate().take_while(|_| !stop.is_cancelled()) {
+            let previous = n.checked_sub(1).map(|n| lots[n].as_str());
+            let started = self.api.next_lot(&id, previous).await;
+            self.record_show(&started.context("starting a lot")?, &lots, n + 1);
+            let sale = self.sell(lot).await.with_context(|| format!("selling {lot}"))?;
+            let is_idle = || async {
+                Some(self.api.show(&id).await?)
+                    .filter(|s| s.current.is_none())
+                    .context("a lot runs")
+            };
+            retry(TIMEOUT, POLL_INTERVAL, is_idle)
+                .await
+                .with_context(|| format!("after the close of {lot}"))?;
+            // A late duplicate of the request that started this lot, now that the next one could start.
+            unless_refused(self.api.next_lot(&id, previous).await)?;
+            self.record_show(&self.api.show(&id).await?, &lots, n + 1);
+            self.fulfil(sale).await.with_context(|| format!("the order of {lot}"))?;
+        }
+        self.api.end_show(&id).await.context("ending a show").map(drop)
+    }
+
+    async fn create_lot(&mut self) -> Result<String> {
+        let lot = NewAuction {
+            id: Some(self.rng.id("lot-")),
+            title: "A lot of a show".into(),
+            currency: "KRW".into(),
+            start_price: self.prices.0,
+            increments: Some(vec![[0, self.prices.1]]),
+            duration_ms: LOT_DURATION_MS,
+            guests: Some(true),
+            ..NewAuction::default()
+        };
+        Ok(self.api.create(&lot).await?.id)
+    }
+
+    fn record_show(&self, show: &Show, queued: &[String], requested: usize) {
+        let is_waiting = |status| matches!(status, LotStatus::Queued | LotStatus::Skipped);
+        let started = || show.lots.iter().filter(|lot| !is_waiting(lot.status));
+        self.recorder.write(&Record::ShowState(ShowState {
+            show: show.id.clone(),
+            queued: queued.into(),
+            requested,
+            started: started().map(|lot| lot.auction.clone()).collect(),
+            running: started().filter(|lot| lot.status != LotStatus::Closed).count(),
+        }));
+    }
+
+    /// Lets the bidders compete for a lot, and waits for its close.
+    async fn sell(&mut self, a: &str) -> Result<Sale> {
+        let has_opened = || async {
+            ensure!(self.api.auction(a).await?.seq > 0, "the lot has not opened");
+            Ok(())
+        };
+        retry(TIMEOUT, POLL_INTERVAL, has_opened).await?;
+        let rngs: Vec<_> = (0..BIDDERS).map(|_| SeededRng::new(self.rng.next_u64())).collect();
+        let bids = self
+            .bidders
+            .iter()
+            .zip(rngs)
+            .map(|(bidder, rng)| self.bid(a, bidder, rng));
+        futures_util::future::try_join_all(bids).await?;
+        let closed = || async {
+            Some(self.api.auction(a).await?)
+                .filter(|lot| lot.is_closed())
+                .context("no close")
+        };
+        let lot = retry(TIMEOUT, POLL_INTERVAL, closed).await?;
+        let sale = Sale {
+            a: a.into(),
+            winner: lot.leader.unwrap_or_default(),
+            price: lot.price,
+        };
+        self.recorder.write(&Record::Sale(sale.clone()));
+        Ok(sale)
+    }
+
+    async fn bid(&self, a: &str, bidder: &Session, mut rng: SeededRng) -> Result<()> {
+        let (api, (mut max, increment)) = (self.api.with_token(&bidder.token), self.prices);
+        for _ in 0..BIDS_PER_BIDDER {
+            tokio::time::sleep(Duration::from_millis(rng.below(LOT_DURATION_MS / 3))).await;
+            // Few distinct values make ties likely, and half steps put maximums less than an increment apart.
+            max += rng.between(1, 8) * increment / 2;
+            let verdict = unless_refused(api.max_bid(a, max, &rng.id("m-")).await)?;
+            if let Some(verdict) = verdict.filter(|verdict| verdict.ok) {
+                let (a, bidder, seq) = (a.into(), bidder.user.id.clone(), verdict.seq);
+                self.recorder.write(&Record::ProxyBid(ProxyBid { a, bidder, max, seq }));
+            }
+        }
+        Ok(())
+    }
+
+    async fn fulfil(&mut self, sale: Sale) -> Result<()> {
+        let Some(buyer) = self.bidders.iter().find(|bidder| bidder.user.id == sale.winner) else {
+            return Ok(());
+        };
+        for done in 0..=orders::STEPS {
+            let state = self.orders.read(&buyer.token, &sale.a, done).await?;
+            self.recorder.write(&Record::OrderState(state));
+            self.orders.advance(&buyer.token, &self.token, &sale.a, done).await?;
+        }
+        self.sold.push(sale.a);
+        Ok(())
+    }
+}
+
+/// A refusal is a known outcome. Any other error is not.
+fn unless_refused<T>(result: Result<T, ApiError>) -> Result<Option<T>> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(ApiError::Refused(_)) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}

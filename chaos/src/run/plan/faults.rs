@@ -1,0 +1,123 @@
+//! The faults and operations that a plan can schedule.
+
+use serde::Deserialize;
+
+/// A fault or operation at a fixed time.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Fault {
+    /// Start time, from the start of the workload.
+    pub(crate) at_ms: u64,
+    pub(crate) f: FaultKind,
+    /// Duration. An operation takes as long as it needs, and overlaps the faults that start within this time.
+    pub(crate) for_ms: u64,
+    /// Replaces the kind's default target.
+    pub(crate) on: Option<Target>,
+}
+
+/// The nodes that a fault hits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Target {
+    /// The leader of the hot auction's shard.
+    Leader,
+    /// Another replica of that shard.
+    Follower,
+    /// A shard node that the seed chooses.
+    Any,
+    /// All shard nodes.
+    All,
+    #[serde(untagged)]
+    Node(u64),
+}
+
+macro_rules! fault_kinds {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
+        pub(crate) enum FaultKind { $($(#[$doc])* #[serde(rename = $name)] $kind,)* }
+
+        impl FaultKind {
+            /// The name in plans and histories.
+            pub(crate) fn as_str(self) -> &'static str {
+                match self { $(FaultKind::$kind => $name,)* }
+            }
+        }
+    };
+}
+
+fault_kinds! {
+    /// SIGKILL the target, then restart it.
+    Kill = "kill",
+    /// SIGSTOP the target, then SIGCONT.
+    Pause = "pause",
+    KillLeader = "kill-leader",
+    PauseLeader = "pause-leader",
+    KillFollower = "kill-follower",
+    KillAll = "kill-all",
+    /// SIGKILL the node that receives the seller's stream.
+    KillOrigin = "kill-origin",
+    /// SIGKILL a node that relays the stream to viewers, in another region than the origin if there is one.
+    KillRelay = "kill-relay",
+    /// SIGKILL an edge without shards.
+    KillEdge = "kill-edge",
+    /// SIGTERM such an edge, which must exit cleanly.
+    DrainEdge = "drain-edge",
+    /// Drop all packets between the target and the other nodes.
+    Partition = "partition",
+    /// Drop the packets between the target and the other shard nodes, in one direction.
+    OneWayPartition = "one-way-partition",
+    /// Split the shard nodes into two sides, with one node that reaches both.
+    BridgePartition = "bridge-partition",
+    /// Drop a random share of the packets between the target and the other nodes.
+    PacketLoss = "packet-loss",
+    /// Delay all packets to and from the target.
+    Delay = "delay",
+    /// Restart the target with an empty data directory.
+    WipeDisk = "wipe-disk",
+    /// Restart the target with one flipped bit in its WAL.
+    CorruptWal = "corrupt-wal",
+    /// Restart the target with one flipped bit in a snapshot.
+    CorruptSnapshot = "corrupt-snapshot",
+    /// Use up the free space on the target's disk.
+    FillDisk = "fill-disk",
+    /// Kill the target, by default all shard nodes, and discard its unsynced writes.
+    PowerLoss = "power-loss",
+    /// Step the target's wall clock, and step it back.
+    ClockStep = "clock-step",
+    /// SIGSTOP Redis.
+    HangRedis = "hang-redis",
+    /// SIGSTOP the archive's database.
+    HangArchive = "hang-archive",
+    /// Add a shard node in a new zone.
+    Join = "join",
+    /// Drain the target and return it to service.
+    Drain = "drain",
+    /// Exclude the target from the hot auction's shard, lift that override and rebalance.
+    Rebalance = "rebalance",
+    /// Remove the target, by default the newest shard node.
+    Decommission = "decommission",
+    /// Back up all shards. The backup is restored and compared after the run.
+    Backup = "backup",
+    /// Restart all shard nodes with `admin rolling-restart`.
+    RollingRestart = "rolling-restart",
+    /// SIGTERM each shard node in turn and restart it with `RUSHROOM_NEXT_BIN`, waiting `for_ms` after each.
+    Roll = "roll",
+    /// Raise the cluster version to the plan's `upgrade_to`. All nodes must report it after `for_ms`.
+    Upgrade = "upgrade",
+}
+
+impl FaultKind {
+    /// Whether an operator does this on purpose.
+    pub(crate) fn is_operation(self) -> bool {
+        self >= FaultKind::Join
+    }
+
+    /// Whether this fault leaves every shard node running and connected, so that one of them can restart meanwhile.
+    pub(crate) fn allows_restarts(self) -> bool {
+        use FaultKind::{ClockStep, Delay, DrainEdge, HangArchive, HangRedis, KillEdge, PacketLoss};
+        matches!(
+            self,
+            KillEdge | DrainEdge | PacketLoss | Delay | ClockStep | HangRedis | HangArchive
+        )
+    }
+}

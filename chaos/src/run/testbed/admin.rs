@@ -1,0 +1,131 @@
+//! Runs `rushroom admin` against the testbed, and decides whether the cluster is healthy.
+
+use super::{Testbed, retry};
+use crate::harness::cluster::FIRST_STATELESS_ID;
+use anyhow::{Context as _, Result, ensure};
+use client::wire::Cluster;
+use serde::Deserialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    process::{Output, Stdio},
+    time::Duration,
+};
+use tokio::process::Command;
+
+/// Timeout of a command that does not wait for replica moves.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the cluster may take to accept a command, or to become healthy.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The nodes that hold each shard.
+pub(crate) type Placement = BTreeMap<u32, BTreeSet<u64>>;
+
+/// The output of `admin --json status`.
+#[derive(Deserialize)]
+struct Status {
+    #[serde(default)]
+    may_be_old: bool,
+    moves: Vec<serde_json::Value>,
+    shards: Vec<ShardStatus>,
+}
+
+#[derive(Deserialize)]
+struct ShardStatus {
+    id: u32,
+    replicas: BTreeSet<u64>,
+    goal: Option<BTreeSet<u64>>,
+}
+
+impl Testbed {
+    /// An admin command without its arguments. Successive commands go to different members.
+    pub(crate) fn admin_command(&self) -> Result<Command> {
+        let members = self.member_ids();
+        let turn = self.admin_requests.replace(self.admin_requests.get() + 1);
+        self.admin_command_at(members[turn % members.len()])
+    }
+
+    pub(crate) fn admin_command_at(&self, id: u64) -> Result<Command> {
+        let mut command = Command::new(&*self.binary.borrow());
+        command.args(["admin", "--who", "chaos", "--node", &self.grpc(id)?]);
+        if self.options.tls {
+            let files = [
+                ("--ca", "ca.crt"),
+                ("--cert", "operator-chaos.crt"),
+                ("--key", "operator-chaos.key"),
+            ];
+            for (flag, file) in files {
+                command.arg(flag).arg(self.tls_dir().join(file));
+            }
+        }
+        command.stdin(Stdio::null()).kill_on_drop(true);
+        Ok(command)
+    }
+
+    /// Runs an admin command once, and fails unless it succeeds.
+    pub(crate) async fn admin(&self, args: &[&str]) -> Result<Output> {
+        let (name, mut command) = (args.join(" "), self.admin_command()?);
+        let output = tokio::time::timeout(COMMAND_TIMEOUT, command.args(args).output()).await;
+        let output = output.with_context(|| format!("`admin {name}` timed out"))??;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "`admin {name}` failed: {}", stderr.trim());
+        Ok(output)
+    }
+
+    /// Repeats a placement command until it is accepted, as an operator does during a fault, and waits for its moves.
+    pub(crate) async fn change(&self, args: &str) -> Result<Placement> {
+        let args: Vec<&str> = args.split(' ').collect();
+        let attempt = async || self.admin(&args).await.inspect_err(|error| tracing::info!("{error:#}"));
+        retry(RECOVERY_TIMEOUT, RETRY_INTERVAL, attempt).await?;
+        self.wait_until_healthy().await
+    }
+
+    /// A node's view of the cluster, which includes the roles of its own replicas.
+    pub(crate) async fn cluster_view(&self, id: u64) -> Result<Cluster> {
+        let body = self.get(id, "/api/v1/cluster", Duration::from_secs(1)).await?;
+        serde_json::from_str(&body).with_context(|| format!("node {id} returned {body}"))
+    }
+
+    /// The placement according to the first member that responds.
+    pub(crate) async fn placement(&self) -> Result<Placement> {
+        for id in self.member_ids() {
+            if let Ok(view) = self.cluster_view(id).await {
+                let shards = view.shards.into_iter();
+                return Ok(shards.map(|s| (s.id, s.replicas.into_iter().collect())).collect());
+            }
+        }
+        None.context("no shard node responds")
+    }
+
+    /// Waits until all nodes are ready, no replica is left to move, and every replica votes.
+    pub(crate) async fn wait_until_healthy(&self) -> Result<Placement> {
+        let healthy = retry(RECOVERY_TIMEOUT, RETRY_INTERVAL, async || self.check_health().await).await;
+        healthy.with_context(|| format!("the cluster is not healthy after {RECOVERY_TIMEOUT:?}"))
+    }
+
+    async fn check_health(&self) -> Result<Placement> {
+        let stateless = self.node_ids().into_iter().filter(|id| *id >= FIRST_STATELESS_ID);
+        for id in self.member_ids().into_iter().chain(stateless) {
+            self.check_ready(id).await?;
+        }
+        let status: Status = serde_json::from_slice(&self.admin(&["--json", "status"]).await?.stdout)?;
+        ensure!(!status.may_be_old, "the leader of the meta shard does not respond");
+        if let Some(first) = status.moves.first() {
+            anyhow::bail!("a replica is moving: {first}");
+        }
+        let mut views = BTreeMap::new();
+        for id in self.member_ids() {
+            views.insert(id, self.cluster_view(id).await?);
+        }
+        for ShardStatus { id, replicas, goal } in status.shards.iter().filter(|shard| shard.id > 0) {
+            let is_placed = goal.as_ref().is_none_or(|goal| goal == replicas);
+            ensure!(is_placed, "shard {id} is on {replicas:?}, and belongs on {goal:?}");
+            let role = |node| views.get(node)?.shards.iter().find(|s| s.id == *id)?.role.as_deref();
+            let roles: Vec<_> = replicas.iter().map(role).collect();
+            let count = |role| roles.iter().filter(|other| **other == Some(role)).count();
+            let all_vote = count("leader") == 1 && count("follower") == roles.len() - 1;
+            ensure!(all_vote, "the replicas of shard {id} on {replicas:?} are {roles:?}");
+        }
+        Ok(status.shards.into_iter().map(|s| (s.id, s.replicas)).collect())
+    }
+}

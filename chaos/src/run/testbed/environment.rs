@@ -1,0 +1,209 @@
+//! What surrounds the nodes: namespaces, disks, fake wall clocks, Redis and Cassandra.
+//!
+//! Each is set up only if one of the plan's faults needs it. If the machine cannot provide it, those faults are
+//! skipped, with the reason.
+
+use super::{
+    network,
+    sandbox::{self, require},
+    storage,
+};
+use crate::{
+    harness::services::Service,
+    run::plan::{FaultKind, NodeSpec, Plan, Role},
+};
+use anyhow::{Context as _, Result, ensure};
+use std::{
+    collections::BTreeMap,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// The file in a node's directory from which libfaketime reads the offset of its wall clock.
+const CLOCK_FILE: &str = "clock-offset";
+
+/// The surroundings of one testbed.
+pub(crate) struct Environment {
+    has_namespaces: bool,
+    has_disks: bool,
+    faketime: Option<PathBuf>,
+    slow_link: Option<[tokio::process::Child; 2]>,
+    services: BTreeMap<FaultKind, Service>,
+    /// Environment variables of every node.
+    variables: Vec<(String, String)>,
+    /// The faults that are impossible here, with the reason.
+    pub(crate) skipped: BTreeMap<FaultKind, String>,
+}
+
+fn service(kind: FaultKind, dir: &Path) -> Option<Service> {
+    match kind {
+        FaultKind::HangRedis => Some(Service::new("redis", &dir.join("services"))),
+        FaultKind::HangArchive => Some(Service::new("cassandra", &dir.join("services"))),
+        _ => None,
+    }
+}
+
+impl Environment {
+    /// Plain processes on loopback.
+    pub(crate) fn without_faults() -> Environment {
+        Environment {
+            has_namespaces: false,
+            has_disks: false,
+            faketime: None,
+            slow_link: None,
+            services: BTreeMap::new(),
+            variables: Vec::new(),
+            skipped: BTreeMap::new(),
+        }
+    }
+
+    /// Downloads the plan's services, which is impossible inside the sandbox.
+    pub(crate) fn install_services(plan: &Plan, dir: &Path) {
+        for service in plan.kinds().into_iter().filter_map(|kind| service(kind, dir)) {
+            if let Err(error) = sandbox::run(&mut service.script("install"), "") {
+                tracing::warn!("cannot install {}: {error:#}", service.name);
+            }
+        }
+    }
+
+    pub(crate) async fn prepare(plan: &Plan, dir: &Path) -> Result<Environment> {
+        let mut environment = Environment::without_faults();
+        environment.has_namespaces = sandbox::is_inside();
+        environment.variables = plan.setting_variables();
+        if environment.has_namespaces {
+            sandbox::run(Command::new("mount").args(["-t", "tmpfs", "chaos", "/run"]), "")?;
+            network::create_bridge()?;
+        }
+        for kind in plan.kinds() {
+            if let Err(error) = environment.provide(kind, dir).await {
+                environment.skipped.insert(kind, format!("{error:#}"));
+            }
+        }
+        Ok(environment)
+    }
+
+    /// Sets up what one kind of fault needs.
+    async fn provide(&mut self, kind: FaultKind, dir: &Path) -> Result<()> {
+        use FaultKind::{
+            BridgePartition, ClockStep, Delay, FillDisk, OneWayPartition, PacketLoss, Partition, PowerLoss,
+        };
+        let filters_packets = matches!(kind, Partition | OneWayPartition | BridgePartition | PacketLoss);
+        let needs_namespaces = filters_packets || matches!(kind, Delay | FillDisk | PowerLoss);
+        ensure!(self.has_namespaces || !needs_namespaces, "the run has no namespaces");
+        match kind {
+            _ if filters_packets => require("nft", "nftables")?,
+            Delay => self.slow_link = Some(network::start_slow_link().await?),
+            FillDisk | PowerLoss => {
+                if kind == PowerLoss {
+                    require("xfs_io", "xfsprogs")?;
+                }
+                storage::check_available()?;
+                self.has_disks = true;
+            }
+            ClockStep => self.faketime = Some(find_faketime()?),
+            _ => {}
+        }
+        service(kind, dir).map_or(Ok(()), |service| self.start_service(kind, service))
+    }
+
+    fn start_service(&mut self, kind: FaultKind, service: Service) -> Result<()> {
+        let mut start = service.script("start");
+        start.env("CASSANDRA_DURABLE", "0");
+        if self.has_namespaces {
+            // Protected mode would refuse the nodes' addresses. Nothing else can reach the sandbox.
+            start.env("REDIS_ARGS", "--protected-mode no").env("TMPDIR", "/run");
+        }
+        let exports = sandbox::run(&mut start, "")?;
+        self.services.insert(kind, service);
+        let address = exports.split('\'').nth(1).context("the service printed no address")?;
+        self.variables.push(match kind {
+            FaultKind::HangRedis => ("RUSHROOM_REDIS_URL".into(), address.into()),
+            _ => (
+                "RUSHROOM_ARCHIVE_URL".into(),
+                format!("cql://{address}/rushroom?replicas=1"),
+            ),
+        });
+        Ok(())
+    }
+
+    /// The service that a `hang-` fault stops.
+    pub(crate) fn service(&self, kind: FaultKind) -> Result<&Service> {
+        self.services.get(&kind).context("the service is not running")
+    }
+
+    pub(super) fn address(&self, id: u64) -> Ipv4Addr {
+        match self.has_namespaces {
+            true => network::address(id),
+            false => Ipv4Addr::LOCALHOST,
+        }
+    }
+
+    /// Creates a new node's namespace, disk and clock.
+    pub(super) fn prepare_node(&self, node: &NodeSpec, home: &Path) -> Result<()> {
+        if self.has_namespaces {
+            network::add_node(node.id)?;
+        }
+        if self.has_disks {
+            storage::create(node.id, &home.join("data"))?;
+        }
+        if self.faketime.is_some() && node.has(Role::Shard) {
+            Environment::set_clock_offset(home, 0)?;
+        }
+        Ok(())
+    }
+
+    /// The command that runs `binary` as node `id`.
+    pub(super) fn node_command(&self, id: u64, home: &Path, binary: &Path) -> Command {
+        let mut command = match self.has_namespaces {
+            true => network::command_in(id, binary),
+            false => Command::new(binary),
+        };
+        command.env_remove("RUSHROOM_BIN").env("RUST_BACKTRACE", "1");
+        command.envs(self.variables.iter().cloned());
+        let clock_file = home.join(CLOCK_FILE);
+        if let Some(library) = self.faketime.as_ref().filter(|_| clock_file.exists()) {
+            command
+                .env("LD_PRELOAD", library)
+                .env("FAKETIME_TIMESTAMP_FILE", clock_file);
+            let only_the_wall_clock = [("FAKETIME_DONT_FAKE_MONOTONIC", "1"), ("NO_FAKE_STAT", "1")];
+            command.env("FAKETIME_CACHE_DURATION", "1").envs(only_the_wall_clock);
+        }
+        command
+    }
+
+    /// Sets the offset of a shard node's wall clock. The node sees it within two seconds.
+    pub(crate) fn set_clock_offset(home: &Path, seconds: i64) -> Result<()> {
+        let new = home.join(CLOCK_FILE).with_extension("new");
+        std::fs::write(&new, format!("{seconds:+}\n"))?;
+        Ok(std::fs::rename(new, home.join(CLOCK_FILE))?)
+    }
+
+    /// Makes a stopped node's data outlive the run.
+    pub(crate) fn preserve_data(&self, home: &Path) -> Result<()> {
+        match self.has_disks {
+            true => storage::preserve(&home.join("data")),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Drop for Environment {
+    fn drop(&mut self) {
+        // In a sandbox, the kernel ends them.
+        for service in self.services.values().filter(|_| !self.has_namespaces) {
+            let _ = sandbox::run(&mut service.script("stop"), "");
+        }
+    }
+}
+
+fn find_faketime() -> Result<PathBuf> {
+    let multiarch = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
+    let dirs = [multiarch.as_str(), "/usr/lib64", "/usr/lib", "/usr/local/lib"];
+    let mut candidates = dirs
+        .iter()
+        .map(|dir| Path::new(dir).join("faketime/libfaketimeMT.so.1"));
+    candidates
+        .find(|path| path.exists())
+        .context("libfaketime is missing; install it")
+}

@@ -1,0 +1,117 @@
+//! The seller of the checked auctions. With `relist`, it replaces each auction that closes by a new one.
+
+use super::SharedAuctions;
+use crate::run::{Plan, Recorder, viewers::EventViewers};
+use anyhow::{Context as _, Result};
+use client::{
+    Api, ApiError, ApiOptions, Role,
+    wire::{Auction, NewAuction, Rush},
+};
+use judge::history::{Completion, Invocation};
+use std::{sync::Arc, time::Duration};
+use tokio_util::sync::CancellationToken;
+
+/// Closed auctions stay in the bidders' choice for up to this long, which exercises late bids.
+const RELIST_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Seller {
+    api: Api,
+    plan: Plan,
+    seed: u64,
+    recorder: Arc<Recorder>,
+    auctions: Arc<SharedAuctions>,
+    viewers: EventViewers,
+    listed: u64,
+}
+
+impl Seller {
+    /// Creates and starts the plan's auctions, each with its viewers.
+    pub(crate) async fn open(
+        plan: &Plan,
+        nodes: &[String],
+        auctions: &Arc<SharedAuctions>,
+        viewers: &EventViewers,
+        recorder: &Arc<Recorder>,
+        seed: u64,
+    ) -> Result<Seller> {
+        let api = Api::new(ApiOptions {
+            nodes: nodes.into(),
+            attempt: Duration::from_secs(2),
+            patience: Duration::from_secs(90),
+            seed,
+            ..ApiOptions::default()
+        })?;
+        let mut seller = Seller {
+            api: api.with_token(&api.guest("seller", Role::Seller).await?.token),
+            plan: plan.clone(),
+            seed,
+            recorder: recorder.clone(),
+            auctions: auctions.clone(),
+            viewers: viewers.clone(),
+            listed: 0,
+        };
+        for slot in 0..plan.people.auctions {
+            seller.list(slot as usize).await?;
+        }
+        Ok(seller)
+    }
+
+    pub(crate) async fn relist_until(mut self, stop: CancellationToken) -> Result<()> {
+        while self.plan.people.relist && !stop.is_cancelled() {
+            for slot in self.auctions.closed_slots() {
+                self.list(slot)
+                    .await
+                    .inspect_err(|error| tracing::error!("{error:#}"))?;
+            }
+            stop.run_until_cancelled(tokio::time::sleep(RELIST_INTERVAL)).await;
+        }
+        Ok(())
+    }
+
+    async fn list(&mut self, slot: usize) -> Result<()> {
+        let (rule, n) = (&self.plan.rule, self.listed);
+        let a = format!("{}-{}-{n}", self.plan.name, self.seed);
+        let new = NewAuction {
+            id: Some(a.clone()),
+            title: format!("Lot {n}"),
+            currency: "KRW".into(),
+            start_price: rule.start_price,
+            increments: Some(vec![[0, rule.min_inc]]),
+            duration_ms: self.plan.people.duration_ms,
+            rush: Some(Rush {
+                cut_ppm_max: rule.cap_ppm,
+                cut_per_raise_ppm: rule.k_ppm,
+                floor_ms: rule.floor_ms,
+            }),
+            guests: Some(true),
+            ..NewAuction::default()
+        };
+        self.recorded("create", &a, self.api.create(&new)).await?;
+        let auction = self.recorded("open", &a, self.api.start(&a)).await?;
+        self.auctions.put(slot, auction);
+        self.viewers.follow(n, &a);
+        self.listed += 1;
+        Ok(())
+    }
+
+    async fn recorded(
+        &self,
+        f: &str,
+        a: &str,
+        request: impl Future<Output = Result<Auction, ApiError>>,
+    ) -> Result<Auction> {
+        let invocation = Invocation {
+            f: f.into(),
+            a: a.into(),
+            ..Invocation::default()
+        };
+        let pending = self.recorder.invoke(self.recorder.new_process(), invocation);
+        let auction = request.await.with_context(|| format!("the seller's `{f}` of {a}"))?;
+        let completion = Completion {
+            st: "ok".into(),
+            ..Completion::default()
+        };
+        self.recorder.complete(pending, completion);
+        Ok(auction)
+    }
+}
