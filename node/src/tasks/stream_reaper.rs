@@ -10,6 +10,7 @@
 //!                               confirmed for 3 s. It has no heartbeat, and after a restart no record of its streams
 //! ```
 //!
+//! A leader that is cut off also finds every origin silent, so it confirms its leadership with a quorum before it reports.
 //! A seller's browser republishes elsewhere within two or three seconds, which replaces the stream before it is reaped.
 //! The command has the idempotency key that the origin would have used, so it applies once. A node that was only
 //! partitioned sees the event in the auction's feed, and stops its publisher (`stream_sync`).
@@ -20,10 +21,11 @@ use crate::grpc::{PeerClient, PeerPool};
 use auction::{AuctionId, Id};
 use futures_util::{StreamExt as _, future::join_all};
 use placement::NodeId;
-use raft_store::Host;
+use raft_store::{Host, ReadConsistency};
 use router::ports::ShardClocks as _;
 use sfu::{Media, StreamEvent};
 use std::collections::{HashMap, HashSet};
+use std::convert::identity;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
@@ -116,6 +118,26 @@ fn reported_streams(host: &Host, shards: &ShardAdapter) -> Vec<ReportedStream> {
     streams
 }
 
+/// Reports a stream as down. For another node's stream, a quorum must first confirm that this node leads its shard.
+async fn reap(host: &Host, reporter: &StreamReporter, orphan: &ReportedStream) {
+    let (auction, stream, node) = (orphan.auction.as_str(), orphan.id.as_str(), orphan.origin);
+    if node != host.node() {
+        let shard = placement::shard_of(auction, reporter.map.borrow().shards);
+        let read = host.read(shard, &orphan.auction, ReadConsistency::Linearizable).await;
+        if read.is_err() {
+            return;
+        }
+    }
+    tracing::info!(
+        auction,
+        stream,
+        node = node.0,
+        "ending a stream whose origin node is down or has restarted"
+    );
+    let (auction, stream) = (auction.into(), stream.into());
+    reporter.submit_event(StreamEvent::Down { auction, stream }).await;
+}
+
 /// Runs the stream reaper on a shard node. `media` is `None` if the node lacks the `sfu` role. Never returns.
 pub(crate) async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
     let (started, mut down_since, mut probe) = (Instant::now(), DownSince::default(), OriginProbe::default());
@@ -134,29 +156,16 @@ pub(crate) async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) 
         let is_stateless = |stream: &&ReportedStream| !map.nodes.contains_key(&stream.origin);
         let probed: Vec<&ReportedStream> = streams.iter().filter(is_stateless).collect();
         let lost = probe.lost_streams(&probed, &reporter.shards.peers, is_starting).await;
-        let mut orphans = Vec::new();
-        for reported in &streams {
-            let (auction, stream, node) = (reported.auction.as_str(), reported.id.as_str(), reported.origin);
-            let is_orphan = if node == host.node() {
+        let orphans = streams.iter().filter(|reported| {
+            if reported.origin == host.node() {
+                let (auction, stream) = (reported.auction.as_str(), reported.id.as_str());
                 is_starting && !media.as_ref().is_some_and(|media| media.is_origin_of(auction, stream))
             } else {
-                reported.is_led && (dead.contains(&node) || lost.contains(&reported.id))
-            };
-            if is_orphan {
-                tracing::info!(
-                    auction,
-                    stream,
-                    node = node.0,
-                    "ending a stream whose origin node is down or has restarted"
-                );
-                orphans.push(StreamEvent::Down {
-                    auction: auction.into(),
-                    stream: stream.into(),
-                });
+                reported.is_led && (dead.contains(&reported.origin) || lost.contains(&reported.id))
             }
-        }
-        let reports = futures_util::stream::iter(orphans);
-        let reports = reports.for_each_concurrent(MAX_CONCURRENT_COMMANDS, |event| reporter.submit_event(event));
+        });
+        let reports: Vec<_> = orphans.map(|orphan| reap(&host, &reporter, orphan)).collect();
+        let reports = futures_util::stream::iter(reports).for_each_concurrent(MAX_CONCURRENT_COMMANDS, identity);
         // An unavailable shard must not block liveness polling. The next tick finds its streams again.
         let _ = tokio::time::timeout(POLL_INTERVAL, reports).await;
     }
