@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   plan --> Testbed (processes)            Recorder --> DIR/history.jsonl --> check --> DIR/report.{json,html}
-//!              ^     ^                          ^      (also samples each replica's role at 10 Hz)
+//!              ^     ^                          ^      (also samples each replica's role)
 //!   nemesis ---'     '--- workload: a seller, bidders, readers, viewers, chatters
 //!                    '--- marketplace: shows, proxy bids, orders
 //!                    '--- video: a WHIP publisher, and WHEP viewers at every edge

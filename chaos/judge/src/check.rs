@@ -40,6 +40,9 @@ use crate::{
 };
 use std::fmt;
 
+/// How a finding of C12 begins if it concerns responses. Its other findings concern video.
+pub const NO_RESPONSE: &str = "no definite response";
+
 /// Findings stored per checker. Further ones are only counted.
 const MAX_FINDINGS: usize = 50;
 

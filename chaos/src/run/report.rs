@@ -5,7 +5,7 @@ mod timeline;
 
 use chart::escape;
 use judge::{
-    check::{CheckResult, Report, Status},
+    check::{CheckResult, Finding, NO_RESPONSE, Report, Status},
     history::{History, Meta, Record},
 };
 use timeline::Timeline;
@@ -110,10 +110,14 @@ fn guarantees(report: &Report, meta: &Meta, timeline: &Timeline) -> String {
             .iter()
             .filter(|result| applies && checkers.contains(&result.id));
         let results = results.filter(|result| result.judged > 0 || result.status() != Status::Pass);
-        let verdict = results
-            .map(CheckResult::status)
-            .max()
-            .map_or("unchecked", Status::as_str);
+        // C12 covers both video, which is G10, and responses.
+        let status = |result: &CheckResult| {
+            let is_relevant =
+                |f: &&Finding| result.id != "C12" || f.message.starts_with(NO_RESPONSE) != name.starts_with("G10");
+            let findings = result.findings.iter().filter(is_relevant);
+            findings.map(|finding| finding.status).max().unwrap_or(Status::Pass)
+        };
+        let verdict = results.map(status).max().map_or("unchecked", Status::as_str);
         format!("<li>{} {name} <small>{}</small>", badge(verdict), checkers.join(" "))
     };
     GUARANTEES.iter().map(item).collect()

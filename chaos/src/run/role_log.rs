@@ -1,4 +1,4 @@
-//! Samples every replica's Raft role ten times a second (`role` records), and the backlogs that it reports (`behind`).
+//! Samples every replica's Raft role (`role` records), and the backlogs that it reports (`behind`).
 //!
 //! `GET /api/v1/cluster` describes the responding node's own replicas. Each node has its own polling task, so a paused
 //! or dead node only leaves a gap in its own samples. Polling must not disturb the run: it uses separate connections,
@@ -23,6 +23,8 @@ use std::{
 use tokio::{task::JoinSet, time::MissedTickBehavior};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// Each sample costs a request to every peer, which in a larger cluster would outweigh the workload.
+const LARGE_CLUSTER_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one sample, which also bounds how stale a recorded role can be.
 const SAMPLE_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -57,14 +59,18 @@ impl RoleLog {
             ..ApiOptions::default()
         };
         let api = testbed.api(&[id], options)?.pinned(0);
-        let task = poll_node(api, self.auctions.clone(), self.recorder.clone());
+        let interval = match testbed.topology.nodes().len() {
+            ..=3 => SAMPLE_INTERVAL,
+            _ => LARGE_CLUSTER_SAMPLE_INTERVAL,
+        };
+        let task = poll_node(api, interval, self.auctions.clone(), self.recorder.clone());
         self.tasks.borrow_mut().spawn(task);
         Ok(())
     }
 }
 
-async fn poll_node(api: Api, auctions: Arc<SharedAuctions>, recorder: Arc<Recorder>) {
-    let mut tick = tokio::time::interval(SAMPLE_INTERVAL);
+async fn poll_node(api: Api, interval: Duration, auctions: Arc<SharedAuctions>, recorder: Arc<Recorder>) {
+    let mut tick = tokio::time::interval(interval);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut recorded = HashMap::new();
     loop {

@@ -17,7 +17,10 @@
 //! Outages, stalls and leader changes only stop the clock, so this bound has no exceptions. A close is early if anyone
 //! observes it (in an event, snapshot or response) more than 20 ms before the bound. C9 allows the same 20 ms.
 
-use super::{CheckResult, c09_clock, timestamps::Backlogs};
+use super::{
+    CheckResult, c09_clock,
+    timestamps::{Backlogs, idle_ends},
+};
 use crate::{
     history::{Location, Log, Nanos},
     index::{Auction, HistoryIndex},
@@ -140,6 +143,12 @@ fn check_lateness(index: &HistoryIndex<'_>, out: &mut CheckResult) {
         let Some(ack) = before.iter().rfind(|ack| ack.ret <= t) else {
             continue;
         };
+        if idle_ends(index, auction.shard)
+            .iter()
+            .any(|end| ack.read < *end && *end < close.ct)
+        {
+            continue;
+        }
         let (seen, due) = (ack.ret, ack.ret + (close.ct - ack.read) as i64 * 1_000_000);
         // A fault that starts after the limit has passed does not excuse the delay.
         let until = t.min(due + (limit * 1e6) as i64);

@@ -6,7 +6,8 @@
 //! changed.
 //!
 //! - It may rise by at most 20 ms, because a gain takes bidding time away.
-//! - It may fall by eps, plus the length of each fault or stall, plus eps for each of those.
+//! - It may fall by eps, plus the length of each fault or stall, plus eps for each of those. It may fall by any
+//!   amount while the shard has no open auction.
 //!
 //! Let A(t) be the total length of faults and stalls up to t, plus eps for each that has begun. The fall from i to j is
 //! too large iff (lo_i + A(inv_i)) - (hi_j + A(ret_j)) > eps, so a running maximum checks all pairs in one pass.
@@ -36,7 +37,8 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     for (shard, readings) in Backlogs::of(index).readings(index) {
         let allowance = LossAllowance::of(index, shard, eps);
         out.judged += readings.len() as u64;
-        let (rise, fall) = sweep(shard, &readings, &allowance, eps, &mut out);
+        let idle_ends = timestamps::idle_ends(index, shard);
+        let (rise, fall) = sweep(shard, &readings, &idle_ends, &allowance, &mut out);
         worst = (worst.0.max(rise), worst.1.max(fall));
     }
     out.figure("certain_rise_ms_max", worst.0);
@@ -49,8 +51,8 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
 fn sweep(
     shard: u32,
     readings: &[ClockReading],
+    idle_ends: &[u64],
     allowance: &LossAllowance,
-    eps: f64,
     out: &mut CheckResult,
 ) -> (f64, f64) {
     let (mut min_hi, mut max_lo): (Option<(f64, &ClockReading)>, Option<(f64, &ClockReading)>) = (None, None);
@@ -69,10 +71,12 @@ fn sweep(
                 min_hi = None;
             }
         }
+        let busy_period = |reading: &ClockReading| idle_ends.partition_point(|end| *end <= reading.read);
+        max_lo.take_if(|(_, other)| busy_period(other) != busy_period(reading));
         let adjusted_hi = hi + allowance.at(reading.ret);
         if let Some((highest, other)) = max_lo {
             fall_max = fall_max.max(highest - adjusted_hi);
-            if highest - adjusted_hi > eps {
+            if highest - adjusted_hi > allowance.eps {
                 let lost = highest - adjusted_hi;
                 out.fail(
                     format!("shard {shard}: the clock lost {lost:.1} ms beyond faults and reported stalls"),
@@ -174,5 +178,31 @@ fn check_stall_share(index: &HistoryIndex<'_>, out: &mut CheckResult) {
             "the clocks stalled for {:.1}% of the fault-free time",
             share * 100.0
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::{check::Status, history::History};
+    use serde_json::json;
+
+    #[test]
+    fn a_clock_may_stop_only_while_no_auction_is_open() {
+        // Two bids that are 9 s apart, but only 2 s in shard time. The first auction closes at 2,000.
+        for (second_opens, status) in [(2_000, Status::Pass), (1_999, Status::Fail)] {
+            let mut records = vec![json!({"k": "log", "a": "x", "seq": 2, "ty": "close", "ct": 2_000})];
+            for (op, a, opens, ms, ct) in [(1, "x", 0, 1_000, 1_000), (2, "y", second_opens, 10_000, 3_000)] {
+                let t: i64 = ms * 1_000_000;
+                records.extend([
+                    json!({"k": "log", "a": a, "seq": 1, "ty": "open", "ct": opens}),
+                    json!({"k": "inv", "t": t, "p": op, "op": op, "f": "bid", "a": a}),
+                    json!({"k": "ret", "t": t, "p": op, "op": op, "st": "ok", "ct": ct}),
+                ]);
+            }
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records.into()).unwrap());
+            assert_eq!(check(&HistoryIndex::of(&history)).status(), status);
+        }
     }
 }

@@ -6,7 +6,7 @@
 
 mod video;
 
-use super::CheckResult;
+use super::{CheckResult, NO_RESPONSE};
 use crate::{
     history::{Location, Nanos},
     index::{Fault, HistoryIndex},
@@ -21,7 +21,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     if let Some(limit) = meta.rto_max_ms.filter(|limit| super::ms(longest) > *limit as f64) {
         out.fail(
             format!(
-                "no definite response for {:.0} ms; the limit is {limit} ms",
+                "{NO_RESPONSE} for {:.0} ms; the limit is {limit} ms",
                 super::ms(longest)
             ),
             at,

@@ -37,6 +37,24 @@ pub(super) struct ClockReading {
     pub(super) lines: Vec<Location>,
 }
 
+/// The shard times at which an auction opened on a shard that had no other open, in order. A shard's clock stops while
+/// it has no timer, so readings on different sides of such a time say nothing about lost time.
+pub(super) fn idle_ends(index: &HistoryIndex<'_>, shard: u32) -> Vec<u64> {
+    let span = |auction: &Auction<'_>| {
+        let close = auction.closed.and_then(|seq| auction.version(seq));
+        Some((auction.version(1)?.0.ct, close.map_or(u64::MAX, |(log, _)| log.ct)))
+    };
+    let on_shard = index.auctions.values().filter(|auction| auction.shard == shard);
+    let mut spans: Vec<(u64, u64)> = on_shard.filter_map(span).collect();
+    spans.sort_unstable();
+    let (mut ends, mut busy_until) = (Vec::new(), 0);
+    for (open, close) in spans {
+        ends.extend((open >= busy_until).then_some(open));
+        busy_until = busy_until.max(close);
+    }
+    ends
+}
+
 /// The backlog records of each auction, in epoch order.
 pub(super) struct Backlogs<'b> {
     by_auction: HashMap<&'b str, Vec<(&'b Backlog, Location)>>,

@@ -11,7 +11,8 @@ use local_cluster::Signal;
 use serde::Deserialize;
 use std::time::Duration;
 
-const CLOCK_STEPS_S: [i64; 4] = [-3600, -20, 20, 3600];
+/// New certificates are backdated by ten minutes. A node whose clock is further behind rightly refuses to start.
+const CLOCK_STEPS_S: [i64; 4] = [-300, -20, 20, 3600];
 
 pub(super) async fn step_clock(testbed: &Testbed, step: &Step, id: u64) -> Result<Effect> {
     let seconds = CLOCK_STEPS_S[step.seed as usize % CLOCK_STEPS_S.len()];

@@ -63,7 +63,11 @@ pub(super) async fn drain(testbed: &Testbed, id: u64) -> Result<Effect> {
 
 pub(super) async fn rebalance(testbed: &Testbed, shard: u32, id: u64) -> Result<Effect> {
     let skewed = testbed.change(&format!("shard exclude {shard} {id}")).await?;
-    testbed.change(&format!("shard clear-override {shard} {id}")).await?;
+    // Lifting the override plans the move back. Cancelling that plan leaves the work to `rebalance`.
+    let clear = format!("shard clear-override {shard} {id}");
+    for command in ["pause", &clear, "plan cancel", "rebalance resume"] {
+        testbed.submit(command).await?;
+    }
     let balanced = testbed.change("rebalance").await?;
     let moved = balanced
         .iter()
@@ -122,7 +126,7 @@ pub(super) async fn rolling_restart(testbed: &Testbed) -> Result<Effect> {
             let request = dir.join(format!("restart-{id}"));
             if request.exists() {
                 testbed.stop(id).await?;
-                testbed.spawn(id)?;
+                testbed.restart(id).await?;
                 std::fs::remove_file(request)?;
                 restarted.push(id);
             }

@@ -92,7 +92,7 @@ fault_kinds! {
     Join = "join",
     /// Drain the target and return it to service.
     Drain = "drain",
-    /// Exclude the target from the hot auction's shard, lift that override and rebalance.
+    /// Move the hot auction's shard off the target, and let `admin rebalance` move it back.
     Rebalance = "rebalance",
     /// Remove the target, by default the newest shard node.
     Decommission = "decommission",

@@ -74,7 +74,7 @@ impl Chart<'_> {
                 self.y - 4.0
             );
             self.text(x + 12.0, self.y, "", name);
-            x += 26.0 + 6.0 * name.len() as f64;
+            x += 28.0 + 6.5 * name.len() as f64;
         }
         self.y += 8.0;
     }

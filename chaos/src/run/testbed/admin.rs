@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use client::wire::Cluster;
 use serde::Deserialize;
 use std::{
+    cell::Cell,
     collections::{BTreeMap, BTreeSet},
     process::{Output, Stdio},
     time::Duration,
@@ -17,6 +18,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the cluster may take to accept a command, or to become healthy.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Refusals of a repeated command whose earlier attempt took effect, although its response was lost.
+const ALREADY_DONE: [&str; 3] = ["[nothing_to_cancel]", "[not_there]", "[gone]"];
 
 /// The nodes that hold each shard.
 pub(crate) type Placement = BTreeMap<u32, BTreeSet<u64>>;
@@ -72,11 +76,27 @@ impl Testbed {
         Ok(output)
     }
 
-    /// Repeats a placement command until it is accepted, as an operator does during a fault, and waits for its moves.
+    /// Repeats a placement command until it is accepted, as an operator does during a fault.
+    pub(crate) async fn submit(&self, args: &str) -> Result<()> {
+        let (args, is_retry) = (args.split(' ').collect::<Vec<_>>(), Cell::new(false));
+        let attempt = async || {
+            let Err(error) = self.admin(&args).await else {
+                return Ok(());
+            };
+            tracing::info!("{error:#}");
+            let is_done = ALREADY_DONE.iter().any(|code| error.to_string().contains(code));
+            if is_retry.replace(true) && is_done {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        };
+        retry(RECOVERY_TIMEOUT, RETRY_INTERVAL, attempt).await
+    }
+
+    /// Submits a placement command and waits for its moves.
     pub(crate) async fn change(&self, args: &str) -> Result<Placement> {
-        let args: Vec<&str> = args.split(' ').collect();
-        let attempt = async || self.admin(&args).await.inspect_err(|error| tracing::info!("{error:#}"));
-        retry(RECOVERY_TIMEOUT, RETRY_INTERVAL, attempt).await?;
+        self.submit(args).await?;
         self.wait_until_healthy().await
     }
 
