@@ -12,6 +12,18 @@ const LEADER = 2;
 /** Bidding stops once this little time is left, so no bid races the close. */
 const STOP_BIDDING_MS = 30_000;
 const HANG_GUARD_MS = 60_000;
+/**
+ * Three unoptimised nodes share two cores with three pages. With the default timers a slow machine stalls the shard clock,
+ * and announcing each stall adds more load. The smoke stage and show.test.mjs use the defaults.
+ */
+const SLOW_TIMERS = {
+  RUSHROOM_RAFT_HEARTBEAT_MS: '200',
+  RUSHROOM_RAFT_ELECTION_MIN_MS: '600',
+  RUSHROOM_RAFT_ELECTION_MAX_MS: '1200',
+  RUSHROOM_CLOCK_TICK_MS: '400',
+  RUSHROOM_CLOCK_STEP_MS: '200',
+  RUSHROOM_CLOCK_MAX_LEAD_MS: '1000',
+};
 
 async function openPage(chrome) {
   const user = await browser.person(chrome, { width: 800, height: 600 });
@@ -20,7 +32,7 @@ async function openPage(chrome) {
 }
 
 test('an auction with live video is won after its leader is killed', { timeout: 400_000 }, async (t) => {
-  const cluster = await startCluster('e2e');
+  const cluster = await startCluster('e2e', SLOW_TIMERS);
   const chrome = await browser.launch();
   t.after(async () => {
     await browser.wreckage(t);
