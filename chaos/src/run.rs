@@ -208,18 +208,10 @@ async fn execute(
     stop.cancel();
     clients.wait().await;
     errors.extend(seller.await?.err());
-    let orders = marketplace
-        .finish()
-        .await
-        .map_err(|error| errors.push(error))
-        .unwrap_or_default();
+    let orders = marketplace.finish().await.map_err(|error| errors.push(error));
     tracing::info!("workload stopped; waiting for the last close");
-    errors.extend(
-        auctions
-            .wait_until_closed(&api, Duration::from_secs(plan.close_seconds))
-            .await
-            .err(),
-    );
+    let timeout = Duration::from_secs(plan.close_seconds);
+    errors.extend(auctions.wait_until_closed(&api, timeout).await.err());
     drop(role_log);
     errors.extend(dump::dump_logs(&auctions, testbed, recorder).await.err());
     viewers.finish().await;
@@ -228,6 +220,7 @@ async fn execute(
         rolling_upgrade::check_downgrade_refused(testbed).await?;
     }
     testbed.shut_down();
+    let orders = orders.unwrap_or_default();
     for backup in backups.take() {
         tracing::info!("restoring {}", backup.name);
         let restored = restore::restore(&backup, &testbed.options, &auctions.ids(), &orders).await;

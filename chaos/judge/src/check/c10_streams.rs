@@ -2,15 +2,19 @@
 //! (G8).
 //!
 //! A connection starts with a snapshot, or with the event after the requested resume version. On a resume, a snapshot
-//! is allowed only if the viewer missed more events than the declared window keeps. At the end of the run all of its
+//! is allowed only if the viewer missed more events than the declared window keeps, or if a fault kept the join waiting
+//! for a second: an edge whose feed is stalled then sends a snapshot, as G8 permits. At the end of the run all of its
 //! `viewers` must be connected and have the log's last event. Its `auction_viewers` may leave once they have that event.
 
 use super::CheckResult;
 use crate::{
     history::{Location, Nanos, Subscription, ViewerEvent},
-    index::HistoryIndex,
+    index::{Fault, HistoryIndex},
 };
 use std::collections::HashMap;
+
+/// How long an edge waits for its feed to reach a resuming viewer's version.
+const CATCH_UP_TIMEOUT: Nanos = 1_000_000_000;
 
 /// The state of one viewer of one auction.
 #[derive(Default)]
@@ -19,6 +23,8 @@ struct ViewerState {
     seen: u64,
     /// The open connection: (id, resume version, whether it has received anything, its history line).
     open: Option<(u64, u64, bool, Location)>,
+    /// When that connection opened.
+    opened_at: Nanos,
     /// History line of the latest event.
     line: Option<Location>,
 }
@@ -111,6 +117,7 @@ fn on_subscription(viewer: &mut ViewerState, sub: &Subscription, location: Locat
         );
     }
     viewer.open = Some((sub.sub, sub.from, false, location));
+    viewer.opened_at = sub.t;
 }
 
 fn on_event(
@@ -139,7 +146,9 @@ fn on_event(
     if evt.ty == "snap" {
         // A first join may start at any version. A resume may skip ahead only by more than the window.
         let jump = seq.abs_diff(viewer.seen);
-        if from > 0 && jump > 0 && jump <= window {
+        let wait = |fault: &Fault<'_>| fault.to.min(evt.t) - fault.from.max(viewer.opened_at);
+        let was_stalled = !started && index.faults.iter().any(|fault| wait(fault) >= CATCH_UP_TIMEOUT);
+        if from > 0 && jump > 0 && jump <= window && !was_stalled {
             out.fail(
                 format!(
                     "{a}: viewer {p} received a snapshot of {seq} within the resume window of {}",
@@ -235,6 +244,27 @@ mod tests {
         let records: Vec<Record> = [Record::Meta(meta)].into_iter().chain(received).collect();
         let status = super::check(&HistoryIndex::of(&History::of(&records))).status();
         assert_eq!(status, expected, "from 700 to {seq}");
+    }
+
+    #[test]
+    fn only_a_second_of_waiting_during_a_fault_excuses_a_snapshot() {
+        for (fault_ms, expected) in [(999, Status::Fail), (1_000, Status::Pass)] {
+            let (ms, p): (Nanos, u64) = (1_000_000, 1);
+            let records = serde_json::json!([
+                {"k": "meta", "window": 256},
+                {"k": "sub", "t": 0, "p": p, "sub": 1, "ev": "open"},
+                {"k": "evt", "t": 1, "p": p, "sub": 1, "ty": "snap", "seq": 7},
+                {"k": "nem", "t": 2, "ev": "start"},
+                {"k": "sub", "t": ms, "p": p, "sub": 2, "ev": "open", "from": 7},
+                {"k": "nem", "t": ms + fault_ms * ms, "ev": "stop"},
+                {"k": "evt", "t": 5_000 * ms, "p": p, "sub": 2, "ty": "snap", "seq": 9},
+            ]);
+            let records: Vec<Record> = serde_json::from_value(records).unwrap_or_else(|error| panic!("{error}"));
+            assert_eq!(
+                super::check(&HistoryIndex::of(&History::of(&records))).status(),
+                expected
+            );
+        }
     }
 
     #[test]

@@ -35,9 +35,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     );
     require(overlap > 0, "no operation ran under a fault");
     for fault in &index.meta().required_faults {
-        let mut stops = index.nemesis.iter().filter(|(nem, _)| nem.ev == "stop");
-        let took_effect = stops.any(|(nem, _)| nem.f == *fault && nem.eff == "installed");
-        require(took_effect, &format!("{fault} never took effect"));
+        require(took_effect(index, fault), &format!("{fault} never took effect"));
     }
     if smoke {
         return out;
@@ -77,6 +75,11 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         "no canary: a build with an injected bug must have failed this run",
     );
     out
+}
+
+fn took_effect(index: &HistoryIndex<'_>, fault: &str) -> bool {
+    let mut stops = index.nemesis.iter().filter(|(nem, _)| nem.ev == "stop");
+    stops.any(|(nem, _)| nem.f == fault && nem.eff == "installed")
 }
 
 fn percent(part: usize, whole: usize) -> f64 {
