@@ -18,6 +18,8 @@ for (const codec of ['VP8', 'H264', 'VP9', 'AV1']) {
   test(`${codec} is seen as it was sent`, { timeout: 120_000, skip: !hasVideo }, async (t) => {
     const seller = await b.person(chrome, { width: 800, height: 600 });
     const viewer = await b.person(chrome);
+    // Also after a failure: a page that keeps encoding would starve the next test.
+    t.after(() => Promise.all([seller, viewer].map((p) => p.context.close())));
     await watchPeers(seller, { codec });
     await watchPeers(viewer);
     const auction = await act.create(cluster, seller, { title: `Lamp in ${codec}`, seconds: 120 });
@@ -30,6 +32,5 @@ for (const codec of ['VP8', 'H264', 'VP9', 'AV1']) {
     t.diagnostic(`${codec}: ${seen.frames} frames decoded`);
     assert.equal(seen.codec, `video/${codec}`);
     for (const { errors } of [seller, viewer]) assert.deepEqual(errors, []);
-    await Promise.all([seller, viewer].map((p) => p.context.close()));
   });
 }

@@ -11,8 +11,8 @@ import { longLine } from './lib/line.mjs';
 
 /** One a second. A busy browser skips the callback of some frames: what it read no number of can't be judged. */
 const SAMPLES = 40;
-/** A frame and a refresh: from the drawing to the capture of what was drawn. */
-const NEAR_MS = 40;
+/** Tolerance of the clock synchronisation between seller, nodes and viewer. */
+const NEAR_MS = 20;
 const SHARE = 0.95;
 /** Between the two regions: as from Seoul to Singapore. */
 const LINE = { delayMs: 40, lostOf: 100 };
@@ -91,7 +91,12 @@ test('the delay that is shown is the delay since the picture was drawn', { timeo
   const { frames, samples } = await viewer.page.evaluate(() => ({ frames: window.__frames, samples: window.__samples }));
   /** From a frame's drawing to the viewer's screen, if both are known. */
   const way = (frame) => (drawings[frame?.drawn] === undefined ? [] : [frame.shown - drawings[frame.drawn]]);
-  const errors = samples.flatMap(({ rtp, sum }) => way(frames[rtp]).map((whole) => sum - whole));
+  // The overlay counts from capture. However busy the browser is, it captures a frame after drawing it and before drawing
+  // the next one. The error is the distance from that interval.
+  const errors = samples.flatMap(({ rtp, sum }) => way(frames[rtp]).map((most) => {
+    const least = frames[rtp].shown - drawings[frames[rtp].drawn + 1];
+    return sum - Math.min(Math.max(sum, least), most);
+  }));
   const near = errors.filter((error) => Math.abs(error) <= NEAR_MS);
   const shares = (numbers, ...points) => {
     const sorted = numbers.toSorted((x, y) => x - y);

@@ -122,11 +122,12 @@ export async function frames(page) {
 
 /** Runs in the page: the counter drawn in what a video shows (src/core/blocks.ts tells the form), or null if it can't be read. */
 function counterOf(video) {
-  if (!video?.videoWidth) return null;
+  const width = video?.videoWidth ?? video?.displayWidth; // a <video> or a VideoFrame
+  if (!width) return null;
   const canvas = document.createElement('canvas');
   [canvas.width, canvas.height] = [24, 1];
   const pen = canvas.getContext('2d', { willReadFrequently: true });
-  pen.drawImage(video, 0, 0, video.videoWidth, video.videoWidth / 24, 0, 0, 24, 1);
+  pen.drawImage(video, 0, 0, width, width / 24, 0, 0, 24, 1);
   const { data } = pen.getImageData(0, 0, 24, 1);
   const bits = Array.from({ length: 24 }, (_, i) => (data[4 * i] + data[4 * i + 1] + data[4 * i + 2] > 382 ? 1 : 0));
   const read = (from, n) => bits.slice(from, from + n).reduce((sum, bit) => sum * 2 + bit, 0);

@@ -20,12 +20,15 @@ const keep = (page, which) => page.evaluate(({ which, cells: [width, height] }) 
   pen.imageSmoothingQuality = 'high';
   window.__pictures = {};
   const next = () => {
-    const number = window.__counterOf(video);
+    // The element can advance between two reads, so the number and the cells are read from one captured frame.
+    const frame = new VideoFrame(video);
+    const number = window.__counterOf(frame);
     if (number !== null) {
-      pen.drawImage(video, 0, 0, width, height);
+      pen.drawImage(frame, 0, 0, width, height);
       const { data } = pen.getImageData(0, 0, width, height);
       window.__pictures[number] = Array.from({ length: width * height }, (_, i) => Math.round((data[4 * i] + data[4 * i + 1] + data[4 * i + 2]) / 3));
     }
+    frame.close();
     video.requestVideoFrameCallback(next);
   };
   video.requestVideoFrameCallback(next);
