@@ -5,7 +5,7 @@ use super::subscriptions::{self, Sources};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, command_server, convert};
 use async_trait::async_trait;
 use auction::{AuctionId, FeedPosition, Id};
-use futures_util::stream::{BoxStream, StreamExt as _};
+use futures_util::stream::{BoxStream, Stream, StreamExt as _};
 use marketplace::{account, item_media, order, record::RecordRequest};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
@@ -15,6 +15,7 @@ use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
 use raft_store::codec::ProtoCodec as _;
 use router::ports::{Freshness, PortError};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -248,25 +249,39 @@ impl Shards for ShardsService {
     }
 
     async fn readings(&self, request: Request<Streaming<pb::Ping>>) -> Result<Response<Self::ReadingsStream>, Status> {
-        let local = self.local.clone();
-        let pong_delay = QUIESCED_PONG_DELAY.min(self.limits.deadline / 2);
-        let pongs = request.into_inner().then(move |ping| {
-            let local = local.clone();
-            async move {
-                let n = ping?.n;
-                let readings = match local.quiesced() {
-                    None => local.clock_readings().iter().map(convert::encode_reading).collect(),
-                    // Long poll. The pong carries no readings, because its long RTT would make them imprecise.
-                    Some(mut woken) => {
-                        let _ = tokio::time::timeout(pong_delay, woken.changed()).await;
-                        Vec::new()
-                    }
-                };
-                Ok(pb::Pong { n, readings })
-            }
-        });
-        Ok(Response::new(pongs.boxed()))
+        let delay = QUIESCED_PONG_DELAY.min(self.limits.deadline / 2);
+        let pongs = answer_pings(self.local.clone(), request.into_inner(), delay);
+        Ok(Response::new(pongs))
     }
+}
+
+/// Answers each ping with this node's clock readings. A quiesced node long-polls: it answers when it wakes, or after
+/// `delay`, and sends no readings, because the long RTT would make them imprecise.
+///
+/// A pong is delayed only after one without readings, which tells the peer to extend its liveness timeout.
+pub(super) fn answer_pings(
+    local: Arc<dyn ShardBackend>,
+    pings: impl Stream<Item = Result<pb::Ping, Status>> + Send + 'static,
+    delay: Duration,
+) -> BoxStream<'static, Result<pb::Pong, Status>> {
+    let mut peer_expects_delay = false;
+    let pongs = pings.then(move |ping| {
+        let woken = local.quiesced();
+        let readings: Vec<_> = match woken {
+            None => local.clock_readings().iter().map(convert::encode_reading).collect(),
+            Some(_) => Vec::new(),
+        };
+        let long_poll = woken.filter(|_| peer_expects_delay);
+        peer_expects_delay = readings.is_empty();
+        async move {
+            let n = ping?.n;
+            if let Some(mut woken) = long_poll {
+                let _ = tokio::time::timeout(delay, woken.changed()).await;
+            }
+            Ok(pb::Pong { n, readings })
+        }
+    });
+    pongs.boxed()
 }
 
 /// Implements `shard.v1.Chats` for the auctions that this node leads.

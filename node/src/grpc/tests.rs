@@ -15,7 +15,7 @@ use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKi
 use marketplace::topic::Topic;
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::shard::v1::shards_server::ShardsServer;
-use proto::shard::v1::{CommandBatch, CommandFrame};
+use proto::shard::v1::{CommandBatch, CommandFrame, Ping};
 use raft_store::codec::{EncodedCommand, ProtoCodec as _};
 use router::ports::{Freshness, PortError};
 use std::sync::Arc;
@@ -39,6 +39,16 @@ struct ScriptedBackend {
     woken: watch::Sender<u64>,
     /// Stands for every topic.
     topic: watch::Sender<()>,
+}
+
+fn scripted_backend() -> Arc<ScriptedBackend> {
+    Arc::new(ScriptedBackend {
+        gate: Semaphore::new(0),
+        began: Instant::now(),
+        is_quiesced: AtomicBool::new(false),
+        woken: watch::Sender::new(0),
+        topic: watch::Sender::new(()),
+    })
 }
 
 fn id(text: &str) -> Id {
@@ -222,13 +232,7 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
         in_flight,
         clock_stale_after: Duration::from_millis(200),
     };
-    let node = Arc::new(ScriptedBackend {
-        gate: Semaphore::new(0),
-        began: Instant::now(),
-        is_quiesced: AtomicBool::new(false),
-        woken: watch::Sender::new(0),
-        topic: watch::Sender::new(()),
-    });
+    let node = scripted_backend();
     let server = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -446,6 +450,21 @@ async fn a_quiesced_node_reports_clocks_again_when_it_wakes() {
         pair.node.is_quiesced.store(false, Ordering::SeqCst);
         pair.node.woken.send_modify(|count| *count += 1);
         until(false).await;
+    }
+}
+
+/// A delay that the peer does not expect outlasts its liveness timeout, and it takes the node for dead.
+#[tokio::test(start_paused = true)]
+async fn a_node_announces_quiescence_before_it_delays_a_pong() {
+    let (node, delay) = (scripted_backend(), super::QUIESCED_PONG_DELAY);
+    let pings = futures_util::stream::iter(0..).map(|n| Ok(Ping { n }));
+    let mut pongs = super::server::answer_pings(node.clone(), pings, delay);
+    for (is_quiesced, delays) in [(true, 0), (true, 1), (false, 0), (true, 0), (true, 1), (true, 1)] {
+        node.is_quiesced.store(is_quiesced, Ordering::SeqCst);
+        let sent = tokio::time::Instant::now();
+        let pong = pongs.next().await.unwrap().unwrap();
+        assert_eq!(pong.readings.is_empty(), is_quiesced, "pong {}", pong.n);
+        assert_eq!(sent.elapsed(), delay * delays, "pong {}", pong.n);
     }
 }
 
