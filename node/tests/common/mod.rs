@@ -15,6 +15,7 @@ pub(crate) use local_cluster::Node;
 use client::media::{HttpSignaling, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
 use local_cluster::{INITIAL_MEMBERS, Member, NodeConfig, PortBlock, Ports, Signal};
+use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
@@ -110,13 +111,23 @@ impl Cluster {
         cluster
     }
 
+    /// The entries of `admin status` for all shards but the meta shard.
+    pub(crate) fn auction_shards(&self) -> Vec<Value> {
+        admin_json(&self.nodes[0], &["status"])["shards"].as_array().unwrap()[1..].to_vec()
+    }
+
     /// Waits until each auction shard is led by its preferred leader. A node that started late gets its leaderships by a
     /// transfer some seconds later.
     pub(crate) async fn wait_for_preferred_leaders(&self) {
+        self.wait_for_preferred_leaders_of(|_| true).await;
+    }
+
+    /// Like `wait_for_preferred_leaders`, for the selected shards only.
+    pub(crate) async fn wait_for_preferred_leaders_of(&self, is_selected: impl Fn(&Value) -> bool) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let status = admin_json(&self.nodes[0], &["status"]);
-            let shards = &status["shards"].as_array().unwrap()[1..];
+            let mut shards = self.auction_shards();
+            shards.retain(&is_selected);
             if shards.iter().all(|shard| shard["leader"] == shard["replicas"][0]) {
                 return;
             }
@@ -379,7 +390,7 @@ pub(crate) async fn poll_json(
     cluster: &Cluster,
     index: usize,
     path: &str,
-    wanted: impl Fn(&serde_json::Value) -> bool,
+    wanted: impl Fn(&Value) -> bool,
 ) -> serde_json::Value {
     let url = format!("{}/api/v1/auctions/{path}", cluster.nodes[index].http);
     let deadline = Instant::now() + TIMEOUT;
