@@ -39,39 +39,40 @@ test('an auction with live video is won after its leader is killed', { timeout: 
     await chrome.close();
     await cluster.stop();
   });
-  const [seller, winner, loser] = [await openPage(chrome), await openPage(chrome), await openPage(chrome)];
-  const users = [seller, winner, loser];
+  const [seller, mina, tom] = [await openPage(chrome), await openPage(chrome), await openPage(chrome)];
+  const users = [seller, mina, tom];
   const bid = async (bidder, amount) => act.everyoneSees(users, await act.custom(bidder, amount));
-  const videoPlays = (when) => Promise.all([winner, loser].map((viewer) => act.pictureMoves(viewer, when)));
+  const videoPlays = (when) => Promise.all([mina, tom].map((viewer) => act.pictureMoves(viewer, when)));
 
   const { id } = await act.createLedBy(cluster, seller, LEADER, { title: 'Celadon vase', seconds: 300 });
   const readAuction = () => cluster.api(act.node(cluster, 1), `/api/v1/auctions/${id}`);
   await act.onAir(seller);
   await seller.page.click(browser.at('start'));
   await seller.page.waitForSelector(`${browser.at('console')}[data-phase=live]`);
-  await act.enter(cluster, winner, act.node(cluster, 1), { id }, 'Mina');
-  await act.enter(cluster, loser, act.node(cluster, 3), { id }, 'Tom');
+  await act.enter(cluster, mina, act.node(cluster, 1), { id }, 'Mina');
+  await act.enter(cluster, tom, act.node(cluster, 3), { id }, 'Tom');
   await videoPlays('before the kill');
-  await bid(loser, 10_000);
+  await bid(tom, 10_000);
 
   await cluster.kill(act.node(cluster, LEADER));
-  await bid(winner, 11_000);
+  await bid(mina, 11_000);
   await videoPlays('after the kill');
 
-  // Each doubling cuts the time left by the largest share that the rules allow.
+  // Each doubling halves the time left, so the deadline is checked before every bid.
+  let [leading, outbid] = [mina, tom];
   let auction = await readAuction();
   while (auction.ends_at - auction.now > STOP_BIDDING_MS) {
-    await bid(loser, auction.price * 2);
-    await bid(winner, auction.price * 4);
+    await bid(outbid, auction.price * 2);
+    [leading, outbid] = [outbid, leading];
     auction = await readAuction();
   }
 
   const outcomes = await act.outcomes(users);
   const closed = await readAuction();
-  assert.match(closed.leader, /^guest-mina-/);
+  assert.match(closed.leader, leading === mina ? /^guest-mina-/ : /^guest-tom-/);
   for (const outcome of outcomes) {
     assert.deepEqual([outcome.outcome, outcome.winner, outcome.price], ['sold', closed.leader, auction.price]);
   }
   for (const { errors } of users) assert.deepEqual(errors, []);
-  assert.deepEqual([winner.loads(), loser.loads()], [1, 1], 'no page was reloaded');
+  assert.deepEqual([mina.loads(), tom.loads()], [1, 1], 'no page was reloaded');
 });
