@@ -49,14 +49,8 @@ use crate::{
     room::Rooms,
     routing::ShardRouter,
     search::SearchState,
-    show_store::{self, ShowStore},
-    shows::{
-        ShowDirectory, ShowsState,
-        feed::ShowFeeds,
-        runner::ShowRunner,
-        supervisor::{self, ShowSupervisor},
-    },
-    social::{self, Social, notifications::MAX_FANOUTS},
+    shows::{ShowDirectory, ShowsState, feed::ShowFeeds},
+    social::{self, Social},
     util::cache_capacity::CacheCapacity,
     util::rate_limit::RateLimiter,
     util::shared_cache::SharedCache,
@@ -137,7 +131,6 @@ pub(crate) struct Services {
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) records: Arc<RecordStore>,
-    pub(crate) show_store: Arc<ShowStore>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
@@ -150,21 +143,19 @@ pub(crate) struct Services {
 /// The lots whose frozen terms an edge caches.
 const FROZEN_TERMS_CAPACITY: usize = 1_024;
 
-fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, sender: Arc<HttpWebhookSender>) -> Commerce {
+fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks: &Arc<Webhooks>) -> Commerce {
     let settings = commerce::Options {
         webhook_retry_ms: ports.webhooks.retry_ms,
         ..options.orders.clone()
     };
-    let (routes, records, orders, accounts) = (&push.routes, &ports.records, &ports.orders, &ports.accounts);
     let ports = commerce::ports::Ports {
-        cluster: wire!(RoutedCluster: routes, records, orders, accounts; marked_shards: Mutex::default()),
+        cluster: webhooks.cluster.clone(),
         payments: ports.payments.clone(),
-        webhooks: sender,
+        webhooks: webhooks.clone(),
         notifier: Arc::new(PushNotifier(push.clone())),
     };
     Commerce::new(settings, ports, |registry| {
         registry.kind::<TokenRecord>();
-        show_store::register_kinds(registry);
         social::register_kinds(registry);
         webhooks::register_kinds(registry);
     })
@@ -186,13 +177,17 @@ impl Services {
             index_queue: IndexQueue::new(capacity.index_updates));
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
         let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone()));
-        let commerce = Arc::new(commerce(&options, ports, &push, sender.clone()));
-        let records = wire!(RecordStore: routes; store: commerce.records.clone());
-        let show_store = wire!(ShowStore: records);
+        let cluster = wire!(RoutedCluster:
+            routes; records: ports.records.clone(), orders: ports.orders.clone(), accounts: ports.accounts.clone(),
+            marked_shards: Mutex::default());
+        let records = Arc::new(RecordStore {
+            store: commerce::records::RecordStore::new(cluster.clone()),
+        });
         let webhooks = wire!(Webhooks:
-            routes, records, commerce, sender; config: ports.webhooks.clone(), orders: ports.orders.clone());
+            routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
+        let commerce = Arc::new(commerce(&options, ports, &push, &webhooks));
         let rooms = wire!(Rooms:
-            options, routes, accounts, show_store, chats, redis, uptime; rooms: Default::default());
+            options, routes, accounts, commerce, chats, redis, uptime; rooms: Default::default());
         let attempts = limits.clone();
         let verifier = ApiTokenVerifier::new(records.clone(), Box::new(move |peer| attempts.check_api_token(peer)));
         let tokens = Arc::new(Tokens::new(&options));
@@ -220,7 +215,6 @@ impl Services {
             uptime,
             accounts,
             records,
-            show_store,
             rooms,
             push,
             commerce,
@@ -248,7 +242,6 @@ pub(crate) struct Features {
     recordings: Arc<RecordingsState>,
     redis_sync: Arc<RedisSync>,
     shows: Arc<ShowsState>,
-    show_supervisor: Arc<ShowSupervisor>,
     social: Arc<Social>,
     pub(crate) video: Arc<VideoState>,
 }
@@ -274,19 +267,17 @@ impl AppState {
         let (tokens, signer, providers) = (&services.tokens, &services.signer, &services.providers);
         let (audit, redis, uptime) = (&services.audit, &services.redis, &services.uptime);
         let (draining, accounts, records) = (&services.draining, &services.accounts, &services.records);
-        let (show_store, rooms, submitter) = (&services.show_store, &services.rooms, &services.submitter);
+        let (rooms, submitter) = (&services.rooms, &services.submitter);
         let (auction_lists, chat, commerce) = (&services.auction_lists, &services.chat, &services.commerce);
         let (admin, archive, chats, store) = (&ports.admin, &ports.archive, &ports.chats, &ports.media_store);
         let (jobs, recordings, streams) = (&ports.media_jobs, &ports.recordings, &ports.streams);
         let (authorizer, legacy) = (&services.authorizer, &services.legacy_orders);
         let auctions = wire!(AuctionsState:
-            options, routes, limits, audit, accounts, submitter, auction_lists, show_store, chats, admin);
-        let social = wire!(Social:
-            options, routes, limits, audit, accounts, records, show_store, commerce;
-            push: services.push.clone(), fanout_permits: Arc::new(Semaphore::new(MAX_FANOUTS)));
+            options, routes, limits, audit, accounts, submitter, auction_lists, commerce, chats, admin);
+        let social = wire!(Social: options, routes, limits, audit, accounts, records, commerce);
         let history = wire!(HistoryState: routes, limits, accounts, archive, chats);
         let orders = wire!(OrdersState:
-            routes, limits, tokens, audit, accounts, records, show_store, history, commerce, legacy;
+            routes, limits, tokens, audit, accounts, records, history, commerce, legacy;
             frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
         let search = search_state(&services, &ports);
         let item_media = wire!(ItemMediaState:
@@ -294,8 +285,7 @@ impl AppState {
         let live_updates = wire!(LiveUpdates:
             options, routes, accounts, records, item_media, commerce, legacy;
             topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
-        let show_directory = wire!(ShowDirectory: options, routes, accounts, rooms, item_media, show_store);
-        let show_runner = wire!(ShowRunner: routes, submitter, show_store);
+        let show_directory = wire!(ShowDirectory: options, routes, accounts, rooms, item_media, commerce);
         let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
@@ -316,10 +306,9 @@ impl AppState {
             public_pages: wire!(PublicPagesState:
                 options, routes, accounts, rooms, item_media, search, show_directory;
                 home: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY)),
-            recordings: wire!(RecordingsState: routes, rooms, recordings, show_store; cache: Default::default()),
+            recordings: wire!(RecordingsState: routes, rooms, recordings, commerce; cache: Default::default()),
             redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
-            shows: wire!(ShowsState: auctions, show_store, show_directory, show_runner),
-            show_supervisor: wire!(ShowSupervisor: show_runner, accounts, social),
+            shows: wire!(ShowsState: auctions, commerce, show_directory),
             video: wire!(VideoState:
                 options, routes, limits, tokens, authorizer, rooms, streams; ice_servers: Arc::new(options.ice_servers.clone()).into()),
             ws: wire!(SocketState:
@@ -348,7 +337,6 @@ impl AppState {
             tokio::spawn(async move { store.presign("none", 0).await });
             tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
         }
-        tokio::spawn(supervisor::run(Arc::downgrade(&self.show_supervisor)));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
         let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);

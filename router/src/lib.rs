@@ -17,7 +17,7 @@
 //!
 //! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
 //! 2. `routing`, `commerce_ports`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`,
-//!    `show_store`, `fulfillment`, `webhooks`
+//!    `fulfillment`, `webhooks`
 //! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
 //!    `search`, `history`, `orders`, `live_updates`, `shows`, `ws`, `public_pages`, `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
@@ -58,7 +58,6 @@ mod room;
 mod routing;
 mod search;
 mod server;
-mod show_store;
 mod shows;
 mod social;
 mod util;
@@ -71,7 +70,7 @@ pub use admin::tokens::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
 pub use app_state::Ports;
 pub use auth::api_token::API_SCOPES;
 pub use bid_stats::BidStats;
-pub use commerce::{Options as OrderOptions, ports::payments};
+pub use commerce::{Options as OrderOptions, ids::RoomId, ports::payments};
 pub use edge::{Edge, ServiceSecrets};
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
 pub use options::{
@@ -79,7 +78,6 @@ pub use options::{
 };
 pub use redis_state::RedisState;
 pub use room::RoomStats;
-pub use util::ids::is_show;
 pub use webhooks::{WebhookConfig, WebhookEndpoint};
 #[doc(hidden)]
 pub use ws::command::describe_ws_command;

@@ -17,6 +17,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
+use commerce::{ids::ShowId, shows::no_such_show};
 use std::{sync::Arc, time::Duration};
 
 /// Pages whose tags are cached.
@@ -70,7 +71,8 @@ async fn find(state: &LinkPreviews, path: &str) -> Result<Preview, Problem> {
     let (kind, id) = subject.ok_or_else(|| Problem::reason(Reason::NotFound))?;
     Ok(match kind {
         "/s" => {
-            let show = state.show_directory.get(&id).await?;
+            let show_id = ShowId::parse(&id).ok_or_else(no_such_show)?;
+            let show = state.show_directory.get(&show_id).await?;
             Preview {
                 title: show.title,
                 description: show.description,

@@ -94,9 +94,7 @@ impl From<&[u8]> for HyperLogLog {
 
 /// A hash of a viewer's id or address that is the same on every edge.
 pub(crate) fn viewer_hash(name: &str) -> u64 {
-    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
-    let first = digest.as_ref().first_chunk();
-    first.map_or(0, |first| u64::from_le_bytes(*first))
+    commerce::ids::stable_hash(name)
 }
 
 /// The leader's aggregate of the reports for one auction.

@@ -1,21 +1,15 @@
-//! The records of shows, follows, reports and API tokens, with errors as HTTP problems (see `commerce::records`).
+//! The records of follows, reports and API tokens, with errors as HTTP problems (see `commerce::records`).
 //!
 //! Reads are linearizable. A write whose response is lost is sent again, so a conditional write can fail on its own
 //! first attempt, and callers must treat a conflict as "read again". An unconditional write can be applied twice, and
 //! so undo a concurrent one. Use `update` where that matters.
 
-use crate::{
-    http::problem::{EdgeCode, Problem},
-    routing::ShardRouter,
-};
+use crate::http::problem::{EdgeCode, Problem};
 use auction::Id;
 use commerce::records::kind::{self, NEWER_FORMAT_VERSION};
 pub(crate) use commerce::records::{Erasure, Export, Page, RecordKind, Retention, Stored};
 use marketplace::record::{Change, RecordWrite};
-use std::{sync::Arc, time::Duration};
-
-/// Attempts of a read-modify-write before it reports contention.
-const MAX_UPDATE_ATTEMPTS: u64 = 12;
+use std::sync::Arc;
 
 /// One write of a commit.
 #[derive(Clone, Debug)]
@@ -53,7 +47,6 @@ fn encode<T: RecordKind>(value: &T) -> Arc<[u8]> {
 
 /// The edge's client of the records. Below cluster version 5, reads find nothing and writes are refused.
 pub(crate) struct RecordStore {
-    pub(crate) routes: Arc<ShardRouter>,
     pub(crate) store: commerce::records::RecordStore,
 }
 
@@ -76,19 +69,12 @@ impl RecordStore {
         Ok(self.store.count::<T>(partition).await?)
     }
 
-    /// Reads a record that is about to be replaced. Fails if a newer release wrote it.
-    async fn get_writable<T: RecordKind>(&self, partition: &Id, name: &str) -> Result<Option<Stored<T>>, Problem> {
-        match self.get::<T>(partition, name).await? {
-            Some(stored) if stored.version == NEWER_FORMAT_VERSION => {
-                Err(commerce::Error::NewerFormat(T::KIND.into()).into())
-            }
-            stored => Ok(stored),
-        }
-    }
-
     /// Creates or replaces a record.
     pub(crate) async fn put<T: RecordKind>(&self, partition: &Id, name: &str, value: &T) -> Result<(), Problem> {
-        self.get_writable::<T>(partition, name).await?;
+        let stored = self.get::<T>(partition, name).await?;
+        if stored.is_some_and(|stored| stored.version == NEWER_FORMAT_VERSION) {
+            return Err(commerce::Error::NewerFormat(T::KIND.into()).into());
+        }
         self.write(partition, Write::put(name, value)).await
     }
 
@@ -110,26 +96,9 @@ impl RecordStore {
         &self,
         partition: &Id,
         name: &str,
-        mut change: impl FnMut(Option<T>) -> Result<T, Problem> + Send,
+        change: impl FnMut(Option<T>) -> Result<T, Problem> + Send,
     ) -> Result<T, Problem> {
-        for attempt in 0..MAX_UPDATE_ATTEMPTS {
-            let current = self.get_writable::<T>(partition, name).await?;
-            let version = current.as_ref().map_or(0, |stored| stored.version);
-            let before = current.as_ref().map(|stored| encode(&stored.value));
-            let value = change(current.map(|stored| stored.value))?;
-            let after = encode(&value);
-            if before.as_ref() == Some(&after) {
-                return Ok(value);
-            }
-            let write = Write::new::<T>(name, Change::Put(after)).if_version(version);
-            if self.commit(partition, vec![write]).await? {
-                return Ok(value);
-            }
-            // Random delays keep competing writers from colliding again.
-            let delay = Duration::from_millis(rand::random_range(0..=attempt * 10));
-            tokio::time::sleep(delay).await;
-        }
-        Err(Problem::edge(EdgeCode::Unavailable).with_detail("too many concurrent changes"))
+        self.store.try_update(partition, name, change).await
     }
 
     /// Applies the writes atomically. Returns `false` if a record does not have the expected version.

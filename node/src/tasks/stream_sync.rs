@@ -197,8 +197,8 @@ impl StreamSync {
     /// Disconnects a show's publisher, because the show has ended or its stream was reaped. A show's stage emits no
     /// `stream` events.
     fn stop_show_stream(&self, auction: &AuctionId, stream: Option<(u64, Id)>) {
-        if let Some((_, stream)) = stream.filter(|_| router::is_show(auction)) {
-            self.media.stop_publisher(auction.as_str(), stream.as_str());
+        if let (router::RoomId::Show(show), Some((_, stream))) = (router::RoomId::of(auction), stream) {
+            self.media.stop_publisher(show.as_id().as_str(), stream.as_str());
         }
     }
 

@@ -123,7 +123,7 @@ impl ReplicatedState {
             Payload::Entry { entry, .. } => {
                 let applied = self.shard.apply(entry);
                 self.abandon_item_media(entry, &applied);
-                outbox::after_entry(&mut self.records, &applied);
+                outbox::after_entry(&mut self.records, entry, &applied);
                 ApplyResponse::Entry(Arc::new(applied))
             }
             Payload::Meta(command) => self.apply_meta(command),

@@ -5,14 +5,11 @@ use crate::{
     error::{Error, Result},
     ids::system_actor,
     jobs::{Job, JobAttempt, JobOutcome},
-    orders::{
-        effects::ErasePurchases,
-        guests::party_ids,
-        handover::hand_over,
-        sellers::{self, SellerStatus},
-    },
+    orders::{effects::ErasePurchases, guests::party_ids, handover::hand_over, sellers},
     ports::Consistency,
     registry::Registry,
+    seller_status::SellerStatus,
+    shows,
 };
 use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Phase, Rights};
@@ -68,16 +65,23 @@ impl Job for AccountChanged {
         if !cx.call(&RefreshSeller(seller.clone())).await?.is_banned {
             return Ok(JobOutcome::Done);
         }
-        if let Ok(account) = cx.ports.cluster.account(seller, AccountOp::Read).await? {
-            let mut open = own_auctions(cx, &account).await?;
-            open.retain(is_open);
-            for view in open {
-                // The only possible rejection is that the auction has closed meanwhile, and its order is cancelled then.
-                cx.ports.cluster.submit(cancel_command(view.id)).await?;
-            }
-        }
-        sellers::cancel_unpaid(cx, seller).await.map(|()| JobOutcome::Done)
+        // Not `try_join`: a show's unavailable shard must not keep the seller's orders open.
+        let (shows, sales) = tokio::join!(shows::end_all(cx, seller), stop_sales(cx, seller));
+        shows.and(sales).map(|()| JobOutcome::Done)
     }
+}
+
+/// Cancels a banned seller's open auctions and unpaid orders.
+async fn stop_sales(cx: &Context, seller: &Id) -> Result<()> {
+    if let Ok(account) = cx.ports.cluster.account(seller, AccountOp::Read).await? {
+        let mut open = own_auctions(cx, &account).await?;
+        open.retain(is_open);
+        for view in open {
+            // The only possible rejection is that the auction has closed meanwhile, and its order is cancelled then.
+            cx.ports.cluster.submit(cancel_command(view.id)).await?;
+        }
+    }
+    sellers::cancel_unpaid(cx, seller).await
 }
 
 fn cancel_command(auction: AuctionId) -> Command {

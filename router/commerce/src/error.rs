@@ -1,5 +1,6 @@
 //! The errors of all commerce operations. They are serializable, because an operation runs at its shard's leader.
 
+use crate::ids::ShowId;
 use auction::Reason;
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +43,9 @@ pub enum Error {
     /// A refusal for the `auction::Reason` of this number.
     #[error("refused with reason {0}")]
     Rejected(u16),
+    /// A rule of shows forbids the request.
+    #[error(transparent)]
+    Show(#[from] ShowRefusal),
     /// The feature needs this cluster version.
     #[error("this feature needs cluster version {0}; run `admin cluster upgrade`")]
     NeedsVersion(u32),
@@ -60,6 +64,30 @@ pub enum Error {
     /// A shard or a service cannot be used at the moment.
     #[error("{0}")]
     Unavailable(String),
+}
+
+/// The refusals that only shows have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ShowRefusal {
+    /// The auction is a lot of this show.
+    #[error("the auction is a lot of show {0}")]
+    InShow(ShowId),
+    /// The show has ended.
+    #[error("the show has ended")]
+    Ended,
+    /// The show has reached a limit on its size.
+    #[error("{0}")]
+    Full(String),
+    /// A lot is starting or live.
+    #[error("a lot is running")]
+    LotRunning,
+    /// No lot is queued.
+    #[error("no lot is queued")]
+    QueueEmpty,
+    /// The seller has reached this quota.
+    #[error("a seller may have at most {0} shows that have not ended")]
+    TooMany(usize),
 }
 
 impl Error {

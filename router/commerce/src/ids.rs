@@ -1,6 +1,6 @@
 //! Conventions for user and show ids, and the encoding of generated ids.
 
-use auction::{Actor, AuctionId, Id, Rights};
+use auction::{Actor, AuctionId, AuctionView, Id, Rights};
 use serde::{Deserialize, Serialize};
 
 const SHOW_PREFIX: &str = "show-";
@@ -31,8 +31,7 @@ impl ShowId {
     /// The id for a name of ten generated characters.
     #[must_use]
     pub fn from_name(name: &str) -> Option<ShowId> {
-        let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
-        let checksum = base32(u64::from_le_bytes(*digest.as_ref().first_chunk()?), SHOW_CHECKSUM_LEN);
+        let checksum = base32(stable_hash(name), SHOW_CHECKSUM_LEN);
         Id::parse(&format!("{SHOW_PREFIX}{name}{checksum}")).map(ShowId)
     }
 
@@ -47,6 +46,12 @@ impl ShowId {
     #[must_use]
     pub fn as_id(&self) -> &Id {
         &self.0
+    }
+}
+
+impl From<&ShowId> for String {
+    fn from(id: &ShowId) -> String {
+        id.as_id().into()
     }
 }
 
@@ -66,6 +71,27 @@ pub enum RoomId {
 }
 
 impl RoomId {
+    /// Classifies an id from the namespace that auctions and shows share.
+    #[must_use]
+    pub fn of(id: &Id) -> RoomId {
+        ShowId::parse(id).map_or_else(|| RoomId::Auction(id.clone()), RoomId::Show)
+    }
+
+    /// `None` for a show.
+    #[must_use]
+    pub fn auction(self) -> Option<AuctionId> {
+        match self {
+            RoomId::Auction(id) => Some(id),
+            RoomId::Show(_) => None,
+        }
+    }
+
+    /// Whether the room is open to everyone. A show's is, although its stage is a draft.
+    #[must_use]
+    pub fn is_public(view: &AuctionView) -> bool {
+        !view.is_private() || ShowId::parse(&view.id).is_some()
+    }
+
     /// The id of the auction or stage in the shards.
     #[must_use]
     pub fn as_id(&self) -> &Id {
@@ -73,12 +99,6 @@ impl RoomId {
             RoomId::Auction(id) => id,
             RoomId::Show(show) => show.as_id(),
         }
-    }
-}
-
-impl From<Id> for RoomId {
-    fn from(id: Id) -> RoomId {
-        ShowId::parse(&id).map_or(RoomId::Auction(id), RoomId::Show)
     }
 }
 
@@ -106,6 +126,16 @@ pub fn short_hash(text: &str, bytes: usize) -> String {
     hex::encode(&ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..bytes])
 }
 
+/// A hash of `text` that is the same on every node and in every release.
+#[must_use]
+pub fn stable_hash(text: &str) -> u64 {
+    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    digest
+        .as_ref()
+        .first_chunk()
+        .map_or(0, |first| u64::from_le_bytes(*first))
+}
+
 /// Encodes the low bits of `n` as `digits` characters of Crockford's base 32.
 #[must_use]
 pub fn base32(n: u64, digits: u32) -> String {
@@ -124,9 +154,9 @@ mod tests {
     fn only_an_id_with_the_checksum_is_a_show() {
         let show = ShowId::from_name("0123456789").unwrap();
         assert_eq!(show.as_id().as_str(), "show-012345678944ph");
-        assert_eq!(RoomId::from(show.as_id().clone()), RoomId::Show(show));
+        assert_eq!(RoomId::of(show.as_id()), RoomId::Show(show));
         for auction in ["tea", "show-1", "show-01234567890000"].map(fixed_id) {
-            assert_eq!(RoomId::from(auction.clone()), RoomId::Auction(auction));
+            assert_eq!(RoomId::of(&auction), RoomId::Auction(auction));
         }
     }
 }

@@ -1,11 +1,12 @@
-//! What follows a sale: orders, the ledger, payments, webhooks and erasure. The design is in `docs/design/commerce.md`.
+//! What surrounds a sale: shows, orders, the ledger, payments, webhooks and erasure. See `docs/design/commerce.md`.
 //!
 //! Each layer uses only those below it:
 //!
 //! ```text
 //!   service                                      dispatches forwarded operations, and starts the job runner
 //!   lifecycle, accounts                          pass what happens to auctions and accounts on to the features
-//!   orders, shows, webhooks                      the features
+//!   orders, shows, announcements, webhooks       the features
+//!   follows, seller_status                       records that several features read
 //!   registry                                     the table of operations, jobs and record kinds
 //!   jobs                                         the `Job` trait and the runner
 //!   context                                      the `Operation` trait and its transactions
@@ -14,8 +15,10 @@
 //! ```
 
 pub mod accounts;
+pub mod announcements;
 pub mod context;
 pub mod error;
+pub mod follows;
 pub mod ids;
 pub mod jobs;
 mod lifecycle;
@@ -25,8 +28,9 @@ pub mod orders;
 pub mod ports;
 pub mod records;
 pub mod registry;
+mod seller_status;
 mod service;
-mod shows;
+pub mod shows;
 #[cfg(test)]
 mod testing;
 pub mod webhooks;

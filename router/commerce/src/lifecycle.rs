@@ -8,6 +8,7 @@ use crate::{
     orders::{handover::hand_over, terms},
     ports::Consistency,
     registry::Registry,
+    shows,
     webhooks::{self, WebhookEvent},
 };
 use async_trait::async_trait;
@@ -21,13 +22,12 @@ pub(crate) fn register(registry: &mut Registry) {
     registry.operation::<PublishWebhook>();
 }
 
-/// Reads an auction that is neither a show's stage nor private.
-async fn public_auction(cx: &Context, id: &Id) -> Result<Option<AuctionView>> {
-    let RoomId::Auction(auction) = RoomId::from(id.clone()) else {
+/// Reads an auction, unless it is a show's stage.
+async fn read_auction(cx: &Context, id: &Id) -> Result<Option<AuctionView>> {
+    let RoomId::Auction(auction) = RoomId::of(id) else {
         return Ok(None);
     };
-    let view = cx.ports.cluster.auction(&auction, Consistency::Linearizable).await?;
-    Ok(view.filter(|view| !view.is_private()))
+    cx.ports.cluster.auction(&auction, Consistency::Linearizable).await
 }
 
 fn webhook_data(view: &AuctionView) -> Value {
@@ -110,10 +110,16 @@ impl Job for AuctionOpened {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        if let Some(view) = public_auction(cx, attempt.partition).await? {
+        let view = read_auction(cx, attempt.partition).await?;
+        // A restore can turn it back into a draft.
+        if let Some(view) = view.filter(|view| !view.is_private()) {
             // Not `try_join`: one part's unavailable shard must not cancel the others.
-            let (frozen, announced) = tokio::join!(terms::of_lot(cx, &view), announce_start(cx, &view));
-            frozen.and(announced)?;
+            let (observed, frozen, announced) = tokio::join!(
+                shows::observe_lot(cx, &view),
+                terms::of_lot(cx, &view),
+                announce_start(cx, &view)
+            );
+            observed.and(frozen).and(announced)?;
         }
         Ok(JobOutcome::Done)
     }
@@ -131,9 +137,13 @@ impl Job for AuctionClosed {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        if let Some(view) = public_auction(cx, attempt.partition).await? {
-            // A receiver that reads the order on this event finds it without a handover of its own.
-            hand_over(cx, &view.id).await?;
+        let Some(view) = read_auction(cx, attempt.partition).await? else {
+            return Ok(JobOutcome::Done);
+        };
+        let (observed, handed_over) = tokio::join!(shows::observe_lot(cx, &view), hand_over(cx, &view.id));
+        observed.and(handed_over)?;
+        // A receiver that reads the order on this event finds it without a handover of its own.
+        if !view.is_private() {
             announce_close(cx, &view).await?;
         }
         Ok(JobOutcome::Done)

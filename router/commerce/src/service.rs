@@ -1,9 +1,10 @@
 //! One node's commerce service: all features, put together.
 
 use crate::{
-    accounts,
+    accounts, announcements,
     context::{Context, ForwardedOperation, PartitionHead, unreadable, upgrade_pending},
     error::Result,
+    follows,
     jobs::JobRunner,
     lifecycle,
     options::Options,
@@ -11,7 +12,7 @@ use crate::{
     ports::Ports,
     records::Erasure,
     registry::Registry,
-    webhooks,
+    seller_status, shows, webhooks,
 };
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -21,6 +22,10 @@ fn registry() -> Registry {
     let mut registry = Registry::default();
     registry.kind::<PartitionHead>();
     lifecycle::register(&mut registry);
+    seller_status::register(&mut registry);
+    follows::register(&mut registry);
+    announcements::register(&mut registry);
+    shows::register(&mut registry);
     orders::register(&mut registry);
     accounts::register(&mut registry);
     webhooks::register(&mut registry);
@@ -66,7 +71,8 @@ impl Commerce {
 
     /// Runs jobs until the future is dropped.
     pub fn run_jobs(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.runner.clone().run()
+        let (runner, cx) = (self.runner.clone(), self.cx.clone());
+        async { _ = tokio::join!(runner.run(), shows::poll_until_upgrade(cx)) }
     }
 
     /// The number of jobs that keep failing on this node, by queue.

@@ -9,13 +9,11 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    util::{
-        ids::{base32, is_show},
-        renamed_fields::with_standard_names,
-    },
+    util::{ids::base32, renamed_fields::with_standard_names},
 };
 use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
+use commerce::ids::RoomId;
 use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -206,7 +204,8 @@ pub(crate) async fn set_banned_everywhere(
     let active = state.auction_lists.active().await?;
     let mut updates = Vec::new();
     for view in active.views.iter() {
-        if (view.phase == Phase::Draft && !is_show(&view.id)) || view.definition.seller == *who {
+        let is_draft = view.phase == Phase::Draft && RoomId::of(&view.id).auction().is_some();
+        if is_draft || view.definition.seller == *who {
             continue;
         }
         let command = auction::Command {

@@ -11,7 +11,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    util::{best_effort::optional, currency::is_iso_4217, ids::base32},
+    util::{currency::is_iso_4217, ids::base32},
 };
 use auction::{
     Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
@@ -202,8 +202,8 @@ pub(crate) async fn submit_action(
     action: Action,
 ) -> Result<Verdict, Problem> {
     state.limits.check_command(user)?;
-    show_rules::check(&state.show_store, &auction, &action).await?;
-    let is_claimed = Box::pin(show_rules::claim_for_start(state, user, &auction, &action)).await?;
+    show_rules::check(&state.commerce, &auction, &action).await?;
+    Box::pin(show_rules::claim_for_start(state, user, &auction, &action)).await?;
     // Generate a key if the client sent none, so that the edge's own retries are idempotent.
     let id = key
         .0
@@ -220,11 +220,6 @@ pub(crate) async fn submit_action(
         .await?;
     if verdict.outcome.is_err() {
         return Err(Problem::from(&verdict));
-    }
-    if is_claimed {
-        // A claim that stays behind only takes up memory.
-        let store = state.show_store.clone();
-        optional(async move { store.release_after_start(&auction).await }).await;
     }
     Ok(verdict)
 }
@@ -355,7 +350,7 @@ pub(crate) async fn edit(
     };
     let edited = submit_and_read(state.clone(), user, auction.clone(), key, action).await;
     let edited = edited.map_err(|problem| as_precondition_failure(tag, problem))?;
-    let refreshed = show_rules::refresh_lot(&state.show_store, &auction, &edited).await;
+    let refreshed = show_rules::refresh_lot(&state.commerce, &auction, &edited).await;
     refreshed.map_err(|_| Problem::edge(EdgeCode::Timeout))?;
     Ok(edited)
 }

@@ -16,8 +16,8 @@ use crate::{
     rate_limits::RateLimits,
     records::AuditLog,
     routing::ShardRouter,
-    show_store::ShowStore,
 };
+use commerce::Commerce;
 use lists::AuctionLists;
 use std::sync::Arc;
 use submit::CommandSubmitter;
@@ -31,7 +31,7 @@ pub(crate) struct AuctionsState {
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
-    pub(crate) show_store: Arc<ShowStore>,
+    pub(crate) commerce: Arc<Commerce>,
     pub(crate) chats: Arc<dyn Chats>,
     /// Reports the replica's position for a local export.
     pub(crate) admin: Arc<dyn Admin>,

@@ -18,7 +18,7 @@ use crate::{
     },
     ports::Freshness,
     routing::ShardRouter,
-    util::{best_effort::optional, ids::is_show},
+    util::best_effort::optional,
 };
 use auction::{AuctionId, AuctionView, Event, Id, Reason};
 use axum::{
@@ -28,6 +28,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use commerce::{ids::RoomId, shows};
 use futures_util::stream;
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
@@ -105,7 +106,7 @@ pub(crate) async fn list(
     let seller = params.seller.as_deref();
     let sold_by = |v: &AuctionView| seller.is_none_or(|s| s == v.definition.seller.as_str());
     let viewer = caller.as_ref().map(|user| (&user.id, user.rights));
-    let is_visible = |v: &AuctionView| !is_show(&v.id) && authorize_view(v, viewer).is_ok();
+    let is_visible = |v: &AuctionView| RoomId::of(&v.id).auction().is_some() && authorize_view(v, viewer).is_ok();
     let is_listed = |v: &&AuctionView| {
         groups[group(v.phase)]
             && is_visible(v)
@@ -180,15 +181,15 @@ pub(crate) async fn get(
     let freshness = query(params)?
         .at_least
         .map_or(Freshness::Linearizable, Freshness::AtLeast);
-    if is_show(&auction) {
+    let RoomId::Auction(auction) = RoomId::of(&auction) else {
         return Err(Problem::reason(Reason::NotFound).with_detail("this is a show: see /api/v1/shows"));
-    }
+    };
     let view = read_visible(&state.routes, &auction, freshness, user.as_ref()).await?;
     let mut body = auction_body(&state.routes, &view);
     // Only leaders serve records, and `at_least` must work without one.
     if freshness == Freshness::Linearizable {
-        let shows = state.show_store.clone();
-        let lookup = async move { shows.show_of(&auction).await };
+        let commerce = state.commerce.clone();
+        let lookup = async move { shows::show_of(&commerce, &auction).await };
         let show = match view.phase {
             // A closed auction must stay readable without a quorum.
             auction::Phase::Closed(_) => optional(lookup).await.and_then(Result::ok).flatten(),

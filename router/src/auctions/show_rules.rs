@@ -4,25 +4,29 @@ use super::AuctionsState;
 use crate::{
     auth::User,
     http::problem::{EdgeCode, Problem},
-    ports::Freshness,
-    routing::RouteError,
-    show_store::{LotSummary, Show, ShowStore},
-    util::ids::is_show,
 };
 use api::LotStatus;
 use auction::{Action, AuctionId, Phase, Reason, Rights};
+use commerce::{
+    Context,
+    ids::RoomId,
+    shows::{self, LotSummary, Show},
+};
 use marketplace::outbox::shard_of_partition;
 
 /// Refuses an action that would bypass a show.
-pub(super) async fn check(store: &ShowStore, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
+pub(super) async fn check(cx: &Context, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
+    if let RoomId::Show(_) = RoomId::of(auction) {
+        return match action {
+            Action::SetApproval { .. } => Ok(()),
+            Action::Create(_) => Err(Problem::reason(Reason::Taken)),
+            _ => Err(Problem::reason(Reason::NotFound)),
+        };
+    }
     match action {
-        Action::SetApproval { .. } => Ok(()),
-        Action::Create(_) if is_show(auction) || shard_of_partition(auction).is_some() => {
-            Err(Problem::reason(Reason::Taken))
-        }
-        _ if is_show(auction) => Err(Problem::reason(Reason::NotFound)),
+        Action::Create(_) if shard_of_partition(auction).is_some() => Err(Problem::reason(Reason::Taken)),
         Action::Start { .. } | Action::Schedule { .. } | Action::Delete { .. } | Action::Cancel { .. } => {
-            let Some(show) = store.show_of(auction).await? else {
+            let Some(show) = shows::show_of(cx, auction).await? else {
                 return Ok(());
             };
             let is_cancel = matches!(action, Action::Cancel { .. });
@@ -38,41 +42,41 @@ pub(super) async fn check(store: &ShowStore, auction: &AuctionId, action: &Actio
             }
             Ok(())
         }
-        Action::Edit { definition, .. } => match store.show_of(auction).await? {
+        Action::Edit { definition, .. } => match shows::show_of(cx, auction).await? {
             // A dry run, so that an edit is not applied if its show has no room for it.
-            Some(mut show) => show.edit_lot(auction, LotSummary::from(&**definition), store.limits()),
+            Some(mut show) => Ok(show.edit_lot(auction, LotSummary::from(&**definition), shows::limits(cx))?),
             None => Ok(()),
         },
         _ => Ok(()),
     }
 }
 
-/// Claims a draft that `action` will start or schedule, so that no show can add it meanwhile. Returns whether it did.
+/// Claims a draft that `action` will start or schedule, so that no show can add it meanwhile.
 pub(super) async fn claim_for_start(
     state: &AuctionsState,
     user: &User,
     auction: &AuctionId,
     action: &Action,
-) -> Result<bool, Problem> {
-    if !matches!(action, Action::Start { .. } | Action::Schedule { .. }) || !state.show_store.records.is_available() {
-        return Ok(false);
+) -> Result<(), Problem> {
+    if !matches!(action, Action::Start { .. } | Action::Schedule { .. }) || !state.commerce.records.is_available() {
+        return Ok(());
     }
-    let view = match state.routes.read(auction, Freshness::Linearizable).await {
-        Err(RouteError::NotFound | RouteError::Lost) => return Ok(false),
-        view => view?,
+    let draft = match shows::read_draft(&state.commerce, auction).await {
+        // The shard rejects the command for the same reason.
+        Err(commerce::Error::Rejected(_)) => return Ok(()),
+        draft => draft?,
     };
     // The shard rejects a stranger's command, which must not keep the draft out of its seller's shows.
-    let is_authorized = view.definition.seller == user.id || user.rights.has(Rights::OPERATOR);
-    if view.phase != Phase::Draft || !is_authorized {
-        return Ok(false);
+    let is_authorized = draft.view.definition.seller == user.id || user.rights.has(Rights::OPERATOR);
+    if draft.view.phase == Phase::Draft && is_authorized {
+        shows::claim_for_start(&state.commerce, draft).await?;
     }
-    state.show_store.claim_for_start(auction).await?;
-    Ok(true)
+    Ok(())
 }
 
 /// Copies an edited auction's summary to its show, if it has one.
-pub(super) async fn refresh_lot(store: &ShowStore, id: &AuctionId, auction: &api::Auction) -> Result<(), Problem> {
-    let Some(show) = store.show_of(id).await? else {
+pub(super) async fn refresh_lot(cx: &Context, id: &AuctionId, auction: &api::Auction) -> Result<(), Problem> {
+    let Some(show) = shows::show_of(cx, id).await? else {
         return Ok(());
     };
     let summary = LotSummary {
@@ -82,6 +86,7 @@ pub(super) async fn refresh_lot(store: &ShowStore, id: &AuctionId, auction: &api
         duration_ms: auction.duration_ms,
         buy_now: auction.buy_now,
     };
-    let edit = |show: &mut Show| show.edit_lot(id, summary.clone(), store.limits());
-    store.update(&show.id, edit).await.map(drop)
+    let edit = |show: &mut Show| show.edit_lot(id, summary.clone(), shows::limits(cx));
+    shows::update(cx, &show.id, edit).await?;
+    Ok(())
 }

@@ -1,8 +1,9 @@
 //! Decides who may see an auction, and reads auctions with that check.
 
 use super::User;
-use crate::{http::problem::Problem, ports::Freshness, routing::ShardRouter, util::ids::is_show};
+use crate::{http::problem::Problem, ports::Freshness, routing::ShardRouter};
 use auction::{AuctionId, AuctionView, Id, Reason, Rights};
+use commerce::ids::RoomId;
 
 /// Authorizes a read. A private auction is visible to its seller and operators only, a deleted one to nobody.
 /// A show's stage is a draft, but public.
@@ -11,7 +12,7 @@ pub(crate) fn authorize_view(view: &AuctionView, user: Option<(&Id, Rights)>) ->
         return Err(Problem::reason(Reason::NotFound));
     }
     let is_privileged = user.is_some_and(|(id, rights)| *id == view.definition.seller || rights.has(Rights::OPERATOR));
-    if view.is_private() && !is_privileged && !is_show(&view.id) {
+    if !is_privileged && !RoomId::is_public(view) {
         return Err(Problem::reason(Reason::NotOpen));
     }
     Ok(())

@@ -5,7 +5,7 @@ use crate::{
     routing::RouteError,
 };
 use auction::Reason;
-use commerce::Error;
+use commerce::{Error, error::ShowRefusal};
 
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
@@ -15,6 +15,12 @@ impl From<Error> for Problem {
             Error::DiskFull => return RouteError::DiskFull.into(),
             Error::Timeout => return Problem::edge(EdgeCode::Timeout),
             Error::Rejected(number) => return Problem::reason(Reason::from_number(*number).unwrap_or(Reason::Invalid)),
+            Error::Show(ShowRefusal::Ended) => return Problem::edge(EdgeCode::ShowEnded),
+            Error::Show(ShowRefusal::LotRunning) => return Problem::edge(EdgeCode::LotRunning),
+            Error::Show(ShowRefusal::QueueEmpty) => return Problem::edge(EdgeCode::QueueEmpty),
+            Error::Show(ShowRefusal::InShow(_)) => Problem::edge(EdgeCode::InShow),
+            Error::Show(ShowRefusal::Full(_)) => Problem::edge(EdgeCode::ShowFull),
+            Error::Show(ShowRefusal::TooMany(_)) => Problem::edge(EdgeCode::TooManyShows),
             Error::NotFound(_) => Problem::reason(Reason::NotFound),
             Error::Forbidden(_) => Problem::reason(Reason::Auth),
             Error::WrongState(_) => Problem::reason(Reason::WrongPhase),

@@ -146,7 +146,7 @@ async fn load_manifest(state: &ItemMediaState, auction: &AuctionId) -> Option<Ve
 /// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
 /// the lease outlasts an election.
 async fn report(state: &ItemMediaState, auction: &AuctionId, action: MediaAction) -> Option<Reason> {
-    command(state, auction, system_actor()?, action).await.ok()?.err()
+    command(state, auction, system_actor(), action).await.ok()?.err()
 }
 
 /// Deletes the files of removed media and returns whether that succeeded. Never call it for a job that another node
@@ -272,9 +272,8 @@ async fn finish(
     };
     // Retry through an election, until the leader responds or the lease expires.
     let reported = async {
-        let actor = system_actor()?;
         loop {
-            match command(state, auction, actor.clone(), action.clone()).await {
+            match command(state, auction, system_actor(), action.clone()).await {
                 Ok(response) => return Some(response),
                 Err(_) => time::sleep(HEARTBEAT_INTERVAL).await,
             }
@@ -385,10 +384,7 @@ pub(crate) async fn run(state: Weak<ItemMediaState>) {
                 node: me.0,
                 lease_ms: LEASE.as_millis() as u64,
             };
-            if ours
-                && let Some(actor) = system_actor()
-                && matches!(command(&state, &auction, actor, action).await, Ok(Ok(_)))
-            {
+            if ours && matches!(command(&state, &auction, system_actor(), action).await, Ok(Ok(_))) {
                 tracing::info!(%auction, media = %media.id, attempts = media.attempts, "taking over a media job");
                 spawn_job(&state, auction, media.id, media.kind);
             }

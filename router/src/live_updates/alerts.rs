@@ -7,16 +7,15 @@ use super::{LiveUpdates, WatchTopic};
 use crate::{
     frames::{ServerFrame, encode},
     http::problem::Problem,
-    social::{
-        announcements::{Alert, alert_partition, recent_alerts},
-        follows::follower_pages,
-    },
-    util::time::wall_ms,
 };
 use auction::Id;
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use commerce::{
+    announcements::{Alert, alert_partition, recent_alerts},
+    follows::follower_page,
+};
+use futures_util::StreamExt as _;
 use marketplace::topic::Topic;
-use std::{collections::HashSet, pin::pin, sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -38,8 +37,7 @@ pub(super) fn keep_running(updates: &Arc<LiveUpdates>) -> Arc<DropGuard> {
 }
 
 async fn run(updates: &LiveUpdates) {
-    let Ok(partition) = alert_partition() else { return };
-    let mut changes = updates.routes.changes(Topic::Records(partition));
+    let mut changes = updates.routes.changes(Topic::Records(alert_partition()));
     let mut delivered = HashSet::new();
     while changes.next().await.is_some() {
         while let Err(problem) = deliver_new(updates, &mut delivered).await {
@@ -55,7 +53,7 @@ async fn run(updates: &LiveUpdates) {
 
 /// Delivers the recent alerts that are not in `delivered`. One seller's unavailable shard does not stop the others.
 async fn deliver_new(updates: &LiveUpdates, delivered: &mut HashSet<Alert>) -> Result<(), Problem> {
-    let recent: HashSet<Alert> = recent_alerts(&updates.records, wall_ms()).await?.into_iter().collect();
+    let recent: HashSet<Alert> = recent_alerts(&updates.commerce).await?.into_iter().collect();
     delivered.retain(|alert| recent.contains(alert));
     let mut result = Ok(());
     for alert in recent {
@@ -71,11 +69,14 @@ async fn deliver_new(updates: &LiveUpdates, delivered: &mut HashSet<Alert>) -> R
 
 async fn invalidate_followers(updates: &LiveUpdates, seller: &Id) -> Result<(), Problem> {
     let frame = encode(&ServerFrame::Invalidate { what: "me", a: None });
-    let mut pages = pin!(follower_pages(&updates.records, seller));
-    while let Some(followers) = pages.try_next().await? {
+    let mut next = Some(String::new());
+    while let Some(after) = next {
+        let page = follower_page(&updates.commerce.records, seller, &after).await?;
+        next = page.next;
         let queues: Vec<_> = {
             let topics = updates.topics.lock();
-            let watched = followers
+            let watched = page
+                .followers
                 .into_iter()
                 .filter_map(|follower| topics.get(&WatchTopic::Account(follower)));
             let watchers = watched.flat_map(|topic| topic.watchers.values());

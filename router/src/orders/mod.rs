@@ -32,7 +32,6 @@ use crate::{
     record_store::RecordStore,
     records::AuditLog,
     routing::ShardRouter,
-    show_store::ShowStore,
 };
 use auction::{AuctionId, Rights};
 use commerce::{
@@ -52,7 +51,6 @@ pub(crate) struct OrdersState {
     pub(crate) audit: AuditLog,
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) records: Arc<RecordStore>,
-    pub(crate) show_store: Arc<ShowStore>,
     pub(crate) history: Arc<HistoryState>,
     pub(crate) commerce: Arc<Commerce>,
     pub(crate) legacy: Arc<OrderService>,

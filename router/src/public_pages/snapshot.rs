@@ -8,10 +8,11 @@ use crate::{
     http::{AuctionPath, problem::Problem, public_json::PublicJson},
     ports::Freshness,
     routing::RouteError,
-    util::{ids::is_show, shared_cache::SharedCache},
+    util::shared_cache::SharedCache,
 };
 use auction::AuctionId;
 use axum::{extract::State, http::HeaderMap, response::Response};
+use commerce::ids::RoomId;
 use std::sync::Arc;
 
 /// Auctions whose snapshots are cached.
@@ -38,9 +39,9 @@ pub(crate) async fn snapshot(
 }
 
 async fn load(state: &PublicPagesState, auction: &AuctionId) -> Result<Snapshot, Problem> {
-    if is_show(auction) {
+    let RoomId::Auction(auction) = &RoomId::of(auction) else {
         return Ok(Err(RouteError::NotFound.into()));
-    }
+    };
     let view = match state.rooms.current_view(auction).await {
         Some(view) => view,
         None => match state.routes.read(auction, Freshness::AtLeast(0)).await {

@@ -20,8 +20,8 @@ mod triggers;
 pub(crate) use sender::PushSender;
 
 use crate::{
-    account_store::AccountStore, auth::signer::Signer, http::problem::Problem, metrics, ports::Freshness,
-    routing::ShardRouter, util::time::wall_ms,
+    account_store::AccountStore, auth::signer::Signer, metrics, ports::Freshness, routing::ShardRouter,
+    util::time::wall_ms,
 };
 use auction::{AuctionId, AuctionView, Id, Money, Phase};
 use futures_util::{StreamExt, future::join_all, stream};
@@ -204,16 +204,6 @@ fn for_each_session(account: &Account, text: &Arc<[u8]>) -> Vec<Notification> {
         text: text.clone(),
     });
     notifications.collect()
-}
-
-/// Sends a JSON message to each of an account's subscribed browsers.
-pub(crate) async fn send_to(state: &Arc<PushService>, account: &Id, text: Arc<[u8]>) -> Result<(), Problem> {
-    let account = state.accounts.command(account, AccountOp::Read).await?;
-    let state = Arc::downgrade(state);
-    for notification in for_each_session(&account, &text) {
-        deliver(&state, notification).await;
-    }
-    Ok(())
 }
 
 /// Notifies the next bidder of a second-chance offer, in the background.

@@ -1,6 +1,6 @@
 //! Delivers the notifications of `commerce` by Web Push.
 
-use super::{NotificationKind, PushService, deliver, notifications};
+use super::{NotificationKind, PushService, deliver, for_each_session, notifications};
 use crate::{ports::Freshness, routing::RouteError, util::ids::is_registered};
 use async_trait::async_trait;
 use auction::Id;
@@ -24,14 +24,23 @@ impl Notifier for PushNotifier {
             Err(problem) if problem.status < 500 => return Ok(()),
             Err(_) => return Err(unavailable("account")),
         };
-        let Notification::Offered { auction, amount, .. } = notification;
+        let service = Arc::downgrade(&self.0);
+        let (auction, amount) = match notification {
+            Notification::Offered { auction, amount, .. } => (auction, amount),
+            Notification::Live { show, title, seller } => {
+                let text = serde_json::json!({"kind": "live", "show": show, "title": title, "seller": seller});
+                for message in for_each_session(&account, &text.to_string().into_bytes().into()) {
+                    deliver(&service, message).await;
+                }
+                return Ok(());
+            }
+        };
         let view = match self.0.routes.read(auction, Freshness::AtLeast(0)).await {
             Ok(view) => view,
             Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
             Err(_) => return Err(unavailable("auction")),
         };
         let messages = notifications(&account, &view, NotificationKind::Offered, *amount);
-        let service = Arc::downgrade(&self.0);
         join_all(messages.into_iter().map(|message| deliver(&service, message))).await;
         Ok(())
     }

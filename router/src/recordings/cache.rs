@@ -7,10 +7,10 @@ use crate::{
     ports::{Freshness, PortError, Recording, Recordings, Segment},
     room::Rooms,
     routing::ShardRouter,
-    show_store::ShowStore,
-    util::{ids::is_show, shared_cache::SharedCache, time::wall_ms},
+    util::{shared_cache::SharedCache, time::wall_ms},
 };
 use auction::{AuctionId, AuctionView, Event, Phase, Rights};
+use commerce::{Commerce, ids::RoomId, shows};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
@@ -38,7 +38,7 @@ pub(crate) struct RecordingsState {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) recordings: Arc<dyn Recordings>,
-    pub(crate) show_store: Arc<ShowStore>,
+    pub(crate) commerce: Arc<Commerce>,
     pub(crate) cache: RecordingCache,
 }
 
@@ -89,11 +89,11 @@ async fn read(state: &RecordingsState, auction: &AuctionId, at_least: u64) -> Re
     let mut source = auction.clone();
     let mut recordings = state.recordings.list(auction).await.map_err(store_error)?;
     if let Some(open) = first.first().filter(|_| recordings.is_empty())
-        && let Some(show) = state.show_store.show_of(auction).await?
+        && let Some(show) = shows::show_of(&state.commerce, auction).await?
     {
-        let of_show = state.recordings.list(&show.id).await.map_err(store_error)?;
+        let of_show = state.recordings.list(show.id.as_id()).await.map_err(store_error)?;
         recordings = of_show.into_iter().map(|recording| recording.for_lot(open)).collect();
-        source = show.id;
+        source = show.id.as_id().clone();
     }
     let all = first.iter().chain(&tail).map(|event| &**event);
     Ok(Arc::new(AuctionRecordings {
@@ -135,7 +135,7 @@ impl AuctionRecordings {
 
     pub(crate) fn visible_segments<'a>(&self, recording: &'a Recording, own: bool) -> Vec<&'a Segment> {
         // All of a show was public. A lot is only its part of the show, for the seller too.
-        if is_show(&self.view.id) || (own && self.source == self.view.id) {
+        if matches!(RoomId::of(&self.view.id), RoomId::Show(_)) || (own && self.source == self.view.id) {
             recording.segments.iter().collect()
         } else {
             recording.public(&self.timeline)

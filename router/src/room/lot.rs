@@ -4,9 +4,13 @@
 //! auction has no such frame.
 
 use super::{Room, Rooms, event_buffer::Topic};
-use crate::{frames::ServerFrame, util::ids::is_show};
-use auction::{AuctionId, Id, Phase};
+use crate::frames::ServerFrame;
+use auction::{AuctionId, Phase};
 use axum::extract::ws::Utf8Bytes;
+use commerce::{
+    ids::{RoomId, ShowId},
+    shows,
+};
 use std::time::Duration;
 use tokio::time;
 
@@ -14,19 +18,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the auction's show is known and can no longer change.
 pub(super) async fn publish_show(room: &Room) {
-    if is_show(&room.id) {
+    let RoomId::Auction(lot) = RoomId::of(&room.id) else {
         return;
-    }
-    let mut published: Option<(Id, String)> = None;
+    };
+    let mut published: Option<(ShowId, String)> = None;
     loop {
         // Checked before the read, which then sees every change from before the start.
         let is_final = *room.head.borrow() > 0 || room.private_view().is_none_or(|view| view.phase != Phase::Draft);
-        if let Ok(show) = room.registry.show_store.show_of(&room.id).await {
+        if let Ok(show) = shows::show_of(&room.registry.commerce, &lot).await {
             let show = show.map(|show| (show.id, show.details.title));
             if show != published {
                 let frame = room.encode(&ServerFrame::Lot {
                     a: room.id.as_str(),
-                    show: show.as_ref().map(|(id, _)| id.as_str()),
+                    show: show.as_ref().map(|(id, _)| id.as_id().as_str()),
                     show_title: show.as_ref().map(|(_, title)| title.as_str()),
                 });
                 room.buffers.lock().frames.set(Topic::Lot, frame);

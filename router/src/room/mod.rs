@@ -37,11 +37,11 @@ use crate::{
     presence::{HyperLogLog, PresenceReport, RemotePresence},
     redis_state::RedisState,
     routing::{RouteError, ShardRouter},
-    show_store::ShowStore,
-    util::{ids::is_show, time::Uptime},
+    util::time::Uptime,
 };
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
+use commerce::{Commerce, ids::RoomId};
 use event_buffer::RoomState;
 pub(crate) use event_buffer::{Cursor, Mode};
 use fanout::Fanout;
@@ -148,7 +148,7 @@ impl Room {
     fn new(registry: Arc<Rooms>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
         let options = &registry.options;
         let buffers = Arc::new(Mutex::new(RoomState {
-            is_chat_only: is_show(&id),
+            is_chat_only: matches!(RoomId::of(&id), RoomId::Show(_)),
             ..RoomState::new(options.event_buffer_len, options.chat_buffer_len)
         }));
         let fanout = Fanout::new(&id, &buffers, options.viewer_lag_max);
@@ -441,7 +441,7 @@ pub(crate) struct Rooms {
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
-    pub(crate) show_store: Arc<ShowStore>,
+    pub(crate) commerce: Arc<Commerce>,
     pub(crate) chats: Arc<dyn Chats>,
     pub(crate) redis: RedisState,
     pub(crate) uptime: Uptime,

@@ -1,6 +1,5 @@
 //! The public form of shows: the record with names, covers and viewer counts from other services.
 
-use super::runner::read_lot;
 use crate::{
     account_store::AccountStore,
     http::problem::Problem,
@@ -8,11 +7,15 @@ use crate::{
     options::Options,
     room::Rooms,
     routing::ShardRouter,
-    show_store::{Lot, Show, ShowStore},
     util::{best_effort::optional, time::wall_ms},
 };
 use api::{LotStatus, ShowCard, ShowPhase};
-use auction::Id;
+use auction::{AuctionId, AuctionView, Id};
+use commerce::{
+    Commerce,
+    ids::ShowId,
+    shows::{self, Lot, Show},
+};
 use futures_util::future::{join, join_all};
 use std::{
     cmp::Reverse,
@@ -90,7 +93,7 @@ impl Lookups {
             live_at_ms: show.live_at_ms,
             ended_at_ms: show.ended_at_ms,
             stream: show.stream.clone(),
-            cover: self.cover(show.id.as_str()).or_else(lot_cover),
+            cover: self.cover(show.id.as_id().as_str()).or_else(lot_cover),
             current: show.first_with(LotStatus::Live).map(id),
             last: show.started().last().map(id),
             lots: show.lots.iter().map(|lot| self.lot(lot)).collect(),
@@ -122,25 +125,25 @@ pub(crate) struct ShowDirectory {
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) item_media: Arc<ItemMediaState>,
-    pub(crate) show_store: Arc<ShowStore>,
+    pub(crate) commerce: Arc<Commerce>,
 }
 
 impl ShowDirectory {
-    pub(crate) async fn get(&self, id: &Id) -> Result<api::Show, Problem> {
-        Ok(self.describe(self.show_store.get(id).await?).await)
+    pub(crate) async fn get(&self, id: &ShowId) -> Result<api::Show, Problem> {
+        Ok(self.describe(shows::get(&self.commerce, id).await?.value).await)
     }
 
     /// A seller's latest shows, newest first. Only the featured lot of each has its cover.
     pub(crate) async fn of_seller(&self, seller: &Id) -> Result<Vec<api::Show>, Problem> {
         let mut reads = Vec::new();
-        for id in self.show_store.of_seller(seller, SELLER_SHOWS_MAX).await? {
+        for id in shows::of_seller(&self.commerce, seller, SELLER_SHOWS_MAX).await? {
             reads.push(self.summary(id));
         }
         join_all(reads).await.into_iter().collect()
     }
 
-    async fn summary(&self, id: Id) -> Result<api::Show, Problem> {
-        let show = self.show_store.get(&id).await?;
+    async fn summary(&self, id: ShowId) -> Result<api::Show, Problem> {
+        let show = shows::get(&self.commerce, &id).await?.value;
         Ok(self.look_up(&show, featured(&show)).await.body(&show))
     }
 
@@ -156,13 +159,16 @@ impl ShowDirectory {
 
     /// Applies the running lot's latest phase, which the record may not have yet.
     pub(super) async fn observe(&self, show: &mut Show) {
-        let Some(lot) = show.running().map(|lot| lot.auction.clone()) else {
-            return;
-        };
-        let (routes, id) = (self.routes.clone(), lot.clone());
-        if let Some(Ok(view)) = optional(async move { read_lot(&routes, &id).await }).await {
+        if let Some((lot, view)) = self.read_running(show).await {
             show.observe(&lot, view.as_ref(), wall_ms());
         }
+    }
+
+    /// The running lot and its auction. `None` if there is none, or if its shard is slow.
+    pub(super) async fn read_running(&self, show: &Show) -> Option<(AuctionId, Option<AuctionView>)> {
+        let (commerce, lot) = (self.commerce.clone(), show.running()?.auction.clone());
+        let read = async move { shows::read_lot(&commerce, &lot).await.map(|view| (lot, view)) };
+        optional(read).await?.ok()
     }
 
     /// Looks up the seller's name, the show's cover, and the winners' names and covers of `lots`.
@@ -189,7 +195,7 @@ impl ShowDirectory {
 
     /// The home page's shows: live ones with video first and then by audience, followed by upcoming ones by time.
     pub(crate) async fn cards(self: &Arc<Self>) -> Result<Vec<ShowCard>, Problem> {
-        let listings = self.show_store.listings().await?;
+        let listings = shows::listings(&self.commerce).await?;
         let (mut live, mut upcoming): (Vec<_>, Vec<_>) = listings.into_iter().partition(|(_, entry)| entry.is_live);
         live.sort_by_key(|(_, entry)| Reverse((entry.has_video, entry.at_ms)));
         upcoming.sort_by_key(|(_, entry)| entry.at_ms);
@@ -207,9 +213,9 @@ impl ShowDirectory {
     }
 
     /// `None` if the show has ended or its shard is slow.
-    async fn card(&self, id: Id) -> Option<ShowCard> {
-        let (store, rooms, stage) = (self.show_store.clone(), self.rooms.clone(), id.clone());
-        let show = optional(async move { store.get(&id).await });
+    async fn card(&self, id: ShowId) -> Option<ShowCard> {
+        let (commerce, rooms, stage) = (self.commerce.clone(), self.rooms.clone(), id.as_id().clone());
+        let show = optional(async move { shows::get(&commerce, &id).await.map(|stored| stored.value) });
         let (show, viewers) = join(show, optional(async move { rooms.audience(&stage).await })).await;
         let show = show?.ok().filter(|show| show.ended_at_ms.is_none())?;
         let body = self.look_up(&show, featured(&show)).await.body(&show);

@@ -4,17 +4,22 @@
 //! A socket is only woken, and then takes the latest state, so a slow viewer queues nothing. It gets the deltas that it
 //! has missed, or the whole show if they are no longer kept.
 
-use super::{ShowDirectory, delta, directory::Lookups, follow_record, read_with_retries};
+use super::{ShowDirectory, delta, directory::Lookups};
 use crate::{
     frames::{ServerFrame, encode},
     http::problem::{EdgeCode, Problem},
     metrics,
-    show_store::Show,
 };
 use api::LotStatus;
-use auction::{AuctionId, Id};
+use auction::AuctionId;
 use axum::extract::ws::Utf8Bytes;
-use futures_util::future::join3;
+use commerce::{
+    Context,
+    ids::ShowId,
+    shows::{self, Show},
+};
+use futures_util::{StreamExt as _, future::join3};
+use marketplace::topic::Topic;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -34,6 +39,7 @@ use tokio::{
 const STARTING_POLL: Duration = Duration::from_millis(50);
 /// How often covers are looked up again, because images are processed in the background and their URLs expire.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Deltas that are kept for sockets that lag.
 const DELTAS_MAX: usize = 16;
 
@@ -74,6 +80,17 @@ fn encode_delta(old: &api::Show, new: &mut api::Show) -> Utf8Bytes {
     frame
 }
 
+/// Reads a show, and retries until that succeeds.
+async fn read_with_retries(cx: &Context, id: &ShowId) -> Show {
+    loop {
+        match shows::get(cx, id).await {
+            Ok(stored) => return stored.value,
+            Err(error) => tracing::debug!(show = %id, %error, "failed to read a show"),
+        }
+        time::sleep(RETRY_DELAY).await;
+    }
+}
+
 type Latest = Option<Arc<ShowUpdate>>;
 
 /// A show that has viewers on this edge.
@@ -86,13 +103,17 @@ pub(crate) struct ShowFeed {
 /// The show feeds of an edge.
 pub(crate) struct ShowFeeds {
     pub(crate) show_directory: Arc<ShowDirectory>,
-    pub(crate) feeds: Mutex<HashMap<Id, ShowFeed>>,
+    pub(crate) feeds: Mutex<HashMap<ShowId, ShowFeed>>,
     pub(crate) next_socket: AtomicU64,
 }
 
 impl ShowFeeds {
     /// Subscribes a socket, which `wake` wakes after each change. Returns once the first version is known.
-    pub(crate) async fn subscribe(self: &Arc<Self>, show: &Id, wake: Arc<Notify>) -> Result<ShowSubscription, Problem> {
+    pub(crate) async fn subscribe(
+        self: &Arc<Self>,
+        show: &ShowId,
+        wake: Arc<Notify>,
+    ) -> Result<ShowSubscription, Problem> {
         let mut subscription = self.register(show, wake);
         let timeout = Duration::from_millis(self.show_directory.options.deadline_ms);
         let first = async { subscription.latest.wait_for(Option::is_some).await.is_ok() };
@@ -103,7 +124,7 @@ impl ShowFeeds {
         Ok(subscription)
     }
 
-    fn register(self: &Arc<Self>, show: &Id, wake: Arc<Notify>) -> ShowSubscription {
+    fn register(self: &Arc<Self>, show: &ShowId, wake: Arc<Notify>) -> ShowSubscription {
         let socket = self.next_socket.fetch_add(1, Ordering::Relaxed);
         let mut feeds = self.feeds.lock();
         let feed = feeds.entry(show.clone()).or_insert_with(|| {
@@ -124,15 +145,26 @@ impl ShowFeeds {
     }
 
     /// Runs until the last subscription aborts it. Lookups have their own loop, so that they never delay a lot.
-    async fn run(self: Arc<Self>, id: Id, updates: watch::Sender<Latest>) {
+    async fn run(self: Arc<Self>, id: ShowId, updates: watch::Sender<Latest>) {
         let directory = &self.show_directory;
-        let show = read_with_retries(&directory.show_store, &id).await;
+        let show = read_with_retries(&directory.commerce, &id).await;
         let lookups = watch::Sender::new(directory.look_up(&show, &show.lots).await);
         let shows = watch::Sender::new(show);
-        let record = follow_record(&directory.routes, &directory.show_store, &shows);
+        let record = self.follow_record(&id, &shows);
         let refresh = self.refresh_lookups(shows.subscribe(), &lookups);
         let publish = self.publish_changes(shows.subscribe(), lookups.subscribe(), &updates);
         Box::pin(join3(record, refresh, publish)).await;
+    }
+
+    /// Keeps `latest` up to date. Never returns.
+    async fn follow_record(&self, id: &ShowId, latest: &watch::Sender<Show>) {
+        let directory = &self.show_directory;
+        let mut changes = directory.routes.changes(Topic::Records(id.as_id().clone()));
+        while changes.next().await.is_some() {
+            // The revision is not compared, because a restore from a backup lowers it.
+            let show = read_with_retries(&directory.commerce, id).await;
+            latest.send_if_modified(|known| std::mem::replace(known, show) != *known);
+        }
     }
 
     async fn refresh_lookups(&self, mut shows: watch::Receiver<Show>, lookups: &watch::Sender<Lookups>) {
@@ -178,7 +210,7 @@ impl ShowFeeds {
 
     fn publish(&self, show: &Show, body: &api::Show, delta: Option<Utf8Bytes>, updates: &watch::Sender<Latest>) {
         metrics::encoded();
-        let a = show.id.as_str();
+        let a = show.id.as_id().as_str();
         let previous = updates.borrow().clone();
         let (number, mut deltas) = previous.map_or((0, Vec::new()), |old| (old.number + 1, old.deltas.clone()));
         deltas.extend(delta);
@@ -203,7 +235,7 @@ impl ShowFeeds {
 /// One socket's subscription to a show. It ends when it is dropped.
 pub(crate) struct ShowSubscription {
     feeds: Arc<ShowFeeds>,
-    show: Id,
+    show: ShowId,
     socket: u64,
     latest: watch::Receiver<Latest>,
 }

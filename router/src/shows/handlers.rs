@@ -1,6 +1,6 @@
 //! Endpoints that create, read, edit and end a show.
 
-use super::ShowsState;
+use super::{ShowPath, ShowsState};
 use crate::{
     auctions::commands::{check_start_time, new_id},
     auth::{AuthUser, Caller},
@@ -9,15 +9,17 @@ use crate::{
         problem::{EdgeCode, Problem},
         query,
     },
-    ports::Freshness,
-    show_store::{Show, ShowDetails},
-    util::{ids::show_id, time::wall_ms},
+    util::time::wall_ms,
 };
 use auction::{Id, Reason, Rights, rules::terms::TITLE_MAX};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::{StatusCode, header},
     response::{IntoResponse, Response},
+};
+use commerce::{
+    ids::ShowId,
+    shows::{self, Show, ShowDetails},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -81,13 +83,9 @@ pub(crate) async fn create(
     }
     state.auctions.limits.check_command(&user)?;
     let details = input.details()?;
-    let id = show_id(&new_id("show", &user.id, &key)).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
-    let new = Show::new(id, user.id.clone(), details.clone(), wall_ms());
-    let show = state.show_store.create(new).await?;
-    if show.seller != user.id || (show.revision == 0 && show.details != details) {
-        return Err(Problem::reason(Reason::DupBody));
-    }
-    state.show_runner.stage(&show, Freshness::Linearizable).await?;
+    let id = ShowId::from_name(&new_id("show", &user.id, &key)).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let new = Show::new(id, user.id.clone(), details, wall_ms());
+    let show = Box::pin(shows::create(&state.commerce, new)).await?;
     let location = format!("/api/v1/shows/{}", show.id);
     let body = state.respond(show).await?;
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
@@ -98,7 +96,7 @@ pub(crate) async fn create(
     responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
 pub(crate) async fn get(
     State(state): State<Arc<ShowsState>>,
-    AuctionPath(id): AuctionPath,
+    ShowPath(id): ShowPath,
 ) -> Result<axum::Json<api::Show>, Problem> {
     state.show_directory.get(&id).await.map(axum::Json)
 }
@@ -110,7 +108,7 @@ pub(crate) async fn of_auction(
     State(state): State<Arc<ShowsState>>,
     AuctionPath(auction): AuctionPath,
 ) -> Result<axum::Json<api::Show>, Problem> {
-    let show = state.show_store.show_of(&auction).await?;
+    let show = shows::show_of(&state.commerce, &auction).await?;
     let missing = || Problem::reason(Reason::NotFound).with_detail("the auction is not in a show");
     state.respond(show.ok_or_else(missing)?).await
 }
@@ -156,14 +154,13 @@ pub(crate) async fn list(
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn edit(
     State(state): State<Arc<ShowsState>>,
-    AuctionPath(id): AuctionPath,
+    ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
     Json(input): Json<ShowInput>,
 ) -> Result<axum::Json<api::Show>, Problem> {
     let details = input.details()?;
-    state.authorize(&id, &user, "edit").await?;
-    let edit = |show: &mut Show| show.edit(details.clone(), state.show_store.limits());
-    state.respond(state.show_store.update(&id, edit).await?).await
+    let edit = |show: &mut Show| show.edit(details.clone(), shows::limits(&state.commerce));
+    state.change(&id, &user, "edit", edit).await
 }
 
 /// End a show. Its stream stops, and its waiting lots become ordinary drafts. The seller must wait for a running lot or
@@ -173,22 +170,12 @@ pub(crate) async fn edit(
         (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn end(
     State(state): State<Arc<ShowsState>>,
-    AuctionPath(id): AuctionPath,
+    ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<api::Show>, Problem> {
-    let show = state.authorize(&id, &user, "end").await?;
-    let (is_seller, now_ms) = (show.seller == user.id, wall_ms());
-    if is_seller {
-        // The last lot may have closed a moment ago.
-        Box::pin(state.show_runner.advance(show)).await?;
-    }
-    let end = |show: &mut Show| {
-        if is_seller && show.ended_at_ms.is_none() && show.running().is_some() {
-            return Err(Problem::edge(EdgeCode::LotRunning));
-        }
-        show.end(now_ms);
-        Ok(())
-    };
-    let show = state.show_store.update(&id, end).await?;
-    state.respond(Box::pin(state.show_runner.finish(show)).await?).await
+    let show = state.authorize(&id, &user, "end").await?.value;
+    let cancels_lot = show.seller != user.id;
+    state
+        .respond(Box::pin(shows::end(&state.commerce, show, cancels_lot)).await?)
+        .await
 }

@@ -1,18 +1,16 @@
 //! Endpoints that change a show's queue and start its next lot. All can be repeated safely.
 
-use super::ShowsState;
+use super::{ShowPath, ShowsState};
 use crate::{
     auctions::commands::{new_id, require_seller},
     auth::AuthUser,
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    presence::viewer_hash,
     routing::RouteError,
-    show_store::{After, Lot, Show, not_a_draft},
-    util::{ids::is_show, time::wall_ms},
+    util::time::wall_ms,
 };
 use api::LotStatus;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Phase, Reason, Rights};
@@ -20,7 +18,11 @@ use axum::{
     extract::{FromRequestParts, Path, State},
     http::request::Parts,
 };
-use futures_util::future::{join3, try_join};
+use commerce::{
+    ids::{RoomId, ShowId, stable_hash},
+    shows::{self, After, Lot, Show},
+};
+use futures_util::future::{join, try_join};
 use marketplace::account::Relations;
 use serde::{Deserialize, Deserializer};
 use std::sync::Arc;
@@ -32,21 +34,24 @@ use utoipa::{
 type ShowResponse = Result<axum::Json<api::Show>, Problem>;
 
 /// The show and the lot in the path. A malformed id is a 404.
-pub(crate) struct LotPath(Id, AuctionId);
+pub(crate) struct LotPath(ShowId, AuctionId);
 
 impl<S: Send + Sync> FromRequestParts<S> for LotPath {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<LotPath, Problem> {
         let path = Path::<(String, String)>::from_request_parts(parts, state).await.ok();
-        let ids = path.and_then(|Path((show, lot))| Some(LotPath(Id::parse(&show)?, Id::parse(&lot)?)));
+        let ids =
+            path.and_then(|Path((show, lot))| Some(LotPath(ShowId::parse(&Id::parse(&show)?)?, Id::parse(&lot)?)));
         ids.ok_or_else(|| Problem::reason(Reason::NotFound))
     }
 }
 
 fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> {
     let invalid = || Problem::reason(Reason::Invalid).with_detail(format!("{field}: must be an auction id"));
-    Id::parse(text).filter(|id| !is_show(id)).ok_or_else(invalid)
+    Id::parse(text)
+        .and_then(|id| RoomId::of(&id).auction())
+        .ok_or_else(invalid)
 }
 
 /// A draft to add to a show.
@@ -66,33 +71,30 @@ pub(crate) struct NewLot {
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn add(
     State(state): State<Arc<ShowsState>>,
-    AuctionPath(id): AuctionPath,
+    ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
     Json(input): Json<NewLot>,
 ) -> ShowResponse {
     let auction = auction_id("auction", &input.auction)?;
     state.auctions.limits.check_command(&user)?;
-    let store = &state.show_store;
-    let draft = state.auctions.routes.read(&auction, Freshness::Linearizable);
-    let (stored, view, claim) = Box::pin(join3(store.get_stored(&id), draft, store.read_claim(&auction))).await;
+    let cx = &state.commerce;
+    let (stored, draft) = Box::pin(join(shows::get(cx, &id), shows::read_draft(cx, &auction))).await;
     let stored = stored?;
     state.check_access(&stored.value, &user, "add a lot to")?;
-    let view = view?;
-    if view.definition.seller != stored.value.seller {
+    let draft = draft?;
+    if draft.view.definition.seller != stored.value.seller {
         return Err(Problem::reason(Reason::Auth).with_detail("auction: must belong to the show's seller"));
     }
-    let add = |show: &mut Show| {
-        if view.phase != Phase::Draft {
-            return Err(not_a_draft());
-        }
-        show.add(
-            Lot::queued(auction.clone(), &view.definition),
-            input.position.map(usize::from),
-            store.limits(),
-        )
-    };
-    let show = Box::pin(store.add_lot((stored, claim?), &auction, add)).await?;
-    state.respond(show).await
+    let (lot, before) = (Lot::queued(auction, &draft.view.definition), stored.value.clone());
+    let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from), shows::limits(cx));
+    // The running lot is read for the response meanwhile, which saves a sequential request.
+    let running = state.show_directory.read_running(&before);
+    let (added, running) = Box::pin(join(shows::add_lot(cx, stored, draft, add), running)).await;
+    let mut show = added?;
+    if let Some((lot, view)) = running {
+        show.observe(&lot, view.as_ref(), wall_ms());
+    }
+    Ok(axum::Json(state.show_directory.describe_observed(&show).await))
 }
 
 /// A new order of the queue.
@@ -116,15 +118,14 @@ fn order_schema() -> ArrayBuilder {
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn reorder(
     State(state): State<Arc<ShowsState>>,
-    AuctionPath(id): AuctionPath,
+    ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
     Json(input): Json<LotOrder>,
 ) -> ShowResponse {
     let order: Result<Vec<AuctionId>, Problem> = input.order.iter().map(|lot| auction_id("order", lot)).collect();
     let order = order?;
-    state.authorize(&id, &user, "reorder").await?;
     let reorder = |show: &mut Show| show.reorder(&order);
-    state.respond(state.show_store.update(&id, reorder).await?).await
+    state.change(&id, &user, "reorder", reorder).await
 }
 
 /// Remove a waiting lot from a show. It becomes an ordinary draft.
@@ -137,9 +138,8 @@ pub(crate) async fn remove(
     LotPath(id, lot): LotPath,
     AuthUser(user): AuthUser,
 ) -> ShowResponse {
-    state.authorize(&id, &user, "remove a lot from").await?;
     let remove = |show: &mut Show| show.remove(&lot);
-    state.respond(state.show_store.update(&id, remove).await?).await
+    state.change(&id, &user, "remove a lot from", remove).await
 }
 
 /// Skip a waiting lot. It stays in the queue, but is passed over.
@@ -152,9 +152,8 @@ pub(crate) async fn skip(
     LotPath(id, lot): LotPath,
     AuthUser(user): AuthUser,
 ) -> ShowResponse {
-    state.authorize(&id, &user, "skip a lot of").await?;
     let skip = |show: &mut Show| show.set_waiting(&lot, LotStatus::Skipped);
-    state.respond(state.show_store.update(&id, skip).await?).await
+    state.change(&id, &user, "skip a lot of", skip).await
 }
 
 /// Return a skipped lot to the queue.
@@ -167,9 +166,8 @@ pub(crate) async fn requeue(
     LotPath(id, lot): LotPath,
     AuthUser(user): AuthUser,
 ) -> ShowResponse {
-    state.authorize(&id, &user, "requeue a lot of").await?;
     let requeue = |show: &mut Show| show.set_waiting(&lot, LotStatus::Queued);
-    state.respond(state.show_store.update(&id, requeue).await?).await
+    state.change(&id, &user, "requeue a lot of", requeue).await
 }
 
 /// Where to queue a relisted lot.
@@ -192,7 +190,7 @@ pub(crate) async fn relist(
     Json(input): Json<Relist>,
 ) -> ShowResponse {
     require_seller(&user)?;
-    let mut show = state.authorize(&id, &user, "relist a lot of").await?;
+    let mut show = state.authorize(&id, &user, "relist a lot of").await?.value;
     let media_of = show.lot_mut(&lot)?.media_of.clone();
     let definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
     let copy = new_id("relisting", &show.seller, &IdempotencyKey(Some(lot.clone())));
@@ -203,16 +201,18 @@ pub(crate) async fn relist(
             media_of: Some(media_of.clone().unwrap_or_else(|| String::from(&lot))),
             ..Lot::queued(copy.clone(), &definition)
         };
-        show.add(queued, input.position.map(usize::from), state.show_store.limits())
+        show.add(queued, input.position.map(usize::from), shows::limits(&state.commerce))
     };
     if show.lot(&copy).is_none() {
         // A dry run, so that a full or ended show leaves no draft behind.
         add(&mut show)?;
         Box::pin(create_draft(&state, &copy, definition.clone())).await?;
     }
-    let store = &state.show_store;
-    let reads = Box::pin(try_join(store.get_stored(&id), store.read_claim(&copy))).await?;
-    state.respond(Box::pin(store.add_lot(reads, &copy, add)).await?).await
+    let cx = &state.commerce;
+    let (stored, draft) = Box::pin(try_join(shows::get(cx, &id), shows::read_draft(cx, &copy))).await?;
+    state
+        .respond(Box::pin(shows::add_lot(cx, stored, draft, add)).await?)
+        .await
 }
 
 /// The definition that relists a closed auction.
@@ -285,28 +285,14 @@ fn parse_after<'de, D: Deserializer<'de>>(from: D) -> Result<After, D::Error> {
         (status = 504, body = Problem)))]
 pub(crate) async fn next(
     State(state): State<Arc<ShowsState>>,
-    AuctionPath(id): AuctionPath,
+    ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
     IdempotencyKey(key): IdempotencyKey,
     Json(input): Json<NextLot>,
 ) -> ShowResponse {
     require_seller(&user)?;
-    let stored = state.authorize_stored(&id, &user, "start the next lot of").await?;
-    let (key, now_ms) = (
-        key.map_or_else(rand::random, |key| viewer_hash(key.as_str())),
-        wall_ms(),
-    );
-    let next = |show: &mut Show| show.next(&input.after, key, now_ms);
-    if let Some(show) = Box::pin(state.show_runner.try_start(stored.clone(), next)).await? {
-        return Ok(axum::Json(state.show_directory.describe_observed(&show).await));
-    }
-    // The previous lot may have closed a moment ago.
-    Box::pin(state.show_runner.advance(stored.value)).await?;
-    let mut show = state.show_store.update(&id, next).await?;
-    if show.first_with(LotStatus::Starting).is_some() {
-        // The intent is committed and the supervisor will complete it, so a failure must not read as "not applied".
-        let started = Box::pin(state.show_runner.advance(show)).await;
-        show = started.map_err(|_| Problem::edge(EdgeCode::Timeout))?;
-    }
-    state.respond(show).await
+    let stored = state.authorize(&id, &user, "start the next lot of").await?;
+    let key = key.map_or_else(rand::random, |key| stable_hash(key.as_str()));
+    let show = Box::pin(shows::start_next(&state.commerce, stored, &input.after, key)).await?;
+    Ok(axum::Json(state.show_directory.describe_observed(&show).await))
 }

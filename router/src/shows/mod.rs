@@ -1,62 +1,55 @@
-//! Shows: one URL, stream, chat and audience for a queue of lots, each of which is an ordinary auction.
+//! The endpoints of shows, and the feed that sends them to sockets. `commerce::shows` stores and runs them.
 //!
-//! A show is a record ([`crate::show_store`]) and a *stage*: a draft auction with the show's id that never starts. The
-//! stream, chat, moderation, bans and viewer count belong to the stage, so they work as for any auction and outlast
-//! each lot.
-//!
-//! ```text
-//!   seller --> handlers --intent--> show record <--results, stream-- supervisor (at the show shard's leader)
-//!                 |                      |                               |
-//!                 '--> runner <----------|-------------------------------'
-//!                        |               '--> feed (one per edge) --> sockets, which join the current lot
-//!                        '--start, pause, ban, cancel--> the lot's shard
-//! ```
+//! The stream, chat, moderation, bans and viewer count belong to the show's stage, so they work as for any auction and
+//! outlast each lot.
 
 mod delta;
 mod directory;
 pub(crate) mod feed;
 pub(crate) mod handlers;
 pub(crate) mod lots;
-pub(crate) mod runner;
 pub(crate) mod stage;
-pub(crate) mod supervisor;
 
 use crate::{
     auctions::AuctionsState,
     auth::User,
-    http::problem::Problem,
+    http::{AuctionPath, problem::Problem},
     record_store::Stored,
-    routing::ShardRouter,
-    show_store::{Show, ShowStore},
 };
-use auction::{Id, Reason, Rights};
+use auction::{Reason, Rights};
+use axum::{extract::FromRequestParts, http::request::Parts};
+use commerce::{
+    Commerce,
+    ids::ShowId,
+    shows::{self, Show},
+};
 pub(crate) use directory::ShowDirectory;
-use futures_util::StreamExt as _;
-use marketplace::topic::Topic;
-use runner::ShowRunner;
-use std::{sync::Arc, time::Duration};
-use tokio::{sync::watch, time};
+use std::sync::Arc;
 
-/// The delay before a background task retries a failed read or write.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The show in the path. Any other id is a 404.
+pub(crate) struct ShowPath(ShowId);
+
+impl<S: Send + Sync> FromRequestParts<S> for ShowPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<ShowPath, Problem> {
+        let AuctionPath(id) = AuctionPath::from_request_parts(parts, state).await?;
+        Ok(ShowPath(ShowId::parse(&id).ok_or_else(shows::no_such_show)?))
+    }
+}
 
 /// State of the show endpoints.
 pub(crate) struct ShowsState {
     pub(crate) auctions: Arc<AuctionsState>,
-    pub(crate) show_store: Arc<ShowStore>,
+    pub(crate) commerce: Arc<Commerce>,
     pub(crate) show_directory: Arc<ShowDirectory>,
-    pub(crate) show_runner: Arc<ShowRunner>,
 }
 
 impl ShowsState {
     /// Reads a show that the user may change.
-    async fn authorize(&self, id: &Id, user: &User, action: &str) -> Result<Show, Problem> {
-        Ok(self.authorize_stored(id, user, action).await?.value)
-    }
-
-    async fn authorize_stored(&self, id: &Id, user: &User, action: &str) -> Result<Stored<Show>, Problem> {
+    async fn authorize(&self, id: &ShowId, user: &User, action: &str) -> Result<Stored<Show>, Problem> {
         self.auctions.limits.check_command(user)?;
-        let stored = self.show_store.get_stored(id).await?;
+        let stored = shows::get(&self.commerce, id).await?;
         self.check_access(&stored.value, user, action)?;
         Ok(stored)
     }
@@ -72,29 +65,19 @@ impl ShowsState {
         Ok(())
     }
 
+    /// Applies a user's change, which must be idempotent, and responds with the show.
+    async fn change(
+        &self,
+        id: &ShowId,
+        user: &User,
+        action: &str,
+        change: impl Fn(&mut Show) -> commerce::Result<()> + Send,
+    ) -> Result<axum::Json<api::Show>, Problem> {
+        self.authorize(id, user, action).await?;
+        self.respond(shows::update(&self.commerce, id, change).await?).await
+    }
+
     async fn respond(&self, show: Show) -> Result<axum::Json<api::Show>, Problem> {
         Ok(axum::Json(self.show_directory.describe(show).await))
-    }
-}
-
-/// Reads a show, and retries until that succeeds.
-async fn read_with_retries(store: &ShowStore, id: &Id) -> Show {
-    loop {
-        match store.get(id).await {
-            Ok(show) => return show,
-            Err(problem) => tracing::debug!(show = %id, code = problem.code, "failed to read a show"),
-        }
-        time::sleep(RETRY_DELAY).await;
-    }
-}
-
-/// Keeps `latest` up to date. Never returns.
-async fn follow_record(routes: &Arc<ShardRouter>, store: &ShowStore, latest: &watch::Sender<Show>) {
-    let id = latest.borrow().id.clone();
-    let mut changes = routes.changes(Topic::Records(id.clone()));
-    while changes.next().await.is_some() {
-        // The revision is not compared, because a restore from a backup lowers it.
-        let show = read_with_retries(store, &id).await;
-        latest.send_if_modified(|known| std::mem::replace(known, show) != *known);
     }
 }

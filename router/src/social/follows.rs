@@ -1,13 +1,10 @@
-//! Following a seller.
-//!
-//! A follow is two records, which may be in different shards: `Following` at the follower is the truth, and `Follower`
-//! at the seller is an index. The index is written first and deleted last, so it never misses a follower.
+//! Following a seller. `commerce::follows` describes the two records of a follow.
 
-use super::{Social, notifications::LiveNotice};
+use super::Social;
 use crate::{
     auth::AuthUser,
     http::problem::{EdgeCode, Problem},
-    record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, Write},
+    record_store::{Page, Stored, Write},
     util::{ids::is_guest, time::wall_ms},
 };
 use auction::{Id, Reason};
@@ -15,42 +12,19 @@ use axum::{
     extract::{Path, State},
     http::StatusCode,
 };
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use commerce::{
+    announcements::LiveNotice,
+    follows::{Follower, Following, is_following},
+};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::account::AccountOp;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// Maximum number of sellers that one user follows.
 pub(super) const FOLLOWING_MAX: usize = 500;
 const MAX_CONCURRENT_DELETES: usize = 16;
-const FOLLOWERS_PER_READ: usize = 1_000;
-
-/// In the follower's partition, named after the seller.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Following {
-    pub(super) since_ms: u64,
-}
-
-impl RecordKind for Following {
-    const KIND: &'static str = "following";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Section("following");
-    const ERASURE: Erasure = Erasure::Custom("deleted with its entry in the seller's partition");
-    const RETENTION: Retention = Retention::UntilDeleted;
-}
-
-/// In the seller's partition, named after the follower.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Follower {}
-
-impl RecordKind for Follower {
-    const KIND: &'static str = "follower";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("other users' data");
-    const ERASURE: Erasure = Erasure::Custom("deleted with the follower's or the seller's account");
-    const RETENTION: Retention = Retention::UntilDeleted;
-}
 
 /// A followed seller.
 #[derive(Serialize, ToSchema)]
@@ -108,7 +82,7 @@ pub(crate) async fn follow(
     if seller == user.id {
         return Err(invalid("you cannot follow yourself"));
     }
-    if is_following(&state, &user.id, &seller).await? {
+    if is_following(&state.commerce.records, &user.id, &seller).await? {
         return Ok(StatusCode::NO_CONTENT);
     }
     if !is_guest(&seller) {
@@ -141,31 +115,9 @@ pub(crate) async fn unfollow(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn is_following(state: &Social, user: &Id, seller: &Id) -> Result<bool, Problem> {
-    Ok(state.records.get::<Following>(user, seller.as_str()).await?.is_some())
-}
-
 pub(super) async fn following(state: &Social, user: &Id) -> Result<Vec<Stored<Following>>, Problem> {
     // Concurrent requests can exceed the limit slightly.
     state.records.list(user, Page::first(2 * FOLLOWING_MAX)).await
-}
-
-/// The seller's index of followers, in pages. It may still list a user whose unfollow was interrupted.
-pub(crate) fn follower_pages<'a>(
-    records: &'a RecordStore,
-    seller: &'a Id,
-) -> impl Stream<Item = Result<Vec<Id>, Problem>> + Send + 'a {
-    stream::try_unfold(Some(String::new()), move |after| async move {
-        let Some(after) = after else { return Ok(None) };
-        let page = Page {
-            after: Some(after.as_str()).filter(|after| !after.is_empty()),
-            ..Page::first(FOLLOWERS_PER_READ)
-        };
-        let entries = records.list::<Follower>(seller, page).await?;
-        let next = entries.get(FOLLOWERS_PER_READ - 1).map(|last| last.name.clone());
-        let followers: Vec<Id> = entries.iter().filter_map(|entry| Id::parse(&entry.name)).collect();
-        Ok(Some((followers, next)))
-    })
 }
 
 /// Deletes an account's follows, and its index of followers. The follows go last, so that a retry finds the sellers.

@@ -2,7 +2,6 @@
 //!
 //! All of them are stored as records (see [`crate::record_store`]).
 
-pub(crate) mod announcements;
 pub(crate) mod follows;
 pub(crate) mod notifications;
 pub(crate) mod profiles;
@@ -10,16 +9,13 @@ mod report_quota;
 pub(crate) mod reports;
 pub(crate) mod user_directory;
 
-pub(crate) use notifications::notify_followers;
-
 use crate::{
-    account_store::AccountStore, auth::User, http::problem::Problem, options::Options, push::PushService,
-    rate_limits::RateLimits, record_store::RecordStore, records::AuditLog, routing::ShardRouter, show_store::ShowStore,
+    account_store::AccountStore, auth::User, http::problem::Problem, options::Options, rate_limits::RateLimits,
+    record_store::RecordStore, records::AuditLog, routing::ShardRouter,
 };
 use auction::{Id, Reason, Rights};
 use commerce::{Commerce, orders::guests::party_ids};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// State of the social endpoints.
 pub(crate) struct Social {
@@ -30,10 +26,6 @@ pub(crate) struct Social {
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) records: Arc<RecordStore>,
     pub(crate) commerce: Arc<Commerce>,
-    pub(crate) push: Arc<PushService>,
-    pub(crate) show_store: Arc<ShowStore>,
-    /// One permit for each show whose followers are being notified.
-    pub(crate) fanout_permits: Arc<Semaphore>,
 }
 
 impl Social {
@@ -63,15 +55,11 @@ impl Social {
 }
 
 pub(crate) fn register_kinds(registry: &mut commerce::registry::Registry) {
-    registry.kind::<follows::Following>().kind::<follows::Follower>();
-    registry.kind::<notifications::LiveNotice>().kind::<profiles::Profile>();
+    registry.kind::<profiles::Profile>();
     registry
         .kind::<user_directory::DirectoryEntry>()
         .kind::<reports::Case>()
         .kind::<report_quota::ReportSlot>();
-    registry
-        .kind::<announcements::Announcement>()
-        .kind::<announcements::Alert>();
 }
 
 /// The partition of records that belong to the whole site.
@@ -83,6 +71,10 @@ fn site_partition(name: &str) -> Result<Id, Problem> {
 mod tests {
     use super::*;
     use crate::record_store::RecordKind;
+    use commerce::{
+        announcements::LiveNotice,
+        follows::{Follower, Following},
+    };
 
     #[track_caller]
     fn assert_format<T: RecordKind>(kind: &str, json: &str) {
@@ -93,13 +85,10 @@ mod tests {
     #[test]
     fn stored_formats_do_not_change() {
         assert_format::<profiles::Profile>("profile", r#"{"bio":"b"}"#);
-        assert_format::<follows::Following>("following", r#"{"since_ms":1}"#);
-        assert_format::<follows::Follower>("follower", "{}");
-        assert_format::<notifications::LiveNotice>("live-notice", r#"{"show":"s","title":"t","at_ms":1}"#);
+        assert_format::<Following>("following", r#"{"since_ms":1}"#);
+        assert_format::<Follower>("follower", "{}");
+        assert_format::<LiveNotice>("live-notice", r#"{"show":"s","title":"t","at_ms":1}"#);
         assert_format::<user_directory::DirectoryEntry>("user", r#"{"name":"n","email":"e","handle":"h"}"#);
-        let announcement = r#"{"show":"s","title":"t","at_ms":2,"alerted_ms":1}"#;
-        assert_format::<announcements::Announcement>("announcement", announcement);
-        assert_format::<announcements::Alert>("announcement-alert", r#"{"seller":"s","at_ms":1}"#);
         assert_format::<report_quota::ReportSlot>("report-slot", r#"{"case":"c"}"#);
         let case = concat!(
             r#"{"id":"i","kind":"auction","subject":"s","title":"t","owner":"o","count":1,"first_ms":1,"last_ms":2,"#,

@@ -1,9 +1,6 @@
 //! Public seller profiles, and the operator's links for the site's footer.
 
-use super::{
-    Social,
-    follows::{Follower, is_following},
-};
+use super::Social;
 use crate::{
     account_store::handles,
     auth::{AuthUser, Caller},
@@ -20,6 +17,7 @@ use axum::{
     extract::{Path, State},
     http::StatusCode,
 };
+use commerce::follows::{Follower, is_following};
 use marketplace::account::AccountOp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -94,7 +92,7 @@ pub(crate) async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&I
     }
     let id = account.as_ref().map_or(id, |account| account.id.clone());
     let following = match viewer {
-        Some(viewer) => is_following(state, viewer, &id).await?,
+        Some(viewer) => is_following(&state.commerce.records, viewer, &id).await?,
         None => false,
     };
     Ok(Seller {

@@ -21,6 +21,7 @@ use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use commerce::{ids::ShowId, shows};
 use marketplace::account::AccountOp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -269,7 +270,8 @@ async fn empty_case(state: &Social, request: &ReportRequest, user: &User) -> Res
             ("user", String::new(), None)
         }
         ReportKind::Show => {
-            let show = state.show_store.get(&subject).await?;
+            let id = ShowId::parse(&subject).ok_or_else(shows::no_such_show)?;
+            let show = shows::get(&state.commerce, &id).await?.value;
             ("show", show.details.title, Some(show.seller))
         }
         ReportKind::Auction => {

@@ -18,7 +18,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
-    util::{ids::is_show, time::wall_ms},
+    util::time::wall_ms,
 };
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
@@ -29,6 +29,7 @@ use axum::{
     http::{HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
+use commerce::ids::RoomId;
 use placement::NodeId;
 use std::{net::IpAddr, sync::Arc};
 use tracing::{Instrument as _, field::Empty};
@@ -58,10 +59,9 @@ where
 /// Checks that the caller may watch or publish.
 pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Result<(), Problem> {
     let owner = user.filter(|user| user.id == view.definition.seller);
-    let access = if owner.is_some() || is_show(&view.id) {
-        Access::Publish
-    } else {
-        action
+    let access = match RoomId::of(&view.id) {
+        RoomId::Auction(_) if owner.is_none() => action,
+        RoomId::Auction(_) | RoomId::Show(_) => Access::Publish,
     };
     check_access(view.phase, access).map_err(Problem::reason)?;
     if action == Access::Publish && !owner.is_some_and(|owner| owner.rights.has(Rights::SELLER)) {

@@ -25,10 +25,18 @@ use crate::{
     ports::{Freshness, Orders},
     record_store::RecordStore,
     routing::{RouteError, ShardRouter},
-    util::{ids::is_show, time::wall_ms},
+    util::time::wall_ms,
 };
+use async_trait::async_trait;
 use auction::{AuctionId, Outcome, Phase};
-use commerce::{Commerce, metrics, registry::Registry, webhooks::WebhookEvent};
+use commerce::{
+    ids::RoomId,
+    metrics,
+    ports::{Cluster, DeliveryResult, Endpoint, WebhookSender},
+    registry::Registry,
+    webhooks::WebhookEvent,
+};
+use marketplace::outbox::OUTBOX_VERSION;
 use outbox::WebhookOutbox;
 use sender::HttpWebhookSender;
 use std::sync::Arc;
@@ -47,7 +55,7 @@ pub(crate) struct Webhooks {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) records: Arc<RecordStore>,
     pub(crate) orders: Arc<dyn Orders>,
-    pub(crate) commerce: Arc<Commerce>,
+    pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) sender: Arc<HttpWebhookSender>,
 }
 
@@ -59,10 +67,30 @@ struct Observation {
     is_running: bool,
 }
 
+#[async_trait]
+impl WebhookSender for Webhooks {
+    fn endpoints(&self) -> Vec<Endpoint> {
+        self.sender.endpoints()
+    }
+
+    async fn send(&self, endpoint: &str, event_id: &str, body: &str) -> DeliveryResult {
+        self.sender.send(endpoint, event_id, body).await
+    }
+
+    async fn before_start(&self, auction: &AuctionId) -> commerce::Result<()> {
+        let unavailable =
+            |problem: Problem| format!("cannot prepare the webhooks of auction {auction}: {}", problem.code);
+        self.watch(auction)
+            .await
+            .map_err(unavailable)
+            .map_err(commerce::Error::Unavailable)
+    }
+}
+
 impl Webhooks {
     /// Guarantees that the events of the command about to be sent are delivered. Does nothing without endpoints.
     pub(crate) async fn watch(&self, auction: &AuctionId) -> Result<(), Problem> {
-        if self.config.endpoints.is_empty() || !self.records.is_available() || is_show(auction) {
+        if self.config.endpoints.is_empty() || !self.records.is_available() || RoomId::of(auction).auction().is_none() {
             return Ok(());
         }
         if self.is_superseded(auction).await? {
@@ -89,7 +117,7 @@ impl Webhooks {
 
     /// Whether the auction's shard writes jobs for its events.
     async fn is_superseded(&self, auction: &AuctionId) -> Result<bool, Problem> {
-        Ok(self.commerce.has_outbox() && self.commerce.ports.cluster.is_outbox_on(auction).await?)
+        Ok(self.cluster.version() >= OUTBOX_VERSION && self.cluster.is_outbox_on(auction).await?)
     }
 
     fn queue(&self, auction: &AuctionId, outbox: &mut WebhookOutbox, observed: &Observation) {

@@ -7,9 +7,9 @@ use crate::{
     dto::{Amount, REACTIONS},
     http::problem::Problem,
     room::Mode,
-    util::ids::is_show,
 };
 use auction::{AuctionId, FeedPosition, Id, Money, Reason, ShardTime, money::MONEY_MAX};
+use commerce::ids::RoomId;
 use serde::Deserialize;
 use serde_json::{Map, Number, Value};
 
@@ -164,7 +164,7 @@ fn parse_join(fields: &Fields) -> Result<JoinCommand, &'static str> {
         Some(_) => return Err("mode must be events or state"),
     };
     Ok(JoinCommand {
-        wants_show: is_show(&room) || !fields.contains_key("a"),
+        wants_show: !fields.contains_key("a") || matches!(RoomId::of(&room), RoomId::Show(_)),
         accepts_deltas: fields.get("deltas").and_then(Value::as_bool) == Some(true),
         room,
         lot: id(fields, "lot"),

@@ -329,7 +329,7 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
 /// Only a user who may join a room may post in it. A show and an open public room need no request to the shard.
 async fn authorize_chat(state: &SocketState, a: &AuctionId, sender: VerifiedToken) -> Result<(), Problem> {
     let is_public = state.rooms.get(a).is_some_and(|room| room.is_public());
-    if is_public || matches!(RoomId::from(a.clone()), RoomId::Show(_)) {
+    if is_public || matches!(RoomId::of(a), RoomId::Show(_)) {
         return Ok(());
     }
     Box::pin(visible_room(state, a, Some(sender))).await.map(drop)

@@ -12,9 +12,10 @@ use crate::{
     room::{Mode, RoomGuard, StartPoint},
     routing::changes::retry_delay,
     shows::feed::ShowSubscription,
-    util::{frame_buffer::FrameBuffer, ids::is_show},
+    util::frame_buffer::FrameBuffer,
 };
-use auction::{AuctionId, FeedPosition, Id, Reason};
+use auction::{AuctionId, FeedPosition, Id};
+use commerce::{ids::ShowId, shows::no_such_show};
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -62,12 +63,10 @@ pub(super) async fn enter_show(
     resume: Option<(AuctionId, FeedPosition)>,
     accepts_deltas: bool,
 ) -> Result<(RoomGuard, StartPoint), Problem> {
-    if !is_show(id) {
-        return Err(Problem::reason(Reason::NotFound).with_detail("there is no such show"));
-    }
+    let show = ShowId::parse(id).ok_or_else(no_such_show)?;
     // The room comes first, because it fails for an unknown show and is subject to the limit on rooms.
     let guard = state.rooms.enter(id).await?;
-    let subscription = state.show_feeds.subscribe(id, replies.wake.clone()).await?;
+    let subscription = state.show_feeds.subscribe(&show, replies.wake.clone()).await?;
     let mut start = guard.room().snapshot(0).await?;
     start.frames.clear();
     let show = Box::new(JoinedShow {

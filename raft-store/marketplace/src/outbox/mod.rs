@@ -1,18 +1,18 @@
 //! The transactional outbox: jobs, which are records that commit with the change that causes them.
 //!
 //! A shard's outbox is on from the log entry that stores its marker record, so all replicas switch at the same index,
-//! and older entries replay as they always did. From then on auctions and accounts write jobs, and the shard refuses
-//! the order writes of earlier cluster versions. The `commerce` crate runs the jobs.
+//! and older entries replay as they always did. From then on auctions, accounts and shows write jobs, and the shard
+//! refuses the order writes of earlier cluster versions. The `commerce` crate runs the jobs.
 
 pub use crate::job::{JOB_KIND, MARKER_KIND, due_and_body, job_name, job_value, queue_and_type};
 
 use crate::{
     account::{AccountCommand, AccountOp, AccountResult},
     order::OrderAction,
-    record::{Change, RecordCommit, RecordTable, RecordWrite},
+    record::{ACTIVE_SHOW_KIND, Change, RecordCommit, RecordTable, RecordWrite},
 };
-use alloc::{string::String, vec};
-use auction::{ApplyResult, EventKind, Id, Reason};
+use alloc::{string::String, vec, vec::Vec};
+use auction::{Action, ApplyResult, EventKind, Id, Reason, ShardEntry, TimedCommand};
 
 /// The first cluster version with the outbox.
 pub const OUTBOX_VERSION: u32 = 6;
@@ -31,6 +31,16 @@ pub const AUCTION_CLOSED: &str = "auction.closed";
 pub const ACCOUNT_QUEUE: &str = "accounts";
 /// The type of the job that an account writes when it is banned, unbanned or erased.
 pub const ACCOUNT_CHANGED: &str = "account.changed";
+/// The kind of a show's record.
+pub const SHOW_KIND: &str = "show";
+/// The type of the job that brings a show, its stage and its running lot into agreement.
+pub const SHOW_STEP: &str = "show.step";
+/// The queue of that job.
+pub const SHOW_STEP_QUEUE: &str = "shows";
+/// The type of the job that lists a show and announces it.
+pub const SHOW_PUBLISH: &str = "show.publish";
+/// The queue of that job.
+pub const SHOW_PUBLISH_QUEUE: &str = "listings";
 /// The queue of the job that a shard writes when its outbox is turned on.
 pub const MIGRATION_QUEUE: &str = "migration";
 /// The type of that job, whose partition is [`shard_partition`].
@@ -69,14 +79,23 @@ pub fn is_enabled(records: &RecordTable) -> bool {
     records.of_kind(MARKER_KIND).next().is_some()
 }
 
-/// Applies a record commit. Returns `false` if a condition fails, or if it is a delayed write of release 0.2.0.
+/// Applies a record commit, and writes the jobs of the shows that it affects. Returns `false` if a condition fails, or
+/// if it is a delayed write of release 0.2.0.
 pub fn apply_commit(records: &mut RecordTable, commit: &RecordCommit) -> bool {
     let puts = |kind: &str| {
         let mut writes = commit.writes.iter();
         writes.any(|write| write.kind == kind && matches!(write.change, Change::Put(_)))
     };
     let is_outdated = TRANSACTIONAL_KINDS.into_iter().any(puts) && !puts(HEAD_KIND) && is_enabled(records);
-    !is_outdated && records.apply(commit)
+    if is_outdated || !records.apply(commit) {
+        return false;
+    }
+    if puts(MARKER_KIND) {
+        wake_all_shows(records);
+    } else if puts(SHOW_KIND) && is_active_show(records, &commit.partition) {
+        wake_show(records, &commit.partition);
+    }
+    true
 }
 
 /// Checks that the shard still accepts the commands of [`crate::order`].
@@ -93,7 +112,7 @@ pub fn check_order_command(records: &RecordTable, action: &OrderAction) -> Resul
 }
 
 /// Writes the jobs of an entry that `auction::Shard` has just applied. Bids and ticks write and allocate nothing.
-pub fn after_entry(records: &mut RecordTable, applied: &ApplyResult) {
+pub fn after_entry(records: &mut RecordTable, entry: &ShardEntry, applied: &ApplyResult) {
     let ApplyResult::Applied(done) = applied else { return };
     for event in &done.events {
         let job_type = match event.kind {
@@ -102,6 +121,15 @@ pub fn after_entry(records: &mut RecordTable, applied: &ApplyResult) {
             _ => continue,
         };
         schedule(records, &event.auction, AUCTION_QUEUE, job_type);
+    }
+    for (TimedCommand { command, .. }, verdict) in entry.commands.iter().zip(&done.verdicts) {
+        let concerns_lots = matches!(
+            command.action,
+            Action::StreamUp { .. } | Action::StreamDown { .. } | Action::SetApproval { .. }
+        );
+        if concerns_lots && verdict.outcome.is_ok() && is_active_show(records, &command.auction) {
+            schedule(records, &command.auction, SHOW_STEP_QUEUE, SHOW_STEP);
+        }
     }
 }
 
@@ -112,10 +140,28 @@ pub fn after_account_command(records: &mut RecordTable, command: &AccountCommand
     }
 }
 
-/// Schedules the migration again after a restore or unsafe recovery, which may have rewound the shard.
+/// Schedules the migration and the shows again after a restore or unsafe recovery, which may have rewound the shard.
 pub fn after_recovery(records: &mut RecordTable, shard: u32) {
     if let Some(partition) = shard_partition(shard) {
         schedule(records, &partition, MIGRATION_QUEUE, SHARD_UPGRADED);
+    }
+    wake_all_shows(records);
+}
+
+fn is_active_show(records: &RecordTable, id: &Id) -> bool {
+    records.has_any(ACTIVE_SHOW_KIND, id)
+}
+
+fn wake_show(records: &mut RecordTable, show: &Id) {
+    schedule(records, show, SHOW_STEP_QUEUE, SHOW_STEP);
+    schedule(records, show, SHOW_PUBLISH_QUEUE, SHOW_PUBLISH);
+}
+
+fn wake_all_shows(records: &mut RecordTable) {
+    let active = records.of_kind(ACTIVE_SHOW_KIND);
+    let shows: Vec<Id> = active.map(|record| record.partition.clone()).collect();
+    for show in &shows {
+        wake_show(records, show);
     }
 }
 

@@ -98,7 +98,7 @@ impl Fixture {
             ..ShardEntry::default()
         };
         let applied = self.shard.apply(&entry);
-        after_entry(&mut self.records, &applied);
+        after_entry(&mut self.records, &entry, &applied);
         let ApplyResult::Applied(done) = applied else {
             panic!("the entry is void")
         };
@@ -247,4 +247,46 @@ fn after_the_marker_transactional_kinds_need_the_head() {
             assert_eq!(records.digest() != upgraded().digest(), is_accepted, "{commit:?}");
         }
     }
+}
+
+const STEP: &str = "lamp shows/show.step/";
+const PUBLISH: &str = "lamp listings/show.publish/";
+
+/// Writes a record of the show `lamp`, and returns the jobs that follow.
+fn change_show(records: &mut RecordTable, kind: &str, change: Change) -> Vec<String> {
+    let (partition, writes) = (id("lamp"), vec![write(kind, "show", change)]);
+    assert!(apply_commit(records, &RecordCommit { partition, writes }));
+    take_jobs(records)
+}
+
+#[test]
+fn an_active_show_is_woken_by_its_record_its_stream_and_its_bans() {
+    let (mut stage, put) = (Fixture::new(upgraded()), || Change::Put(b"{}"[..].into()));
+    assert_eq!(change_show(&mut stage.records, ACTIVE_SHOW_KIND, put()), NONE);
+    assert_eq!(change_show(&mut stage.records, SHOW_KIND, put()), [PUBLISH, STEP]);
+    let (stream, bidder, status) = (|| id("camera"), id("bob"), Some(BANNED));
+    let stream_up = || Action::StreamUp {
+        node: 1,
+        stream: stream(),
+    };
+    assert_eq!(stage.accept("system", stream_up()), [STEP]);
+    assert_eq!(stage.accept("system", Action::StreamDown { stream: stream() }), [STEP]);
+    assert_eq!(stage.accept("seller", Action::SetApproval { bidder, status }), [STEP]);
+
+    assert_eq!(change_show(&mut stage.records, ACTIVE_SHOW_KIND, Change::Delete), NONE);
+    assert_eq!(change_show(&mut stage.records, SHOW_KIND, put()), NONE);
+    assert_eq!(stage.accept("system", stream_up()), NONE);
+}
+
+#[test]
+fn the_upgrade_and_a_recovery_wake_every_active_show() {
+    let mut records = RecordTable::default();
+    for kind in [ACTIVE_SHOW_KIND, SHOW_KIND] {
+        assert_eq!(change_show(&mut records, kind, Change::Put(b"{}"[..].into())), NONE);
+    }
+    let woken = [PUBLISH, "_shard-3 migration/shard.upgraded/", STEP];
+    assert!(apply_commit(&mut records, &marker_commit(3).unwrap()));
+    assert_eq!(take_jobs(&mut records), woken);
+    after_recovery(&mut records, 3);
+    assert_eq!(take_jobs(&mut records), woken);
 }

@@ -20,7 +20,8 @@ use crate::{
 use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use auction::{DigestSum, Id};
 use core::ops::Bound;
-use paging::{ACTIVE_SHOW_KIND, Superseded};
+pub(crate) use paging::ACTIVE_SHOW_KIND;
+use paging::Superseded;
 use sha2::{Digest, Sha256};
 
 /// The first cluster version with records.
@@ -287,6 +288,12 @@ impl RecordTable {
         reply
     }
 
+    /// Whether a partition has a record of a kind that stays in memory.
+    pub(crate) fn has_any(&self, kind: &str, partition: &Id) -> bool {
+        self.partition(kind, partition)
+            .is_some_and(|records| !records.is_empty())
+    }
+
     /// Applies a commit. Returns `false`, and changes nothing, if a record does not have the expected version.
     pub fn apply(&mut self, commit: &RecordCommit) -> bool {
         let partition = &commit.partition;
@@ -302,7 +309,7 @@ impl RecordTable {
         }
         self.revision += 1;
         for write in &commit.writes {
-            self.job_writes += u64::from(matches!(write.kind.as_str(), JOB_KIND | ACTIVE_SHOW_KIND));
+            self.job_writes += u64::from(write.kind == JOB_KIND);
             match &write.change {
                 Change::Put(value) => self.insert(Record {
                     kind: write.kind.clone(),
@@ -423,14 +430,13 @@ mod tests {
     }
 
     #[test]
-    fn an_active_show_wakes_the_leader_and_stays_in_memory() {
+    fn an_active_show_stays_in_memory() {
         let mut table = RecordTable::default();
-        for (kind, wakeups) in [("show", 0), (ACTIVE_SHOW_KIND, 1)] {
+        for kind in ["show", ACTIVE_SHOW_KIND] {
             let mut put = write("show", None, Change::Put(vec![1].into()));
             put.kind = kind.into();
             let (partition, writes) = (Id::parse("s").unwrap(), vec![put]);
             assert!(table.apply(&RecordCommit { partition, writes }));
-            assert_eq!(table.job_writes(), wakeups);
         }
         table.begin_snapshot();
         table.finish_snapshot(table.revision).unwrap();

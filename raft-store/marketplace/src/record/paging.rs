@@ -17,8 +17,8 @@ use alloc::{
 };
 use auction::Id;
 
-/// Marks a show that needs a supervisor. Like a job, it is work for the shard's leader.
-pub(super) const ACTIVE_SHOW_KIND: &str = "active_show";
+/// Marks a show whose changes write jobs.
+pub(crate) const ACTIVE_SHOW_KIND: &str = "active_show";
 /// An auction's pending webhooks below cluster version 6.
 const WEBHOOK_OUTBOX_KIND: &str = "webhook_outbox";
 

@@ -9,7 +9,6 @@ use super::{
     handover::hand_over,
     model::{self, Action, ActionName, Actor, LineState, Order, PaymentMode, PaymentStatus, Request, Role},
     records::{Offer, Purchase, Sale},
-    sellers::SellerStatus,
     store,
     terms::SellerSettings,
 };
@@ -18,6 +17,7 @@ use crate::{
     error::{Error, Result},
     records::Page,
     registry::Registry,
+    seller_status::SellerStatus,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id};

@@ -105,7 +105,7 @@ async fn read_win(cx: &Context, view: &AuctionView) -> Result<Option<Win>> {
         offer: stored.offer,
         price: stored.amount,
         runners_up: stored.runners_up.iter().map(|(bidder, _)| bidder.clone()).collect(),
-        show: show.map(|(id, _)| id),
+        show: show.map(|show| show.id),
         stored: StoredProgress {
             stage: stored.status.as_str().into(),
             due_ms: stored.due_ms,

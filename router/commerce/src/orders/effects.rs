@@ -4,7 +4,6 @@ use super::{
     migration::privacy::erase_checkouts,
     model::{Action, Authorization, Order, TransferKind},
     records::{LineRef, Purchase, RetainedOrder},
-    sellers::SellerStatus,
     store,
 };
 use crate::{
@@ -18,6 +17,7 @@ use crate::{
     },
     records::{Page, Stored},
     registry::Registry,
+    seller_status::SellerStatus,
 };
 use async_trait::async_trait;
 use auction::Id;

@@ -6,7 +6,6 @@ use super::{
     migration::import::import,
     model::{self, Action, Actor, CancelReason, Line, Order},
     records::{LineRef, Offer, Sale},
-    sellers::SellerStatus,
     store,
 };
 use crate::{
@@ -14,6 +13,7 @@ use crate::{
     error::Result,
     ports::Consistency,
     registry::Registry,
+    seller_status::SellerStatus,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id, Phase};

@@ -39,6 +39,5 @@ pub(crate) fn register(registry: &mut Registry) {
     migration::register(registry);
     offers::register(registry);
     records::register(registry);
-    sellers::register(registry);
     terms::register(registry);
 }

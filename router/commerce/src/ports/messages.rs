@@ -37,6 +37,11 @@ pub trait WebhookSender: Send + Sync + 'static {
     fn endpoints(&self) -> Vec<Endpoint>;
     /// Sends an event once, with a timeout.
     async fn send(&self, endpoint: &str, event_id: &str, body: &str) -> DeliveryResult;
+    /// Called before an auction is started. Below cluster version 6 its shard writes no job for that, so the host must
+    /// watch the auction itself.
+    async fn before_start(&self, _auction: &AuctionId) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// A message for a user's devices.
@@ -51,6 +56,15 @@ pub enum Notification {
         amount: Money,
         /// The currency.
         currency: Currency,
+    },
+    /// A seller whom the user follows has gone live.
+    Live {
+        /// The show's id.
+        show: String,
+        /// The show's title.
+        title: String,
+        /// The seller's name, which is empty for a guest.
+        seller: String,
     },
 }
 

@@ -20,7 +20,6 @@ use marketplace::{
     },
 };
 use std::{sync::Arc, time::Duration};
-use tokio::sync::watch;
 
 /// Attempts of a read-modify-write before it reports contention.
 pub(crate) const MAX_ATTEMPTS: u64 = 12;
@@ -75,6 +74,14 @@ pub(crate) fn write(kind: &str, name: &str, if_version: Option<u64>, change: Cha
         if_version,
         change,
     }
+}
+
+/// A write that is conditional on the version at which the record was read.
+pub(crate) fn put_at<T: RecordKind>(name: &str, value: &T, version: u64) -> Result<RecordWrite> {
+    if version == kind::NEWER_FORMAT_VERSION {
+        return Err(Error::NewerFormat(T::KIND.into()));
+    }
+    Ok(write(T::KIND, name, Some(version), Change::Put(kind::encode(value)?)))
 }
 
 /// A client of the records. Below `RECORDS_VERSION`, reads find nothing and writes are refused.
@@ -142,8 +149,18 @@ impl RecordStore {
         &self,
         partition: &Id,
         name: &str,
-        mut change: impl FnMut(Option<T>) -> Result<T> + Send,
+        change: impl FnMut(Option<T>) -> Result<T> + Send,
     ) -> Result<T> {
+        self.try_update(partition, name, change).await
+    }
+
+    /// Like [`RecordStore::update`], for a caller with its own error type.
+    pub async fn try_update<T: RecordKind, E: From<Error>>(
+        &self,
+        partition: &Id,
+        name: &str,
+        mut change: impl FnMut(Option<T>) -> std::result::Result<T, E> + Send,
+    ) -> std::result::Result<T, E> {
         for attempt in 0..MAX_ATTEMPTS {
             let current = self.get_raw(T::KIND, partition, name).await?;
             current.as_ref().map(kind::check_writable::<T>).transpose()?;
@@ -160,7 +177,13 @@ impl RecordStore {
             }
             back_off(&*self.cluster, attempt).await;
         }
-        Err(contention())
+        Err(contention().into())
+    }
+
+    /// Writes a record unless it has changed since it was read at `version`, where 0 means that it did not exist.
+    /// Returns whether it did.
+    pub async fn put_if<T: RecordKind>(&self, partition: &Id, name: &str, value: &T, version: u64) -> Result<bool> {
+        self.commit(partition, vec![put_at(name, value, version)?]).await
     }
 
     /// Deletes a record if it exists. A retry can repeat this, and so undo a concurrent write.
@@ -181,12 +204,6 @@ impl RecordStore {
     pub fn led<T: RecordKind>(&self) -> Vec<Stored<T>> {
         let records = self.cluster.led_records(T::KIND);
         records.iter().filter_map(|record| kind::decode(record).ok()).collect()
-    }
-
-    /// Changes when this node gains or loses a shard, and when a job or an active show is written in one that it leads.
-    #[must_use]
-    pub fn led_changes(&self) -> watch::Receiver<u64> {
-        self.cluster.job_changes()
     }
 
     pub(crate) async fn get_raw(&self, kind: &str, partition: &Id, name: &str) -> Result<Option<Record>> {

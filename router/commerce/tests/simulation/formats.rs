@@ -4,10 +4,12 @@ use crate::{
     clients::{CLAIM, Intent, OPERATOR, checkout, erase, pay, report_payment, ship},
     market::{Progress, shipping_settings},
     scripts::{BUYER, SELLER, sell, send},
+    shows::{ShowRequest, set_up_seller},
     world::{Config, NODES, SHARDS, World, id, simulate, sleep_ms},
 };
 use commerce::{
     Commerce,
+    ids::ShowId,
     orders::{
         guests,
         migration::Fulfillment,
@@ -54,7 +56,7 @@ fn every_record_kind_is_registered() {
     for directory in ["src", "../src"] {
         let source = source(Path::new(directory));
         let declared = names(&source, "RecordKind for ", ' ');
-        assert!(declared.len() > 10, "{directory} declares only {declared:?}");
+        assert!(declared.len() > 5, "{directory} declares only {declared:?}");
         assert_eq!(names(&source, ".kind::<", '>'), declared, "in {directory}");
     }
     simulate(Config::scripted(0), async |world| {
@@ -99,6 +101,23 @@ async fn write_every_format(world: &World) {
     sleep_ms(10_000).await;
 }
 
+/// Takes a show live for its followers, and claims a draft for a direct start.
+async fn write_show_formats(world: &World) {
+    let (seller, show) = (id(SELLER), ShowId::from_name("000formats").unwrap());
+    set_up_seller(world, &seller);
+    let requests = [
+        ShowRequest::Create,
+        ShowRequest::Add(id("m-sue-1")),
+        ShowRequest::Next { key: 1 },
+        ShowRequest::StartDirectly(id("m-sue-2")),
+    ];
+    for request in requests {
+        let send = |commerce| request.send(commerce, seller.clone(), show.clone());
+        world.spawn_on(0, None, send).await.unwrap().unwrap();
+    }
+    sleep_ms(10_000).await;
+}
+
 /// Adds the path of every field, and returns whether one was new.
 fn add_paths(path: &str, value: &Value, paths: &mut BTreeSet<String>) -> bool {
     let children: Vec<(&str, &Value)> = match value {
@@ -132,14 +151,18 @@ fn written_values() -> Vec<(String, String)> {
         };
         let world = simulate(config, async |world| match upgrades {
             true => migrate(world).await,
-            false => write_every_format(world).await,
+            false => {
+                write_every_format(world).await;
+                write_show_formats(world).await;
+            }
         });
         for write in world.state().log.iter().flat_map(|applied| &applied.commit.writes) {
             let Change::Put(value) = &write.change else { continue };
             let (label, json) = match write.kind.as_str() {
                 // The simulation writes these itself.
-                "show" | "lot_claim" | "address_pointer" => continue,
-                "fulfillment" if write.if_version.is_none() => continue,
+                kind if kind != JOB_KIND && write.if_version.is_none() => continue,
+                // A unit test pins a show with all of its optional fields.
+                "show" => continue,
                 JOB_KIND => (format!("job:{}", queue_and_type(&write.name).1), due_and_body(value).1),
                 kind => (kind.to_owned(), &value[..]),
             };

@@ -1,4 +1,4 @@
-//! A deterministic simulation of orders: real `Commerce` nodes and real shard state machines on virtual time, under
+//! A deterministic simulation of orders and shows: real `Commerce` nodes and real shard state machines on virtual time, under
 //! faults that a seed chooses. A linearizable stand-in replaces Raft. See docs/testing.md.
 //!
 //! ```text
@@ -15,14 +15,15 @@ mod mutants;
 mod node;
 mod scripts;
 mod services;
+mod shows;
 mod workload;
 mod world;
 
-use checkers::{CHECKERS, decode, violations};
-use commerce::orders::model::Event;
+use checkers::{CHECKERS, Checker, decode, violations};
+use commerce::{orders::model::Event, shows::Show};
 use mutants::MUTANTS;
-use std::{collections::BTreeSet, ops::Range};
-use world::Config;
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
+use world::{Config, World};
 
 const DEFAULT_SEEDS: Range<u64> = 0..8;
 /// The seeds within which each mutant must be caught.
@@ -60,9 +61,30 @@ fn orders_keep_their_guarantees_under_faults() {
 }
 
 #[test]
-fn a_seed_gives_the_same_order_history_twice() {
-    let history = |seed| {
-        let world = workload::run(Config::of_seed(seed));
+fn shows_keep_their_guarantees_under_faults() {
+    let (mut failures, mut outcomes) = (Vec::new(), BTreeSet::new());
+    for seed in seeds() {
+        let world = shows::run(Config::of_seed(seed));
+        let found = violations(&world).into_iter().take(3);
+        failures.extend(found.map(|(checker, message)| format!("seed {seed}: {checker:?}: {message}")));
+        let shows: Vec<Show> = world.state().of_kind("show").map(decode).collect();
+        outcomes.extend(
+            shows
+                .into_iter()
+                .flat_map(|show| show.lots)
+                .filter_map(|lot| lot.outcome),
+        );
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    if seeds().count() >= DEFAULT_SEEDS.count() {
+        assert!(outcomes.len() >= 3, "lots only closed as {outcomes:?}");
+    }
+}
+
+#[test]
+fn a_seed_gives_the_same_history_twice() {
+    let history = |run: fn(Config) -> Arc<World>, seed| {
+        let world = run(Config::of_seed(seed));
         let state = world.state();
         let responses = format!("{:?}", state.requests);
         (
@@ -72,13 +94,15 @@ fn a_seed_gives_the_same_order_history_twice() {
             responses,
         )
     };
-    let first = history(3);
-    assert!(first == history(3), "the histories differ");
-    assert!(first != history(7), "the seed has no effect");
+    for run in [workload::run, shows::run] {
+        let first = history(run, 3);
+        assert!(first == history(run, 3), "the histories differ");
+        assert!(first != history(run, 7), "the seed has no effect");
+    }
 }
 
 #[test]
-fn each_order_mutant_fails_exactly_its_checker() {
+fn each_mutant_fails_exactly_its_checker() {
     for (checker, _) in CHECKERS {
         assert!(
             MUTANTS.iter().any(|(_, own, ..)| *own == checker),
@@ -86,9 +110,14 @@ fn each_order_mutant_fails_exactly_its_checker() {
         );
     }
     for (mutant, checker, evidence, first_seed) in MUTANTS {
+        let run = if checker == Checker::Shows {
+            shows::run
+        } else {
+            workload::run
+        };
         // Every fourth seed has the same payment mode and starting version.
         let is_caught = (first_seed..).step_by(4).take(MUTANT_SEEDS).any(|seed| {
-            let found = violations(&workload::run(Config {
+            let found = violations(&run(Config {
                 mutant: Some(mutant),
                 ..Config::of_seed(seed)
             }));

@@ -12,6 +12,7 @@ use commerce::{
         model::{Address, LineState},
         terms::{ReplaceSettings, ShippingRate},
     },
+    shows::{Lot, Show, ShowDetails},
 };
 use marketplace::{
     account::{AccountOp, DEFAULT_RIGHTS, Relations},
@@ -43,6 +44,19 @@ pub(crate) fn shipping_settings(seller: &Id, fee: Money) -> ReplaceSettings {
         seller: seller.clone(),
         shipping: vec![rate],
         payment_instructions: "Bank 123".into(),
+    }
+}
+
+pub(crate) fn draft_definition(lot: &Id, seller: &Id) -> Definition {
+    Definition {
+        seller: seller.clone(),
+        title: format!("Lot {lot}"),
+        description: String::new(),
+        relist_of: None,
+        terms: Terms {
+            guests: true,
+            ..Terms::new(KRW, 100, LOT_DURATION_MS)
+        },
     }
 }
 
@@ -106,7 +120,7 @@ impl Progress {
 }
 
 impl World {
-    fn put(&self, kind: &str, partition: &Id, name: &str, value: Value) {
+    pub(crate) fn put(&self, kind: &str, partition: &Id, name: &str, value: Value) {
         let write = RecordWrite {
             kind: kind.into(),
             name: name.into(),
@@ -136,11 +150,15 @@ impl World {
         self.account(user, sign_in).unwrap();
     }
 
-    /// Writes the fields of the router's `show` and `lot_claim` records that orders read.
+    /// Stores a show that only groups its lots for orders. It has no stage and no jobs.
     pub(crate) fn create_show(&self, name: &str, lots: &[Id]) {
-        let show = ShowId::from_name(&format!("{name:0>10}")).unwrap();
-        let entries: Vec<Value> = lots.iter().map(|lot| json!({"auction": lot})).collect();
-        self.put("show", show.as_id(), "show", json!({"lots": entries}));
+        let (show, seller) = (ShowId::from_name(&format!("{name:0>10}")).unwrap(), id("m-sue"));
+        let mut record = Show::new(show.clone(), seller.clone(), ShowDetails::default(), 0);
+        record.lots.extend(
+            lots.iter()
+                .map(|lot| Lot::queued(lot.clone(), &draft_definition(lot, &seller))),
+        );
+        self.put("show", show.as_id(), "show", json!(record));
         for lot in lots {
             self.put("lot_claim", lot, "show", json!({"show": show, "nonce": 1}));
         }
@@ -148,16 +166,7 @@ impl World {
 
     /// Opens an auction in which the last of `bidders` leads.
     pub(crate) fn open_lot(&self, lot: &Id, seller: &Id, bidders: &[Id], step: Money) {
-        let definition = Definition {
-            seller: seller.clone(),
-            title: format!("Lot {lot}"),
-            description: String::new(),
-            relist_of: None,
-            terms: Terms {
-                guests: true,
-                ..Terms::new(KRW, 100, LOT_DURATION_MS)
-            },
-        };
+        let definition = draft_definition(lot, seller);
         self.submit(lot, seller, Action::Create(Box::new(definition))).unwrap();
         let relate = AccountOp::Relate {
             auction: lot.clone(),

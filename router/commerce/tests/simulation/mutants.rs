@@ -26,10 +26,18 @@ pub(crate) enum Mutant {
     WebhookNotRetried,
     /// An erasure that must wait for a shipment is forgotten.
     DeferredErasureForgotten,
+    /// Writing a show schedules none of its jobs.
+    ShowJobsDropped,
+    /// A show is written although it has changed since it was read.
+    ShowVersionIgnored,
+    /// A claim is written although it has changed since it was read.
+    ClaimVersionIgnored,
+    /// An announcement commits without the job that sends its push messages.
+    PushJobDropped,
 }
 
 /// Each mutant, the only checker that may catch it, a part of that checker's message, and the first seed to try.
-pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 10] = [
+pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 14] = [
     (Mutant::HandoverRepeats, Checker::Sales, "has the offers", 0),
     (Mutant::MigrationSkipped, Checker::Sales, "has no order", 2),
     (Mutant::CommitSplit, Checker::Actions, "without an event", 0),
@@ -40,6 +48,15 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 10] = [
     (Mutant::WebhookJobsDropped, Checker::Webhooks, "never received", 0),
     (Mutant::WebhookNotRetried, Checker::Webhooks, "never received", 0),
     (Mutant::DeferredErasureForgotten, Checker::Erasure, "still holds", 0),
+    (Mutant::ShowJobsDropped, Checker::Shows, "but its stage is", 0),
+    (Mutant::ShowVersionIgnored, Checker::Shows, "is in two shows", 0),
+    (
+        Mutant::ClaimVersionIgnored,
+        Checker::Shows,
+        "which was started directly",
+        0,
+    ),
+    (Mutant::PushJobDropped, Checker::Shows, "never announced", 0),
 ];
 
 fn events(commit: &RecordCommit) -> impl Iterator<Item = Event> {
@@ -53,6 +70,13 @@ fn edit_orders(writes: &mut [RecordWrite], edit: fn(&mut Order)) {
         edit(&mut order);
         write.change = Change::Put(serde_json::to_vec(&order).unwrap().into());
     }
+}
+
+fn drop_conditions(writes: &mut [RecordWrite], kind: &str) {
+    writes
+        .iter_mut()
+        .filter(|write| write.kind == kind)
+        .for_each(|write| write.if_version = None);
 }
 
 impl Mutant {
@@ -74,6 +98,9 @@ impl Mutant {
             Mutant::WebhookJobsDropped if kinds.contains(&Shipped) => {
                 writes.retain(|write| !write.name.starts_with("webhook-"));
             }
+            Mutant::ShowVersionIgnored => drop_conditions(writes, "show"),
+            Mutant::ClaimVersionIgnored => drop_conditions(writes, "lot_claim"),
+            Mutant::PushJobDropped => writes.retain(|write| !write.name.starts_with("announcements/")),
             Mutant::RequestIdsForgotten => edit_orders(writes, |order| order.requests.clear()),
             Mutant::DeferredErasureForgotten => edit_orders(writes, |order| order.is_erasure_pending = false),
             Mutant::CommitSplit if !kinds.is_empty() => {

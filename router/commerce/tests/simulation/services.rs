@@ -1,12 +1,13 @@
 //! Unreliable outside services: a payment provider with its own books, two webhook endpoints, and Web Push.
 
-use crate::{mutants::Mutant, node::Node, world::sleep_ms};
+use crate::{checkers::decode, mutants::Mutant, node::Node, world::sleep_ms};
 use async_trait::async_trait;
 use auction::{Id, Money};
 use commerce::ports::{
     DeliveryResult, Endpoint, Notification, Notifier, Payments, WebhookSender,
     payments::{AuthorizeRequest, PaymentError, TransferRequest},
 };
+use commerce::shows::Show;
 use std::collections::BTreeMap;
 
 pub(crate) const ENDPOINTS: [&str; 2] = ["shop", "warehouse"];
@@ -153,7 +154,19 @@ impl WebhookSender for Node {
 
 #[async_trait]
 impl Notifier for Node {
-    async fn notify(&self, _: &Id, _: &Notification) -> commerce::Result<()> {
-        self.call_service(|| ()).await.ok_or(commerce::Error::Timeout)
+    async fn notify(&self, user: &Id, notification: &Notification) -> commerce::Result<()> {
+        let deliver = || {
+            if let Notification::Live { show, .. } = notification {
+                let mut state = self.world.state();
+                let show: Show = decode(
+                    state
+                        .of_kind("show")
+                        .find(|record| record.partition.as_str() == show)
+                        .unwrap(),
+                );
+                state.announced.push((user.clone(), show.seller));
+            }
+        };
+        self.call_service(deliver).await.ok_or(commerce::Error::Timeout)
     }
 }

@@ -21,27 +21,17 @@ const LEAD_MS: u64 = 61_000;
 const UPGRADE_MS: u64 = 12_000;
 const FAULTS_MS: u64 = 90_000;
 /// Longer than any payment period and any series of retries.
-const SETTLE_MS: u64 = 2 * 3_600_000;
+pub(crate) const SETTLE_MS: u64 = 2 * 3_600_000;
 
 pub(crate) fn run(config: Config) -> Arc<World> {
     simulate(config, async |world| {
         let mut lots = set_up(world).await;
-        let mut plan = Plan {
-            world: world.clone(),
-            tasks: JoinSet::new(),
-        };
+        let mut plan = Plan::new(world);
         lots.extend(plan.open_lots());
         plan.change_accounts();
-        plan.upgrade();
+        plan.upgrade(LEAD_MS);
         plan.run_clients(lots);
-        world.state().has_faults = true;
-        plan.at(0..=0, async |world| change_leaders(&world).await);
-        for _ in 0..(LEAD_MS + FAULTS_MS) / 500 {
-            sleep_ms(500).await;
-            (0..SHARDS).for_each(|shard| _ = world.apply_entry(shard, None));
-        }
-        world.state().has_faults = false;
-        plan.tasks.join_all().await;
+        plan.run_with_faults(LEAD_MS, FAULTS_MS).await;
         sleep_ms(SETTLE_MS).await;
     })
 }
@@ -97,7 +87,6 @@ async fn set_up(world: &Arc<World>) -> Vec<Id> {
 }
 
 async fn change_leaders(world: &World) {
-    sleep_ms(LEAD_MS).await;
     while world.state().has_faults {
         sleep_ms(world.random(500..=3_000)).await;
         if world.fault("leader change", 2) {
@@ -107,14 +96,34 @@ async fn change_leaders(world: &World) {
     }
 }
 
-struct Plan {
+/// The tasks of a run.
+pub(crate) struct Plan {
     world: Arc<World>,
     tasks: JoinSet<()>,
 }
 
 impl Plan {
+    pub(crate) fn new(world: &Arc<World>) -> Plan {
+        Plan {
+            world: world.clone(),
+            tasks: JoinSet::new(),
+        }
+    }
+
+    /// Runs the tasks and the shards' clocks under faults, with leader changes after `lead_ms`, until all tasks have ended.
+    pub(crate) async fn run_with_faults(mut self, lead_ms: u64, duration_ms: u64) {
+        self.world.state().has_faults = true;
+        self.at(lead_ms..=lead_ms, async |world| change_leaders(&world).await);
+        for _ in 0..(lead_ms + duration_ms) / 500 {
+            sleep_ms(500).await;
+            (0..SHARDS).for_each(|shard| _ = self.world.apply_entry(shard, None));
+        }
+        self.world.state().has_faults = false;
+        self.tasks.join_all().await;
+    }
+
     /// Starts a task after a random delay.
-    fn at<F: Future<Output = ()> + Send + 'static>(
+    pub(crate) fn at<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         delay_ms: RangeInclusive<u64>,
         task: impl FnOnce(Arc<World>) -> F,
@@ -177,17 +186,17 @@ impl Plan {
     }
 
     /// Nodes learn the new version, and shards commit their markers, in any order.
-    fn upgrade(&mut self) {
+    pub(crate) fn upgrade(&mut self, from_ms: u64) {
         if !self.world.config.upgrades {
             return;
         }
         for node in 0..NODES {
-            self.at(LEAD_MS..=LEAD_MS + UPGRADE_MS, async move |world| {
+            self.at(from_ms..=from_ms + UPGRADE_MS, async move |world| {
                 world.state().nodes[node].version = OUTBOX_VERSION;
             });
         }
         for shard in 0..SHARDS {
-            self.at(LEAD_MS..=LEAD_MS + UPGRADE_MS / 2, async move |world| {
+            self.at(from_ms..=from_ms + UPGRADE_MS / 2, async move |world| {
                 world.write_marker(shard);
             });
         }

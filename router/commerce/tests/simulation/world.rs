@@ -167,7 +167,7 @@ pub(crate) struct State {
     pub(crate) deliveries: Vec<Delivery>,
     pub(crate) log: Vec<Applied>,
     pub(crate) requests: Vec<Request>,
-    /// The auctions that closed while their shard's outbox was on.
+    /// The auctions that had opened, and closed while their shard's outbox was on.
     pub(crate) closes: Vec<Id>,
     /// The state that each sale of cluster version 5 must be migrated to.
     pub(crate) stored_states: BTreeMap<Id, model::LineState>,
@@ -175,6 +175,10 @@ pub(crate) struct State {
     pub(crate) erased: Vec<Id>,
     /// The users who have stopped sending requests.
     pub(crate) departed: Vec<Id>,
+    /// Whether the cluster started at version 5.
+    pub(crate) started_without_outbox: bool,
+    /// The followers who were told that a seller is live, each with that seller.
+    pub(crate) announced: Vec<(Id, Id)>,
     /// How often each fault has struck.
     pub(crate) faults: BTreeMap<&'static str, u64>,
     pub(crate) panics: u64,
@@ -265,6 +269,8 @@ impl World {
             stored_states: BTreeMap::new(),
             erased: Vec::new(),
             departed: Vec::new(),
+            started_without_outbox: config.upgrades,
+            announced: Vec::new(),
             faults: BTreeMap::new(),
             panics: 0,
         };
@@ -403,7 +409,10 @@ impl World {
         };
         let mut state = self.state();
         for commit in parts {
-            let apply = |replica: &mut Replica| outbox::apply_commit(&mut replica.records, &commit);
+            let apply = |replica: &mut Replica| match mutant {
+                Some(Mutant::ShowJobsDropped) => replica.records.apply(&commit),
+                _ => outbox::apply_commit(&mut replica.records, &commit),
+            };
             if !state.change(shard_of(&commit.partition), apply) {
                 return hides_conflict;
             }
@@ -419,14 +428,15 @@ impl World {
         let mut state = self.state();
         let applied = state.change(shard, |replica| {
             replica.entries += 1;
-            let applied = replica.auctions.apply(&ShardEntry {
+            let entry = ShardEntry {
                 seq: replica.entries,
                 at,
                 commands,
                 wall: Some(WallTime { ms, error_ms: 0 }),
                 ..ShardEntry::default()
-            });
-            outbox::after_entry(&mut replica.records, &applied);
+            };
+            let applied = replica.auctions.apply(&entry);
+            outbox::after_entry(&mut replica.records, &entry, &applied);
             applied
         });
         let ApplyResult::Applied(mut done) = applied else {
@@ -434,7 +444,7 @@ impl World {
         };
         if outbox::is_enabled(&state.shards[shard].replica.records) {
             let events = done.events.iter();
-            let closes = events.filter(|event| matches!(event.kind, EventKind::Close { .. }));
+            let closes = events.filter(|event| matches!(event.kind, EventKind::Close { .. }) && event.seq > 1);
             state.closes.extend(closes.map(|event| event.auction.clone()));
         }
         done.verdicts.pop()

@@ -33,7 +33,7 @@ impl OrdersState {
 
     /// The caller's other unshipped lots from the same show and in the same currency, in the show's order.
     async fn combinable(&self, lot: &Lot, user: &User) -> Result<Vec<Lot>, Problem> {
-        let Some(show) = self.show_store.show_of(&lot.auction).await? else {
+        let Some(show) = commerce::shows::show_of(&self.commerce, &lot.auction).await? else {
             return Ok(Vec::new());
         };
         let buyers = party_ids(&self.commerce, &user.id).await?;

@@ -255,8 +255,8 @@ impl OrderService {
         time::timeout(PROVIDER_TIMEOUT, call)
             .await
             .map_err(|_| PaymentError::Unavailable)??;
-        if let Some(actor) = system_actor().filter(|_| order.uncleared) {
-            let command = order_command(auction, &actor, OrderAction::Clear { offer: order.offer });
+        if order.uncleared {
+            let command = order_command(auction, &system_actor(), OrderAction::Clear { offer: order.offer });
             // If this fails, the retry loop calls the provider again.
             let _ = self.execute(auction, Some(command)).await;
         }

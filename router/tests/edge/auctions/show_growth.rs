@@ -24,15 +24,15 @@ fn put_show(fake: &Fake, id: &str, seller: &str, start_at_ms: u64, lots: &[Value
         "id": id, "seller": seller, "revision": 10, "created_at_ms": 1, "active_at_ms": 1, "is_announced": false,
         "details": {"title": "Tea", "description": "", "start_at_ms": start_at_ms}, "lots": lots,
     });
-    fake.put_record("show", id, "show", &show);
+    fake.put_show(id, &show);
 }
 
 /// Stores a show that is listed as upcoming, with its stage.
 fn schedule_show(fake: &Fake, n: u64, start_at_ms: u64) {
     let id = ShowId::from_name(&base32(n, 10)).unwrap();
     let (id, seller) = (id.as_id().as_str(), format!("m-{n}"));
-    put_show(fake, id, &seller, start_at_ms, &[]);
     fake.put_record("active_show", id, "show", &json!({}));
+    put_show(fake, id, &seller, start_at_ms, &[]);
     let listing = json!({"is_live": false, "has_video": false, "at_ms": start_at_ms});
     fake.put_record("show_listing", "shows", id, &listing);
     let stage = Definition {
@@ -47,6 +47,7 @@ fn schedule_show(fake: &Fake, n: u64, start_at_ms: u64) {
 
 /// A show whose queue has the draft `a`, followed by `others` lots with the longest Korean title.
 async fn long_show(fake: Fake, others: usize) -> TestShow {
+    fake.run_jobs();
     let show = TestShow::on(TestEdge::over(fake, options(), |ports| ports).await, &[]).await;
     let lot = |n: usize| {
         json!({"auction": format!("{n:064}"), "status": "queued",
@@ -66,42 +67,62 @@ async fn scheduled_shows_cause_no_requests_while_they_wait() {
     let fake = Fake::new();
     (0..SHOWS as u64).for_each(|n| schedule_show(&fake, n, NEXT_CENTURY_MS));
     let _kit = TestEdge::over(fake.clone(), options(), |ports| ports).await;
-    time::sleep(Duration::from_secs(10)).await;
+    fake.run_jobs();
+    fake.finish_jobs().await;
+    // The upgrade's scan for old orders starts after a delay.
+    fake.skip_wall_time(60_000);
+    fake.finish_jobs().await;
     let requests = fake.traffic.requests();
+    fake.skip_wall_time(600_000);
     time::sleep(Duration::from_mins(10)).await;
-    assert_eq!(
-        (fake.traffic.requests() - requests, fake.traffic.watches()),
-        (0, 3 * SHOWS)
-    );
+    assert_eq!((fake.traffic.requests() - requests, fake.traffic.watches()), (0, 0));
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
-    assert!((SHOWS..SHOWS + 100).contains(&tasks), "{tasks}");
+    assert!(tasks < 100, "{tasks}");
 }
 
 #[tokio::test]
 async fn timers_unlist_an_overdue_show_and_end_an_abandoned_one() {
-    let (fake, hour_ms) = (Fake::at_version_5(), 3_600_000);
-    schedule_show(&fake, 1, now_ms() + 1_500 - hour_ms);
-    let unlisted = TestEdge::over(fake, options(), |ports| ports).await;
-    let fake = Fake::at_version_5();
-    schedule_show(&fake, 1, now_ms() + 1_500 - 90 * 24 * hour_ms);
-    let abandoned = TestEdge::over(fake, options(), |ports| ports).await;
-    wait_for_records(&unlisted, "show_listing", 0).await;
-    wait_for_records(&abandoned, "active_show", 0).await;
+    let hour_ms = 3_600_000;
+    for fake in [Fake::at_version_5(), Fake::new()] {
+        fake.run_jobs();
+        schedule_show(&fake, 1, now_ms());
+        let kit = TestEdge::over(fake.clone(), options(), |ports| ports).await;
+        fake.finish_jobs().await;
+        wait_for_records(&kit, "show_listing", 1).await;
+        fake.skip_wall_time(hour_ms);
+        wait_for_records(&kit, "show_listing", 0).await;
+        wait_for_records(&kit, "active_show", 1).await;
+        fake.skip_wall_time(90 * 24 * hour_ms);
+        wait_for_records(&kit, "active_show", 0).await;
+    }
 }
 
 #[tokio::test]
-async fn a_node_supervises_a_show_while_it_leads_the_shard() {
-    let show = TestShow::with_lots(&[]).await;
-    let fake = &show.kit.fake;
-    while fake.traffic.watches() < 3 {
-        time::sleep(Duration::from_millis(5)).await;
+async fn a_new_leader_carries_on_with_a_show() {
+    for fake in [Fake::at_version_5(), Fake::new()] {
+        fake.lead_records(false);
+        let show = long_show(fake.clone(), 0).await;
+        let mut socket = show.join(&show.seller, "events").await;
+        show.stream("cam", true);
+        fake.lead_records(true);
+        frame(&mut socket, |f| f["show"]["stream"]["id"] == "cam").await;
     }
-    fake.lead_records(false);
-    fake.wait_until_unwatched().await;
-    let mut socket = show.join(&show.seller, "events").await;
-    show.stream("cam", true);
-    fake.lead_records(true);
-    frame(&mut socket, |f| f["show"]["stream"]["id"] == "cam").await;
+}
+
+#[tokio::test]
+async fn a_running_lot_causes_no_requests() {
+    let show = TestShow::with_lots(&["a"]).await;
+    let fake = &show.kit.fake;
+    assert_eq!(show.next(None).await["current"], "a");
+    fake.skip_wall_time(60_000);
+    time::pause();
+    time::sleep(Duration::from_secs(10)).await;
+    fake.skip_wall_time(60_000);
+    fake.finish_jobs().await;
+    let requests = fake.traffic.requests();
+    fake.skip_wall_time(60_000);
+    time::sleep(Duration::from_mins(1)).await;
+    assert_eq!(fake.traffic.requests(), requests);
 }
 
 #[tokio::test]
@@ -181,18 +202,22 @@ async fn a_seller_has_at_most_20_shows_that_have_not_ended() {
 
 /// Each request takes two round trips from an edge that does not lead its shard.
 #[tokio::test]
-async fn adding_a_lot_takes_four_sequential_requests_and_starting_one_takes_three() {
-    let fake = Fake::new();
-    fake.lead_records(false);
-    let show = TestShow::on(TestEdge::over(fake.clone(), options(), |ports| ports).await, &["a"]).await;
-    show.kit.draft(&show.seller, "b").await;
-    let add = async {
-        assert_eq!(
-            show.post("/lots", json!({"auction": "b"})).await["lots"][1]["auction"],
-            "b"
-        );
+async fn adding_or_starting_a_lot_takes_three_sequential_requests() {
+    let show = TestShow::on(TestEdge::new().await, &[]).await;
+    let traffic = &show.kit.fake.traffic;
+    let add = async |lot: &str, position: usize| {
+        show.kit.draft(&show.seller, lot).await;
+        let add = async {
+            let added = show.post("/lots", json!({"auction": lot})).await;
+            assert_eq!(added["lots"][position]["auction"], lot);
+        };
+        traffic.sequential_requests(add).await
     };
     let next = async { assert_eq!(show.next(None).await["current"], "a") };
-    let added = fake.traffic.sequential_requests(add).await;
-    assert_eq!((added, fake.traffic.sequential_requests(next).await), (4, 3));
+    let counts = [
+        add("a", 0).await,
+        traffic.sequential_requests(next).await,
+        add("b", 1).await,
+    ];
+    assert_eq!(counts, [3, 3, 3]);
 }

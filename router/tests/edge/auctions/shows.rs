@@ -31,6 +31,7 @@ impl TestShow {
             ..options
         })
         .await;
+        kit.fake.run_jobs();
         TestShow::on(kit, lots).await
     }
 
@@ -212,7 +213,7 @@ async fn concurrent_and_repeated_requests_start_one_lot() {
 }
 
 #[tokio::test]
-async fn the_supervisor_completes_a_request_that_timed_out() {
+async fn a_job_completes_a_request_that_timed_out() {
     let short = Options {
         deadline_ms: 700,
         ..options()
@@ -336,8 +337,9 @@ async fn a_room_reads_its_show_once_for_all_viewers() {
     show.next(None).await;
     show.close_lot();
     show.post("/end", json!({})).await;
-    // A supervisor reads records too, until it retires.
-    wait_for_records(&show.kit, "active_show", 0).await;
+    // Jobs read records too.
+    show.kit.fake.finish_jobs().await;
+    show.kit.fake.lead_records(false);
     let before = show.kit.fake.record_reads();
     for mode in ["events", "state"].repeat(5) {
         let mut socket = show.kit.socket().await;
@@ -383,7 +385,7 @@ async fn a_draft_cannot_join_a_show_while_its_start_is_in_flight() {
         drop(stall);
     };
     assert_eq!(tokio::join!(start("a", &show.seller), add).0, 200);
-    wait_for_records(kit, "lot_claim", 0).await;
+    assert_eq!(show.post("/lots", json!({"auction": "a"})).await, "wrong_phase");
 
     assert_eq!(start("b", &stranger).await, 403);
     assert_eq!(queue(&show.post("/lots", json!({"auction": "b"})).await), ["b:queued"]);
@@ -510,15 +512,13 @@ async fn a_ban_from_the_show_reaches_a_running_lot_without_bids() {
     let show = TestShow::with_lots(&["a"]).await;
     let ann = show.kit.guest("bidder").await;
     show.next(None).await;
-    // No watch reports the ban, so the test first lets the supervisor handle the start.
-    tokio::time::pause();
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    show.kit.fake.finish_jobs().await;
     let ban = Action::SetApproval {
         bidder: id(&ann.id),
         status: Some(ApprovalStatus::Banned { staff: false }),
     };
     assert!(show.kit.fake.act(&show.id, &show.seller.id, ban).outcome.is_ok());
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    show.kit.fake.finish_jobs().await;
     assert_eq!(show.kit.fake.view("a").unwrap().bidders.len(), 1);
 }
 

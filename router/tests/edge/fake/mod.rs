@@ -5,6 +5,7 @@ pub(crate) mod accounts;
 pub(crate) mod archives;
 pub(crate) mod map;
 pub(crate) mod media;
+mod records;
 mod shards;
 mod streams;
 mod traffic;
@@ -21,11 +22,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use map::NODES;
-use marketplace::{
-    order::Orders,
-    outbox::{self, OUTBOX_VERSION},
-    record::{Change, RecordCommit, RecordTable, RecordWrite},
-};
+use marketplace::{order::Orders, outbox, record::RecordTable};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
@@ -117,47 +114,6 @@ impl Fake {
         fake
     }
 
-    /// Raises the cluster version to 6.
-    pub(crate) fn upgrade(&self) {
-        self.set_version(OUTBOX_VERSION);
-        let mut inner = self.inner.lock();
-        for marker in (1..=2).filter_map(outbox::marker_commit) {
-            assert!(inner.records.apply(&marker));
-        }
-        inner.wake_job_runners();
-    }
-
-    fn set_version(&self, version: u32) {
-        self.map
-            .send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = version);
-    }
-
-    /// Lets the edges run the outbox's jobs, and gives events a wall time.
-    pub(crate) fn run_jobs(&self) {
-        let mut inner = self.inner.lock();
-        inner.runs_jobs = true;
-        inner.wake_job_runners();
-    }
-
-    /// Waits until no job is due.
-    pub(crate) async fn finish_jobs(&self) {
-        let mut changes = self.inner.lock().job_changes.subscribe();
-        let is_idle = || {
-            let inner = self.inner.lock();
-            inner.records.due_jobs(inner.wall_ms(), 1).jobs.is_empty()
-        };
-        while !is_idle() {
-            changes.changed().await.unwrap();
-        }
-    }
-
-    /// Advances the wall clock, which orders and jobs use.
-    pub(crate) fn skip_wall_time(&self, ms: u64) {
-        let mut inner = self.inner.lock();
-        inner.skipped_ms += ms;
-        inner.wake_job_runners();
-    }
-
     /// A cluster as release 0.2.0 creates it.
     pub(crate) fn at_version_5() -> Fake {
         let mut shard = Shard::new(RejectionLimits::default());
@@ -224,31 +180,6 @@ impl Fake {
 
     pub(crate) fn reads(&self) -> usize {
         *self.reads.borrow()
-    }
-
-    pub(crate) fn record_reads(&self) -> usize {
-        self.inner.lock().record_reads
-    }
-
-    /// Gives the records' background work to the edge's node, or takes it away.
-    pub(crate) fn lead_records(&self, leads: bool) {
-        let mut inner = self.inner.lock();
-        inner.leads_records = leads;
-        inner.wake_job_runners();
-    }
-
-    /// Writes a record directly.
-    pub(crate) fn put_record(&self, kind: &str, partition: &str, name: &str, value: &serde_json::Value) {
-        let write = RecordWrite {
-            kind: kind.into(),
-            name: name.into(),
-            if_version: None,
-            change: Change::Put(value.to_string().into_bytes().into()),
-        };
-        self.inner.lock().records.apply(&RecordCommit {
-            partition: id(partition),
-            writes: vec![write],
-        });
     }
 
     pub(crate) async fn wait_until_unwatched(&self) {
@@ -481,7 +412,7 @@ impl Inner {
             ..ShardEntry::default()
         };
         let applied = self.shard.apply(&entry);
-        outbox::after_entry(&mut self.records, &applied);
+        outbox::after_entry(&mut self.records, &entry, &applied);
         self.wake_job_runners();
         let ApplyResult::Applied(done) = applied else {
             panic!("the fake's entries follow each other")

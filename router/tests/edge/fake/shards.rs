@@ -270,7 +270,7 @@ impl Records for Fake {
 
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
         let inner = self.inner.lock();
-        match inner.runs_jobs {
+        match inner.runs_jobs && inner.leads_records {
             true => inner.records.due_jobs(now_ms, limit),
             false => DueJobs::default(),
         }

@@ -19,14 +19,17 @@ use tokio::sync::watch;
 
 #[derive(Default)]
 struct Requests {
-    /// The kind of the last write of each commit.
-    commits: Vec<String>,
+    /// The kinds that each commit writes.
+    commits: Vec<Vec<String>>,
     follow_reads: usize,
 }
 
 impl Requests {
     fn commits_of(&self, kind: &str) -> usize {
-        self.commits.iter().filter(|written| *written == kind).count()
+        self.commits
+            .iter()
+            .filter(|written| written.iter().any(|written| written == kind))
+            .count()
     }
 }
 
@@ -46,7 +49,9 @@ impl Records for CountedRecords {
     ) -> Result<RecordReply, PortError> {
         let reply = self.shards.record_request(node, shard, request.clone()).await?;
         self.requests.send_modify(|requests| match request {
-            RecordRequest::Commit(commit) => requests.commits.push(commit.writes.last().unwrap().kind.to_string()),
+            RecordRequest::Commit(commit) => requests
+                .commits
+                .push(commit.writes.into_iter().map(|write| write.kind).collect()),
             RecordRequest::Query(query) | RecordRequest::LeaderQuery(query) => {
                 requests.follow_reads += usize::from(query.kind == "following");
             }
@@ -100,6 +105,7 @@ pub(super) fn store_follow(kit: &TestEdge, follower: &str, seller: &TestUser) {
 
 /// Starts a show whose title is also the id of its lot.
 pub(super) async fn go_live(kit: &TestEdge, seller: &TestUser, title: &str) {
+    kit.fake.run_jobs();
     let post = async |path: String, body: Value| {
         let (status, response) = kit.call(Method::POST, &path, Some(seller), body).await;
         assert!(status.is_success(), "{path}: {response}");
@@ -121,7 +127,7 @@ async fn notified_titles(kit: &TestEdge, who: &TestUser) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn an_announcement_takes_two_commits_for_any_number_of_followers() {
+async fn an_announcement_needs_no_commit_for_each_follower() {
     const FOLLOWERS: usize = 2_500;
     let (kit, mut requests) = counted_edge(Fake::new()).await;
     let (seller, zoe) = (kit.guest("seller").await, kit.member("zoe"));
@@ -140,6 +146,7 @@ async fn an_announcement_takes_two_commits_for_any_number_of_followers() {
         .wait_for(|requests| requests.follow_reads >= FOLLOWERS)
         .await
         .unwrap();
+    kit.fake.finish_jobs().await;
     assert_eq!(notified_titles(&kit, &zoe).await, ["tea"]);
     let requests = requests.borrow();
     let counts = ["announcement", "announcement-alert", "live-notice"].map(|kind| requests.commits_of(kind));
@@ -158,6 +165,7 @@ async fn a_show_during_the_cooldown_is_listed_without_an_alert() {
         requests.wait_for(is_announced).await.unwrap();
         assert_eq!(notified_titles(&kit, &ann).await, [title]);
     }
+    kit.fake.finish_jobs().await;
     assert_eq!(requests.borrow().commits_of("announcement-alert"), 1);
 
     let late = kit.member("late");

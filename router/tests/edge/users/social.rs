@@ -70,6 +70,7 @@ async fn a_follow_counts_once_and_ends_with_the_account() {
 #[tokio::test]
 async fn a_follower_is_notified_when_a_show_goes_live() {
     let kit = TestEdge::new().await;
+    kit.fake.run_jobs();
     let (ann, eve) = (kit.member("ann"), kit.guest("seller").await);
     send(&kit, Method::PUT, &format!("/me/following/{}", eve.id), &ann, json!({})).await;
     let mut ws = kit.authed_socket(&ann).await;

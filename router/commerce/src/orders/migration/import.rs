@@ -14,11 +14,11 @@ use crate::{
         close::{self, Close},
         model::{self, Line, SaleTerms},
         records::{LineRef, Offer, Sale},
-        sellers::SellerStatus,
         store,
     },
     ports::Consistency,
     registry::Registry,
+    seller_status::SellerStatus,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
@@ -38,8 +38,12 @@ pub(in crate::orders) async fn import(cx: &Context, own: Close) -> Result<()> {
     let seller = own.lot.seller.clone();
     let show = crate::shows::show_of(cx, &own.lot.auction).await?;
     let closes = match show {
-        Some((_, lots)) => {
-            let reads: Vec<_> = lots.into_iter().map(|lot| read_unannounced(cx, lot)).collect();
+        Some(show) => {
+            let reads: Vec<_> = show
+                .lots
+                .into_iter()
+                .map(|lot| read_unannounced(cx, lot.auction))
+                .collect();
             let closes: Vec<Option<Close>> = stream::iter(reads).buffered(MAX_CONCURRENT_READS).try_collect().await?;
             let closes = closes.into_iter().flatten();
             closes.filter(|close| close.lot.seller == seller).collect()

@@ -1,9 +1,10 @@
-//! The checkers of guarantees G13 to G17. They read stored records as data, and call none of the model's code.
+//! The checkers of guarantees G13 to G18. They read stored records as data, and call none of the model's code.
 
 mod actions;
 mod erasure;
 mod ledger;
 mod sales;
+mod shows;
 mod webhooks;
 
 use crate::world::{State, World};
@@ -18,16 +19,18 @@ pub(crate) enum Checker {
     Ledger,
     Webhooks,
     Erasure,
+    Shows,
 }
 
 type Check = fn(&State, &[Order], &mut Vec<String>);
 
-pub(crate) const CHECKERS: [(Checker, Check); 5] = [
+pub(crate) const CHECKERS: [(Checker, Check); 6] = [
     (Checker::Sales, sales::check),
     (Checker::Actions, actions::check),
     (Checker::Ledger, ledger::check),
     (Checker::Webhooks, webhooks::check),
     (Checker::Erasure, erasure::check),
+    (Checker::Shows, shows::check),
 ];
 
 /// The violations in a cluster that has been idle for longer than any deadline.

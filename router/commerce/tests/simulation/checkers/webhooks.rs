@@ -3,6 +3,7 @@
 use super::decode;
 use crate::{services::ENDPOINTS, world::State};
 use commerce::orders::model::{Event, EventKind, Order};
+use marketplace::{outbox::due_and_body, record::Record};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,9 +57,11 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
             }
         }
     }
-    // Only the timer of the retention period outlasts a run.
-    let stuck = state
-        .of_kind("job")
-        .filter(|job| !job.name.contains("expire_personal_data"));
+    // Only the timers of the retention period and of open shows outlast a run.
+    let is_timer = |job: &Record| {
+        let has_succeeded = due_and_body(&job.value).1.starts_with(br#"{"failures":0"#);
+        job.name.contains("expire_personal_data") || (job.name.contains("show.step") && has_succeeded)
+    };
+    let stuck = state.of_kind("job").filter(|job| !is_timer(job));
     found.extend(stuck.map(|job| format!("the job {} of {} never finished", job.name, job.partition)));
 }

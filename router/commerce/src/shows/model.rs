@@ -8,10 +8,13 @@
 //! therefore only concern a lot whose turn has come. Every transition is idempotent, because a compare-and-swap whose
 //! response is lost runs again on its own result.
 
-use crate::http::problem::{EdgeCode, Problem};
+use crate::{
+    error::{Error, Result, ShowRefusal},
+    ids::ShowId,
+    records::MAX_LARGE_VALUE_BYTES,
+};
 use api::{LotStatus, ShowPhase, StreamLocation};
-use auction::{AuctionId, AuctionView, Definition, Id, Outcome, Phase, Reason};
-use commerce::records::MAX_LARGE_VALUE_BYTES;
+use auction::{AuctionId, AuctionView, Definition, Id, Outcome, Phase};
 use marketplace::{outbox::OUTBOX_VERSION, record::MAX_VALUE_BYTES};
 use serde::{Deserialize, Serialize};
 
@@ -20,9 +23,17 @@ const SPARE_BYTES: usize = 4 * 1024;
 /// Space reserved for each lot's result, so that a full show can still run to its end.
 const RESULT_BYTES: usize = 200;
 
+const HOUR_MS: u64 = 3_600_000;
+/// A show leaves the home page when its start is this late, or when it has had no video or lot for this long.
+const UNLIST_AFTER_MS: u64 = HOUR_MS;
+/// A live show ends after this long without video or a lot.
+const LIVE_IDLE_MS: u64 = 12 * HOUR_MS;
+/// A show that never went live ends this long after its creation or its announced start.
+const UPCOMING_IDLE_MS: u64 = 90 * 24 * HOUR_MS;
+
 /// The size that a seller's changes may give a show.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ShowLimits {
+pub struct ShowLimits {
     /// Closed lots are included.
     lots: usize,
     record_bytes: usize,
@@ -39,57 +50,57 @@ impl ShowLimits {
     }
 }
 
-/// Serializes an [`Id`] as a string.
-pub(super) mod id_text {
-    use auction::Id;
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    pub(crate) fn serialize<S: Serializer>(id: &Id, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(id.as_str())
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Id, D::Error> {
-        Id::parse(&String::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid id"))
-    }
-}
-
 /// The fields of a show that its seller edits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ShowDetails {
-    pub(crate) title: String,
-    pub(crate) description: String,
-    pub(crate) start_at_ms: Option<u64>,
+pub struct ShowDetails {
+    /// One line.
+    pub title: String,
+    /// Plain text.
+    pub description: String,
+    /// The announced start. Nothing starts automatically.
+    pub start_at_ms: Option<u64>,
 }
 
+/// A seller's queue of lots, with their results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Show {
-    #[serde(with = "id_text")]
-    pub(crate) id: Id,
-    #[serde(with = "id_text")]
-    pub(crate) seller: Id,
+pub struct Show {
+    /// The id, which is also that of its stage.
+    pub id: ShowId,
+    /// The seller of every lot.
+    pub seller: Id,
     /// Counts the writes.
-    pub(crate) revision: u64,
-    pub(crate) details: ShowDetails,
-    pub(crate) created_at_ms: u64,
-    pub(crate) live_at_ms: Option<u64>,
-    pub(crate) ended_at_ms: Option<u64>,
+    pub revision: u64,
+    /// What the seller edits.
+    pub details: ShowDetails,
+    /// When it was created.
+    pub created_at_ms: u64,
+    /// When its first stream or lot started.
+    pub live_at_ms: Option<u64>,
+    /// When it ended.
+    pub ended_at_ms: Option<u64>,
     /// When a lot last closed or the stream last changed.
-    pub(crate) active_at_ms: u64,
-    /// The seller's followers have been notified.
-    pub(crate) is_announced: bool,
-    pub(crate) stream: Option<StreamLocation>,
+    pub active_at_ms: u64,
+    /// The seller's announcement has been stored.
+    pub is_announced: bool,
+    /// A copy of the stage's stream.
+    pub stream: Option<StreamLocation>,
     /// Started lots, followed by waiting ones.
-    pub(crate) lots: Vec<Lot>,
+    pub lots: Vec<Lot>,
 }
 
 /// The public part of a lot's definition. The show keeps a copy, so that reading it needs no other shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LotSummary {
-    pub(crate) title: String,
-    pub(crate) currency: String,
-    pub(crate) start_price: u64,
-    pub(crate) duration_ms: u64,
-    pub(crate) buy_now: Option<u64>,
+pub struct LotSummary {
+    /// The item.
+    pub title: String,
+    /// The ISO 4217 code.
+    pub currency: String,
+    /// In minor units.
+    pub start_price: u64,
+    /// The initial countdown.
+    pub duration_ms: u64,
+    /// The price that ends the auction at once.
+    pub buy_now: Option<u64>,
 }
 
 impl From<&Definition> for LotSummary {
@@ -104,32 +115,39 @@ impl From<&Definition> for LotSummary {
     }
 }
 
+/// An auction in a show.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Lot {
-    #[serde(with = "id_text")]
-    pub(crate) auction: AuctionId,
-    pub(crate) summary: LotSummary,
-    pub(crate) status: LotStatus,
+pub struct Lot {
+    /// The auction.
+    pub auction: AuctionId,
+    /// A copy of its terms.
+    pub summary: LotSummary,
+    /// How far it has come. It can lag behind the auction.
+    pub status: LotStatus,
     /// A hash of the idempotency key of the request that started it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) started_by: Option<u64>,
+    pub started_by: Option<u64>,
     /// The auction's `seq` at which the loss of the stream paused it, until it resumes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) paused_at_seq: Option<u64>,
+    pub paused_at_seq: Option<u64>,
+    /// How its auction closed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) outcome: Option<String>,
+    pub outcome: Option<String>,
     /// The winner and the price.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) sale: Option<(String, u64)>,
+    pub sale: Option<(String, u64)>,
+    /// The auction that offers the item again.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) relisted_as: Option<String>,
+    pub relisted_as: Option<String>,
     /// For a relisted lot, the auction that has the item's media.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) media_of: Option<String>,
+    pub media_of: Option<String>,
 }
 
 impl Lot {
-    pub(crate) fn queued(auction: AuctionId, definition: &Definition) -> Lot {
+    /// A lot that waits for its turn.
+    #[must_use]
+    pub fn queued(auction: AuctionId, definition: &Definition) -> Lot {
         Lot {
             auction,
             summary: definition.into(),
@@ -143,7 +161,9 @@ impl Lot {
         }
     }
 
-    pub(crate) fn is_waiting(&self) -> bool {
+    /// Whether it is queued or skipped.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
         matches!(self.status, LotStatus::Queued | LotStatus::Skipped)
     }
 
@@ -152,9 +172,20 @@ impl Lot {
     }
 }
 
+/// A show's entry in the list for the home page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listing {
+    /// Whether it has gone live.
+    pub is_live: bool,
+    /// Whether its stream is up.
+    pub has_video: bool,
+    /// When it went live, or is due to.
+    pub at_ms: u64,
+}
+
 /// The precondition of a request for the next lot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum After {
+pub enum After {
     /// There is none.
     #[default]
     Any,
@@ -164,16 +195,18 @@ pub(crate) enum After {
     Lot(AuctionId),
 }
 
-fn no_such_lot() -> Problem {
-    Problem::reason(Reason::NotFound).with_detail("the show has no such lot")
+fn no_such_lot() -> Error {
+    Error::NotFound("the show has no such lot".into())
 }
 
-fn already_started() -> Problem {
-    Problem::reason(Reason::WrongPhase).with_detail("the lot has already started")
+fn already_started() -> Error {
+    Error::WrongState("the lot has already started".into())
 }
 
 impl Show {
-    pub(crate) fn new(id: Id, seller: Id, details: ShowDetails, now_ms: u64) -> Show {
+    /// A show without lots.
+    #[must_use]
+    pub fn new(id: ShowId, seller: Id, details: ShowDetails, now_ms: u64) -> Show {
         Show {
             id,
             seller,
@@ -189,7 +222,9 @@ impl Show {
         }
     }
 
-    pub(crate) fn phase(&self) -> ShowPhase {
+    /// Upcoming, live or ended.
+    #[must_use]
+    pub fn phase(&self) -> ShowPhase {
         match (self.live_at_ms, self.ended_at_ms) {
             (_, Some(_)) => ShowPhase::Ended,
             (Some(_), None) => ShowPhase::Live,
@@ -197,38 +232,76 @@ impl Show {
         }
     }
 
-    pub(crate) fn lot(&self, auction: &AuctionId) -> Option<&Lot> {
+    /// Finds a lot by its auction.
+    #[must_use]
+    pub fn lot(&self, auction: &AuctionId) -> Option<&Lot> {
         self.lots.iter().find(|lot| lot.auction == *auction)
     }
 
-    pub(crate) fn lot_mut(&mut self, auction: &AuctionId) -> Result<&mut Lot, Problem> {
+    /// Finds a lot that must exist.
+    pub fn lot_mut(&mut self, auction: &AuctionId) -> Result<&mut Lot> {
         let lot = self.lots.iter_mut().find(|lot| lot.auction == *auction);
         lot.ok_or_else(no_such_lot)
     }
 
-    pub(crate) fn first_with(&self, status: LotStatus) -> Option<&Lot> {
+    /// The first lot with this status.
+    #[must_use]
+    pub fn first_with(&self, status: LotStatus) -> Option<&Lot> {
         self.lots.iter().find(|lot| lot.status == status)
     }
 
     /// The lot that is starting or live.
-    pub(crate) fn running(&self) -> Option<&Lot> {
+    #[must_use]
+    pub fn running(&self) -> Option<&Lot> {
         self.lots.iter().find(|lot| lot.is_running())
     }
 
     /// The lots that have started, oldest first.
-    pub(crate) fn started(&self) -> &[Lot] {
+    #[must_use]
+    pub fn started(&self) -> &[Lot] {
         &self.lots[..self.lots.partition_point(|lot| !lot.is_waiting())]
     }
 
-    fn check_not_ended(&self) -> Result<(), Problem> {
+    /// Since when the show has had neither video nor a lot, or has been overdue. The time can be in the future.
+    fn idle_since_ms(&self) -> Option<u64> {
+        let due_ms = self.details.start_at_ms.filter(|_| self.live_at_ms.is_none());
+        (self.stream.is_none() && self.running().is_none()).then(|| self.active_at_ms.max(due_ms.unwrap_or(0)))
+    }
+
+    /// When the show ends by itself, unless something happens first.
+    pub(super) fn abandoned_at_ms(&self) -> Option<u64> {
+        let limit_ms = self.live_at_ms.map_or(UPCOMING_IDLE_MS, |_| LIVE_IDLE_MS);
+        Some(self.idle_since_ms()?.saturating_add(limit_ms))
+    }
+
+    pub(super) fn is_abandoned(&self, now_ms: u64) -> bool {
+        self.abandoned_at_ms().is_some_and(|at_ms| at_ms <= now_ms)
+    }
+
+    /// When the show leaves the home page, unless something happens first.
+    pub(super) fn unlisted_at_ms(&self) -> Option<u64> {
+        Some(self.idle_since_ms()?.saturating_add(UNLIST_AFTER_MS))
+    }
+
+    /// The entry that the home page should have for the show.
+    pub(super) fn listing(&self, now_ms: u64) -> Option<Listing> {
+        let listing = Listing {
+            is_live: self.live_at_ms.is_some(),
+            has_video: self.stream.is_some(),
+            at_ms: self.live_at_ms.or(self.details.start_at_ms)?,
+        };
+        (self.ended_at_ms.is_none() && self.unlisted_at_ms().is_none_or(|at_ms| now_ms < at_ms)).then_some(listing)
+    }
+
+    fn check_not_ended(&self) -> Result<()> {
         match self.ended_at_ms {
-            Some(_) => Err(Problem::edge(EdgeCode::ShowEnded)),
+            Some(_) => Err(ShowRefusal::Ended.into()),
             None => Ok(()),
         }
     }
 
-    fn check_size(&self, limits: ShowLimits) -> Result<(), Problem> {
-        let full = |detail: String| Err(Problem::edge(EdgeCode::ShowFull).with_detail(detail));
+    fn check_size(&self, limits: ShowLimits) -> Result<()> {
+        let full = |detail: String| Err(ShowRefusal::Full(detail).into());
         if self.lots.len() > limits.lots {
             return full(format!("a show has at most {} lots", limits.lots));
         }
@@ -240,18 +313,15 @@ impl Show {
         Ok(())
     }
 
-    pub(crate) fn edit(&mut self, details: ShowDetails, limits: ShowLimits) -> Result<(), Problem> {
+    /// Replaces the details.
+    pub fn edit(&mut self, details: ShowDetails, limits: ShowLimits) -> Result<()> {
         self.check_not_ended()?;
         self.details = details;
         self.check_size(limits)
     }
 
-    pub(crate) fn edit_lot(
-        &mut self,
-        auction: &AuctionId,
-        summary: LotSummary,
-        limits: ShowLimits,
-    ) -> Result<(), Problem> {
+    /// Replaces the summary of a lot, if the show has it.
+    pub fn edit_lot(&mut self, auction: &AuctionId, summary: LotSummary, limits: ShowLimits) -> Result<()> {
         if let Ok(lot) = self.lot_mut(auction) {
             lot.summary = summary;
         }
@@ -259,14 +329,15 @@ impl Show {
     }
 
     /// Inserts a new lot at `position` in the queue, or at its end.
-    pub(crate) fn add(&mut self, lot: Lot, position: Option<usize>, limits: ShowLimits) -> Result<(), Problem> {
+    pub fn add(&mut self, lot: Lot, position: Option<usize>, limits: ShowLimits) -> Result<()> {
         self.check_not_ended()?;
         let index = self.started().len().saturating_add(position.unwrap_or(usize::MAX));
         self.lots.insert(index.min(self.lots.len()), lot);
         self.check_size(limits)
     }
 
-    pub(crate) fn remove(&mut self, auction: &AuctionId) -> Result<(), Problem> {
+    /// Removes a waiting lot, if the show has it.
+    pub fn remove(&mut self, auction: &AuctionId) -> Result<()> {
         if self.lot(auction).is_some_and(|lot| !lot.is_waiting()) {
             return Err(already_started());
         }
@@ -275,10 +346,10 @@ impl Show {
     }
 
     /// Moves these waiting lots to the front of the queue. The others keep their order.
-    pub(crate) fn reorder(&mut self, order: &[AuctionId]) -> Result<(), Problem> {
+    pub fn reorder(&mut self, order: &[AuctionId]) -> Result<()> {
         self.check_not_ended()?;
         if let Some(unknown) = order.iter().find(|auction| self.lot(auction).is_none()) {
-            return Err(Problem::reason(Reason::Stale).with_detail(format!("order: {unknown} is not in this show")));
+            return Err(Error::Stale(format!("order: {unknown} is not in this show")));
         }
         let rank = |lot: &Lot| order.iter().position(|id| *id == lot.auction).unwrap_or(usize::MAX);
         let started = self.started().len();
@@ -287,7 +358,7 @@ impl Show {
     }
 
     /// Sets a waiting lot's status to `Skipped` or `Queued`.
-    pub(crate) fn set_waiting(&mut self, auction: &AuctionId, status: LotStatus) -> Result<(), Problem> {
+    pub fn set_waiting(&mut self, auction: &AuctionId, status: LotStatus) -> Result<()> {
         self.check_not_ended()?;
         let lot = self.lot_mut(auction)?;
         if !lot.is_waiting() {
@@ -298,7 +369,7 @@ impl Show {
     }
 
     /// Records the intent to start the first queued lot. A request that has already taken effect changes nothing.
-    pub(crate) fn next(&mut self, after: &After, key: u64, now_ms: u64) -> Result<(), Problem> {
+    pub(super) fn next(&mut self, after: &After, key: u64, now_ms: u64) -> Result<()> {
         let started = self.started();
         if started.iter().any(|lot| lot.started_by == Some(key)) {
             return Ok(());
@@ -307,8 +378,7 @@ impl Show {
             After::Any => started.len(),
             After::Nothing => 0,
             After::Lot(auction) => {
-                let unknown =
-                    || Problem::reason(Reason::Stale).with_detail("after: this show has not started that lot");
+                let unknown = || Error::Stale("after: this show has not started that lot".into());
                 1 + started
                     .iter()
                     .position(|lot| lot.auction == *auction)
@@ -324,13 +394,11 @@ impl Show {
             // Without a precondition, this cannot be told from a repeat of the request that started the running lot.
             return match after {
                 After::Any => Ok(()),
-                After::Nothing | After::Lot(_) => Err(Problem::edge(EdgeCode::LotRunning)),
+                After::Nothing | After::Lot(_) => Err(ShowRefusal::LotRunning.into()),
             };
         }
         let queued = self.lots.iter().position(|lot| lot.status == LotStatus::Queued);
-        let mut lot = self
-            .lots
-            .remove(queued.ok_or_else(|| Problem::edge(EdgeCode::QueueEmpty))?);
+        let mut lot = self.lots.remove(queued.ok_or(ShowRefusal::QueueEmpty)?);
         (lot.status, lot.started_by) = (LotStatus::Starting, Some(key));
         self.lots.insert(turn, lot);
         self.live_at_ms.get_or_insert(now_ms);
@@ -338,7 +406,7 @@ impl Show {
     }
 
     /// Advances the running lot to the phase of its auction. `None` means that the auction no longer exists.
-    pub(crate) fn observe(&mut self, auction: &AuctionId, view: Option<&AuctionView>, now_ms: u64) {
+    pub fn observe(&mut self, auction: &AuctionId, view: Option<&AuctionView>, now_ms: u64) {
         let Some(lot) = self.lot_mut(auction).ok().filter(|lot| lot.is_running()) else {
             return;
         };
@@ -361,7 +429,7 @@ impl Show {
     }
 
     /// Records the seller's stream. The first one makes the show live.
-    pub(crate) fn set_stream(&mut self, stream: Option<StreamLocation>, now_ms: u64) {
+    pub(super) fn set_stream(&mut self, stream: Option<StreamLocation>, now_ms: u64) {
         if self.ended_at_ms.is_some() || self.stream == stream {
             return;
         }
@@ -370,7 +438,7 @@ impl Show {
     }
 
     /// Ends the show and releases its waiting lots. A running lot remains, to be cancelled.
-    pub(crate) fn end(&mut self, now_ms: u64) {
+    pub(super) fn end(&mut self, now_ms: u64) {
         self.ended_at_ms.get_or_insert(now_ms);
         self.stream = None;
         self.lots.retain(|lot| !lot.is_waiting());
@@ -400,7 +468,12 @@ mod tests {
     }
 
     fn show(lots: &[&str]) -> Show {
-        let mut show = Show::new(id("s"), id("sue"), ShowDetails::default(), 1);
+        let mut show = Show::new(
+            ShowId::from_name("0123456789").unwrap(),
+            id("sue"),
+            ShowDetails::default(),
+            1,
+        );
         for auction in lots {
             show.add(lot(auction, "Teapot"), None, ShowLimits::at_version(5))
                 .unwrap();
@@ -417,8 +490,11 @@ mod tests {
         let mut show = show(&["a", "b", "c"]);
         show.next(&After::Nothing, 1, 2).unwrap();
         show.next(&After::Any, 2, 2).unwrap();
-        assert_eq!(show.next(&After::Lot(id("a")), 3, 2).unwrap_err().code, "lot_running");
-        assert_eq!(show.next(&After::Lot(id("b")), 3, 2).unwrap_err().code, "stale");
+        assert_eq!(
+            show.next(&After::Lot(id("a")), 3, 2).unwrap_err(),
+            ShowRefusal::LotRunning.into()
+        );
+        assert!(matches!(show.next(&After::Lot(id("b")), 3, 2), Err(Error::Stale(_))));
         show.observe(&id("a"), None, 3);
         show.next(&After::Any, 1, 4).unwrap();
         show.next(&After::Nothing, 4, 4).unwrap();
@@ -459,8 +535,8 @@ mod tests {
                 let mut larger = full.clone();
                 match larger.add(nth(n), None, limits) {
                     Ok(()) => full = larger,
-                    Err(problem) => {
-                        assert_eq!(problem.code, "show_full");
+                    Err(error) => {
+                        assert!(matches!(error, Error::Show(ShowRefusal::Full(_))), "{error}");
                         break;
                     }
                 }
@@ -472,6 +548,33 @@ mod tests {
             }
             assert!(serde_json::to_vec(&full).unwrap().len() < record_kib * 1024);
         }
+    }
+
+    #[test]
+    fn an_idle_show_is_unlisted_and_later_ends() {
+        let state = |show: &Show, hour: u64| {
+            (
+                show.listing(hour * HOUR_MS).is_some(),
+                show.is_abandoned(hour * HOUR_MS),
+            )
+        };
+        let mut show = show(&[]);
+        assert_eq!(state(&show, 0), (false, false));
+        show.details.start_at_ms = Some(5_000 * HOUR_MS);
+        assert_eq!(state(&show, 4_000), (true, false));
+        assert_eq!(state(&show, 5_002), (false, false));
+        assert_eq!(state(&show, 8_000), (false, true));
+        let stream = StreamLocation {
+            node: 1,
+            id: "cam".into(),
+        };
+        show.set_stream(Some(stream), HOUR_MS);
+        assert_eq!(state(&show, 100), (true, false));
+        show.set_stream(None, 100 * HOUR_MS);
+        assert_eq!(
+            [100, 102, 113].map(|hour| state(&show, hour)),
+            [(true, false), (false, false), (false, true)]
+        );
     }
 
     #[test]

@@ -1,0 +1,154 @@
+//! The rule that an auction is a lot of at most one show, and that only that show starts it.
+//!
+//! A lot and its show are on different shards. An auction is a lot if its claim names a show and that show lists it.
+//! Adding a lot reads the show, writes the claim, and then writes the show at the version that it read. Another show
+//! may take over a claim whose show does not list the lot, after raising that show's version to fence off an addition
+//! in flight. Removing a lot is therefore one write, and a failure at any step leaves nothing to clean up.
+//!
+//! A request that starts or schedules a draft directly takes the same claim, and no show can take it over until that
+//! command can no longer be in flight. Claims are never deleted, so a conditional write notices every claim that came
+//! between. The draft can therefore be read together with its claim.
+
+use super::{
+    model::Show,
+    store::{ONLY, find, get, replace},
+};
+use crate::{
+    context::Context,
+    error::{Error, Result, ShowRefusal},
+    ids::ShowId,
+    ports::Consistency,
+    records::{Erasure, Export, RecordKind, Retention, Stored, contention},
+    registry::Registry,
+};
+use auction::{AuctionId, AuctionView, Id, Phase, Reason};
+use serde::{Deserialize, Serialize};
+
+/// Conflicts after which adding a lot gives up. Each means that another change of the show succeeded.
+const MAX_ATTEMPTS: usize = 200;
+/// How long a direct start keeps its claim. It must exceed the time that a command can be in flight, plus clock skew
+/// between nodes.
+const START_CLAIM_MS: u64 = 300_000;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<LotClaim>();
+}
+
+#[derive(Serialize, Deserialize)]
+struct LotClaim {
+    /// For a direct start, the auction's own id.
+    show: Id,
+    /// Release 0.2.0 requires this field.
+    nonce: u32,
+    /// A direct start may take effect until this Unix time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    starting_until_ms: Option<u64>,
+}
+
+impl RecordKind for LotClaim {
+    const KIND: &'static str = "lot_claim";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("public, and served with the show");
+    const ERASURE: Erasure = Erasure::Keep("part of a public auction");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// An auction and its claim, as they were read.
+pub struct ClaimedDraft {
+    /// The auction, which may no longer be a draft.
+    pub view: AuctionView,
+    claim: Option<Stored<LotClaim>>,
+    /// Taken before the reads, so that a start whose claim had expired by then is visible in `view`.
+    read_at_ms: u64,
+}
+
+/// Reads an auction that is about to be added to a show, or started directly.
+pub async fn read_draft(cx: &Context, auction: &AuctionId) -> Result<ClaimedDraft> {
+    let (read_at_ms, view) = (
+        cx.now_ms(),
+        cx.ports.cluster.auction(auction, Consistency::Linearizable),
+    );
+    let (view, claim) = tokio::try_join!(view, cx.records.get(auction, ONLY))?;
+    let view = view.ok_or_else(|| Error::rejected(Reason::NotFound))?;
+    Ok(ClaimedDraft {
+        view,
+        claim,
+        read_at_ms,
+    })
+}
+
+/// Claims a draft for a show, and applies `add`, which must insert it. Does nothing if the show already has the lot.
+/// The first attempt uses the caller's reads.
+pub async fn add_lot(
+    cx: &Context,
+    mut stored: Stored<Show>,
+    mut draft: ClaimedDraft,
+    add: impl Fn(&mut Show) -> Result<()> + Send + Sync,
+) -> Result<Show> {
+    let (id, lot) = (stored.value.id.clone(), draft.view.id.clone());
+    for _ in 0..MAX_ATTEMPTS {
+        if stored.value.lot(&lot).is_some() {
+            return Ok(stored.value);
+        }
+        if draft.view.phase != Phase::Draft {
+            return Err(Error::WrongState("auction: must be a draft".into()));
+        }
+        add(&mut stored.value)?;
+        let held_until_ms = draft.claim.as_ref().and_then(|claim| claim.value.starting_until_ms);
+        if held_until_ms.is_some_and(|until_ms| draft.read_at_ms < until_ms) {
+            let why = "auction: it is being started; if that fails, it can be added after five minutes";
+            return Err(Error::WrongState(why.into()));
+        }
+        if claim(cx, &draft, id.as_id(), None).await? && replace(cx, &mut stored).await? {
+            return Ok(stored.value);
+        }
+        (stored, draft) = tokio::try_join!(get(cx, &id), read_draft(cx, &lot))?;
+    }
+    Err(Error::Stale("the show kept changing while the lot was added".into()))
+}
+
+/// Keeps a draft out of every show while a command that starts it is in flight. Fails if it is a lot.
+pub async fn claim_for_start(cx: &Context, mut draft: ClaimedDraft) -> Result<()> {
+    let auction = draft.view.id.clone();
+    for _ in 0..MAX_ATTEMPTS {
+        if claim(cx, &draft, &auction, Some(cx.now_ms() + START_CLAIM_MS)).await? {
+            return Ok(());
+        }
+        draft = read_draft(cx, &auction).await?;
+    }
+    Err(contention())
+}
+
+/// Returns `false` after a conflict.
+async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms: Option<u64>) -> Result<bool> {
+    let (lot, old) = (&draft.view.id, draft.claim.as_ref());
+    let previous_owner = old.map(|old| &old.value.show).filter(|show| *show != owner);
+    if let Some(other) = previous_owner.and_then(ShowId::parse)
+        && let Some(mut other) = find(cx, &other).await?
+    {
+        if other.value.lot(lot).is_some() {
+            return Err(ShowRefusal::InShow(other.value.id).into());
+        }
+        if !replace(cx, &mut other).await? {
+            return Ok(false);
+        }
+    }
+    let claim = LotClaim {
+        show: owner.clone(),
+        nonce: cx.ports.cluster.random_up_to(u32::MAX.into()) as u32,
+        starting_until_ms,
+    };
+    cx.records
+        .put_if(lot, ONLY, &claim, old.map_or(0, |old| old.version))
+        .await
+}
+
+/// The show of which an auction is a lot.
+pub async fn show_of(cx: &Context, auction: &AuctionId) -> Result<Option<Show>> {
+    let claim = cx.records.get::<LotClaim>(auction, ONLY).await?;
+    let Some(id) = claim.and_then(|claim| ShowId::parse(&claim.value.show)) else {
+        return Ok(None);
+    };
+    let show = find(cx, &id).await?.map(|stored| stored.value);
+    Ok(show.filter(|show| show.lot(auction).is_some()))
+}

@@ -1,0 +1,43 @@
+//! Shows: one stream, chat and audience for a queue of lots, each of which is an ordinary auction.
+//!
+//! A show is a record and a *stage*: a draft auction with the show's id that never starts, and that carries the stream,
+//! the chat and the bans.
+//!
+//! | Partition | Record | Purpose |
+//! |---|---|---|
+//! | show id | `Show` | details, queue and results |
+//! | show id | `ActiveShow` | exists until the show has ended and its stage is closed |
+//! | lot id | `LotClaim` | names the only show that may list the lot, or marks a direct start |
+//! | seller id | `SellerShow` | the seller's shows |
+//! | seller id | `OpenShows` | the shows that count against the seller's quota |
+//! | `shows` | `Listing` | the shows on the home page |
+//!
+//! A request changes the record by compare-and-swap. The shard schedules the show's jobs in the same apply step
+//! (`marketplace::outbox`), so whatever the request leaves undone is completed.
+
+mod claims;
+mod jobs;
+mod listings;
+mod model;
+mod polling;
+mod quota;
+mod steps;
+mod store;
+
+pub use claims::{ClaimedDraft, add_lot, claim_for_start, read_draft, show_of};
+pub use listings::listings;
+pub use model::{After, Listing, Lot, LotSummary, Show, ShowDetails, ShowLimits};
+pub(crate) use polling::poll_until_upgrade;
+pub(crate) use steps::observe_lot;
+pub use steps::{create, end, end_all, read_lot, start_next};
+pub use store::{get, limits, no_such_show, of_seller, update};
+
+use crate::registry::Registry;
+
+pub(crate) fn register(registry: &mut Registry) {
+    store::register(registry);
+    claims::register(registry);
+    quota::register(registry);
+    listings::register(registry);
+    jobs::register(registry);
+}
