@@ -15,6 +15,7 @@
 //! ```
 
 pub mod accounts;
+pub mod address;
 pub mod announcements;
 pub mod context;
 pub mod error;
@@ -25,6 +26,7 @@ mod lifecycle;
 pub mod metrics;
 pub mod options;
 pub mod orders;
+pub mod payout_accounts;
 pub mod ports;
 pub mod records;
 pub mod registry;
@@ -33,6 +35,7 @@ mod service;
 pub mod shows;
 #[cfg(test)]
 mod testing;
+pub mod wallet;
 pub mod webhooks;
 
 pub use context::{Context, Operation, Transaction};

@@ -8,11 +8,11 @@ use crate::{
     jobs::JobRunner,
     lifecycle,
     options::Options,
-    orders,
+    orders, payout_accounts,
     ports::Ports,
     records::Erasure,
     registry::Registry,
-    seller_status, shows, webhooks,
+    seller_status, shows, wallet, webhooks,
 };
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -23,6 +23,8 @@ fn registry() -> Registry {
     registry.kind::<PartitionHead>();
     lifecycle::register(&mut registry);
     seller_status::register(&mut registry);
+    wallet::register(&mut registry);
+    payout_accounts::register(&mut registry);
     follows::register(&mut registry);
     announcements::register(&mut registry);
     shows::register(&mut registry);

@@ -197,8 +197,11 @@ async fn next_provider_call(cx: &Context, order: &Order) -> std::result::Result<
     let request = TransferRequest {
         hold: &transfer.hold,
         key: &format!("{}.transfer-{details}", order.lines[transfer.line].key()),
+        line: &order.lines[transfer.line].key(),
         amount: transfer.amount,
+        currency: order.currency,
         commission: transfer.commission,
+        destination: "",
     };
     match transfer.kind {
         TransferKind::Payout => provider.pay_out(&request).await?,

@@ -1,9 +1,11 @@
 //! What commerce needs from its host. The router implements these traits, and so does the simulator.
 
+pub mod cards;
 mod cluster;
 mod messages;
 pub mod payments;
 
+pub use cards::CardProcessor;
 pub use cluster::{Cluster, Consistency};
 pub use messages::{DeliveryResult, Endpoint, Notification, Notifier, WebhookSender};
 pub use payments::Payments;

@@ -3,6 +3,7 @@
 //! Every call has an idempotency key that the order has committed beforehand, and is repeated until it succeeds. Card
 //! and account details stay on the provider's own pages. [`Direct`] and [`Fake`] are the built-in providers.
 
+use super::cards::CardProcessor;
 use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
 
@@ -28,12 +29,19 @@ pub struct AuthorizeRequest<'a> {
 pub struct TransferRequest<'a> {
     /// The provider's id of the hold.
     pub hold: &'a str,
-    /// The idempotency key. Repeating it must move nothing more.
+    /// The idempotency key. Repeating it must move nothing more, however much later.
     pub key: &'a str,
-    /// The amount in minor units.
+    /// Names the lot. A lot has at most one payout from each hold.
+    pub line: &'a str,
+    /// The amount in ISO 4217 minor units.
     pub amount: Money,
-    /// The part of a payout that the operator keeps.
+    /// The currency.
+    pub currency: Currency,
+    /// The part of a payout that the operator keeps, or of a reversal that the operator returns. The seller's account
+    /// gains or loses `amount - commission`, which may be 0.
     pub commission: Money,
+    /// The seller's payout account, if the provider is a card processor and the transfer is a payout.
+    pub destination: &'a str,
 }
 
 /// Why a provider call failed.
@@ -54,12 +62,20 @@ pub trait Payments: Send + Sync + 'static {
     fn is_direct(&self) -> bool {
         false
     }
+    /// The provider as a card processor. If it is one, it takes the payments, and `authorize` is not called.
+    fn cards(&self) -> Option<&dyn CardProcessor> {
+        None
+    }
     /// Authorizes the amount and returns the provider's id of the hold.
     async fn authorize(&self, request: &AuthorizeRequest<'_>) -> Result<String, PaymentError>;
     /// Pays the seller.
     async fn pay_out(&self, request: &TransferRequest<'_>) -> Result<(), PaymentError>;
-    /// Refunds the buyer. If the amount has been paid out, it is taken back from the seller.
+    /// Refunds the buyer.
     async fn refund(&self, request: &TransferRequest<'_>) -> Result<(), PaymentError>;
+    /// Takes back all or part of a lot's payout, because the buyer is refunded.
+    async fn reverse_payout(&self, _request: &TransferRequest<'_>) -> Result<(), PaymentError> {
+        Ok(())
+    }
     /// Pays out all of a hold that was made below cluster version 6. Idempotent.
     async fn capture(&self, hold: &str) -> Result<(), PaymentError>;
     /// Refunds all of a hold that was made below cluster version 6. Idempotent.

@@ -2,10 +2,10 @@
 //!
 //! Lines, parcels, payments and transfers refer to each other by index, and are never removed.
 
+pub use crate::address::Address;
 use crate::ids::ShowId;
 use auction::{AuctionId, Currency, Id, Money};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Lots in one order. A buyer's further wins start another.
 pub const MAX_LINES: usize = 100;
@@ -281,42 +281,6 @@ impl Line {
     #[must_use]
     pub fn key(&self) -> String {
         format!("{}.{}.{}", self.auction, self.offer, self.closing_hash)
-    }
-}
-
-/// A shipping address, which the caller has validated.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Address {
-    /// The recipient.
-    pub name: String,
-    /// The recipient's phone number.
-    pub phone: String,
-    /// ISO 3166-1 alpha-2 code.
-    pub country: String,
-    /// The postal code.
-    #[serde(skip_serializing_if = "is_default")]
-    pub postal_code: String,
-    /// The street and number.
-    pub line1: String,
-    /// The unit or building.
-    #[serde(skip_serializing_if = "is_default")]
-    pub line2: String,
-    /// The city.
-    #[serde(skip_serializing_if = "is_default")]
-    pub city: String,
-    /// The state or province.
-    #[serde(skip_serializing_if = "is_default")]
-    pub region: String,
-    /// Instructions for the carrier.
-    #[serde(skip_serializing_if = "is_default")]
-    pub note: String,
-}
-
-/// Hides the contents, so that an address cannot reach a log.
-impl fmt::Debug for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Address(..)")
     }
 }
 

@@ -1,0 +1,242 @@
+//! The port to a card processor such as Stripe: saved cards, charges, hosted pages and sellers' payout accounts.
+//!
+//! A charge takes two steps. [`CardProcessor::prepare_charge`] creates an object that moves no money, and the order
+//! commits its id. [`CardProcessor::collect`] then makes that object succeed at most once. No order is therefore charged
+//! twice, even if the processor has forgotten an idempotency key. Card numbers stay on the processor's pages.
+
+use super::payments::PaymentError;
+use async_trait::async_trait;
+use auction::{Currency, Id, Money};
+use serde::{Deserialize, Serialize};
+
+/// The result of a call to the processor.
+pub type ProviderResult<T> = Result<T, PaymentError>;
+
+/// A page on the processor's site.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostedPage {
+    /// The processor's id of the page.
+    pub id: String,
+    /// Where to send the user.
+    pub url: String,
+}
+
+/// A card that the processor keeps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedCard {
+    /// The processor's id of the payment method.
+    pub id: String,
+    /// The card network, such as `visa`.
+    pub brand: String,
+    /// The last four digits of its number.
+    pub last4: String,
+}
+
+/// The progress of a page that saves a card.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CardSetup {
+    /// The buyer can still finish it.
+    Open,
+    /// The buyer has saved this card.
+    Saved(SavedCard),
+    /// It ended without a card.
+    Expired,
+}
+
+/// Identifies a payment of an order. The processor stores it with the charge, so that events lead back to the order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaymentRef {
+    /// The seller, whose partition has the order.
+    pub seller: Id,
+    /// The order's id.
+    pub order: u64,
+    /// The payment's index in the order.
+    pub payment: usize,
+}
+
+/// How a charge is paid. Its JSON is a stored format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChargeSource {
+    /// With a saved card, while the buyer is absent.
+    SavedCard {
+        /// The processor's id of the buyer.
+        customer: String,
+        /// [`SavedCard::id`].
+        card: String,
+    },
+    /// On a hosted page, which can take another card and perform 3-D Secure.
+    PaymentPage,
+}
+
+/// A request to prepare a charge.
+#[derive(Clone, Debug)]
+pub struct ChargeRequest<'a> {
+    /// Names this attempt. It always comes with the same other fields.
+    pub key: &'a str,
+    /// The payment.
+    pub payment: PaymentRef,
+    /// The amount in ISO 4217 minor units, including shipping.
+    pub amount: Money,
+    /// The currency.
+    pub currency: Currency,
+    /// The order number, for the buyer's receipt.
+    pub order_number: &'a str,
+    /// How it is paid.
+    pub source: &'a ChargeSource,
+    /// The path on our site to which a payment page returns.
+    pub return_path: &'a str,
+}
+
+/// A charge that has moved no money yet. Its JSON is a stored format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PreparedCharge {
+    /// The processor's id.
+    pub id: String,
+    /// The payment page. `None` for a saved card.
+    pub url: Option<String>,
+}
+
+/// Why a charge failed. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DeclineReason {
+    /// The card was declined, or can no longer be used.
+    Declined,
+    /// The bank requires 3-D Secure, which needs the buyer.
+    AuthenticationRequired,
+    /// The payment page was closed unpaid.
+    Abandoned,
+}
+
+/// The state of a prepared charge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChargeOutcome {
+    /// The processor holds the money under this id, which payouts and refunds name as their `hold`.
+    Paid(String),
+    /// It has failed, and **can never succeed**.
+    Failed(DeclineReason),
+    /// The page is still open, or the processor is still working on it.
+    Pending,
+}
+
+/// The state of a chargeback: a dispute that the buyer has opened with their bank. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Chargeback {
+    /// The bank has not decided.
+    Open,
+    /// The charge stands.
+    Won,
+    /// The bank has returned the money to the buyer.
+    Lost,
+}
+
+/// What a webhook of the processor is about. Events can be late, repeated or reordered, so each is only a prompt to
+/// read the current state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ProcessorEvent {
+    /// A charge, its payment page or its chargeback has changed.
+    Payment(PaymentRef),
+    /// This user has finished a page that saves a card.
+    CardSetup(Id),
+    /// This seller's payout account has changed.
+    PayoutAccount(Id),
+    /// It concerns nothing on this site.
+    Ignored,
+}
+
+/// Why a webhook was not accepted.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EventError {
+    /// Its signature, its timestamp or its body is invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// The processor could not be reached to interpret it.
+    #[error(transparent)]
+    Provider(#[from] PaymentError),
+}
+
+/// A successful charge of this site, as the processor has recorded it. Amounts are in ISO 4217 minor units.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChargeRecord {
+    /// The id in [`ChargeOutcome::Paid`].
+    pub hold: String,
+    /// The payment that it was made for.
+    pub payment: PaymentRef,
+    /// The currency.
+    pub currency: Currency,
+    /// The amount charged.
+    pub amount: Money,
+    /// The sum of its refunds that have not failed.
+    pub refunded: Money,
+    /// The sum of its transfers to the seller, less their reversals.
+    pub paid_out: Money,
+    /// Its chargeback.
+    pub chargeback: Option<Chargeback>,
+}
+
+/// A page of [`CardProcessor::charges`].
+#[derive(Clone, Debug, Default)]
+pub struct ChargePage {
+    /// The charges, newest first.
+    pub charges: Vec<ChargeRecord>,
+    /// The cursor of the next page. `None` on the last.
+    pub next: Option<String>,
+}
+
+/// A card processor. Every call may be repeated, and two nodes may make the same call at once.
+#[async_trait]
+pub trait CardProcessor: Send + Sync + 'static {
+    /// Whether no real money moves, which pages must say.
+    fn is_simulated(&self) -> bool;
+
+    /// Fails with the cause if the processor cannot charge this amount.
+    fn check_amount(&self, currency: Currency, amount: Money) -> Result<(), String>;
+
+    /// Creates the processor's record of a buyer, and returns its id. A repeat may create another.
+    async fn create_customer(&self, user: &Id) -> ProviderResult<String>;
+
+    /// Deletes that record with its cards. Succeeds if it does not exist.
+    async fn delete_customer(&self, customer: &str) -> ProviderResult<()>;
+
+    /// Creates a page that saves a card, and then returns to `return_path` on our site.
+    async fn start_card_setup(&self, user: &Id, customer: &str, return_path: &str) -> ProviderResult<HostedPage>;
+
+    /// Reads the progress of that page.
+    async fn card_setup(&self, page: &str) -> ProviderResult<CardSetup>;
+
+    /// Removes a saved card. Succeeds if it has been removed already.
+    async fn remove_card(&self, card: &str) -> ProviderResult<()>;
+
+    /// Creates a seller's payout account, and returns its id. A repeat may create another.
+    async fn create_payout_account(&self, seller: &Id, country: &str) -> ProviderResult<String>;
+
+    /// Returns the URL at which the seller completes that account. It returns to `return_path` on our site.
+    async fn onboarding_url(&self, account: &str, return_path: &str) -> ProviderResult<String>;
+
+    /// Whether the account can receive payouts.
+    async fn is_payout_account_ready(&self, account: &str) -> ProviderResult<bool>;
+
+    /// Creates a charge without moving money. A repeat may create another, which is never collected.
+    /// `PaymentError::Declined` means that the request can never succeed, as with a card that has been removed.
+    async fn prepare_charge(&self, request: &ChargeRequest<'_>) -> ProviderResult<PreparedCharge>;
+
+    /// Charges the saved card if that has not been tried, or reads the state of the payment page.
+    async fn collect(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome>;
+
+    /// Closes a payment page unless it has been paid, and returns its state afterwards.
+    async fn close_page(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome>;
+
+    /// Reads the chargeback of a successful charge.
+    async fn chargeback(&self, hold: &str) -> ProviderResult<Option<Chargeback>>;
+
+    /// Verifies and interprets a webhook.
+    async fn read_event(&self, signature: &str, body: &[u8]) -> Result<ProcessorEvent, EventError>;
+
+    /// Reads one successful charge. `None` if the processor has no such charge.
+    async fn charge(&self, hold: &str) -> ProviderResult<Option<ChargeRecord>>;
+
+    /// Lists this site's successful charges that were prepared at or after a Unix time.
+    async fn charges(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ChargePage>;
+}
