@@ -32,7 +32,7 @@ const NO_FLOATS: &[&str] = &[
 ];
 
 /// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. Tests may also use `client`,
-/// `emulator`, `local-cluster` and `testkit`.
+/// `emulator`, `fake-stripe`, `local-cluster` and `testkit`.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("auction", &[]),
     ("marketplace", &["auction"]),
@@ -46,10 +46,14 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("commerce", &["api", "auction", "marketplace"]),
     ("goods", &[]),
     ("emulator", &[]),
+    ("fake-stripe", &[]),
     ("judge", &[]),
     ("testkit", &[]),
     ("local-cluster", &[]),
-    ("demo", &["auction", "placement", "client", "local-cluster"]),
+    (
+        "demo",
+        &["auction", "placement", "client", "fake-stripe", "local-cluster"],
+    ),
     ("raft-store", &["auction", "marketplace", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
     (
@@ -73,6 +77,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "placement",
             "proto",
             "client",
+            "fake-stripe",
             "judge",
             "local-cluster",
         ],
@@ -227,7 +232,7 @@ fn crates_depend_only_on_allowed_crates() {
     for package in &metadata.packages {
         for dependency in package.dependencies.iter().filter(|d| ours.contains(&d.name)) {
             let test_only = dependency.kind == cargo_metadata::DependencyKind::Development
-                && ["client", "emulator", "local-cluster", "testkit"].contains(&&*dependency.name);
+                && ["client", "emulator", "fake-stripe", "local-cluster", "testkit"].contains(&&*dependency.name);
             // The simulator links `raft-store`, but only as an optional dependency.
             let sim_only = dependency.optional && (package.name.as_str(), &*dependency.name) == ("sim", "raft-store");
             if !test_only && !sim_only && !allowed[package.name.as_str()].contains(&dependency.name.as_str()) {

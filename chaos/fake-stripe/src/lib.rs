@@ -1,0 +1,35 @@
+//! A stateful stand-in for the part of Stripe's HTTP API that Rushroom uses. It moves no money.
+//!
+//! It follows Stripe's OpenAPI description and documentation, and shares no code with Rushroom's Stripe client, so that
+//! one mistake cannot hide in both. It refuses what Stripe refuses, and deduplicates only by idempotency key.
+//!
+//! ```text
+//!   server (HTTP, timers) --> gateway (keys, idempotency, faults) --> platform (objects and their rules)
+//!      ^                         |
+//!      '------- webhooks <-------'
+//! ```
+//!
+//! Only `server` reads a clock or does I/O. There are no fees, currency conversions or failing refunds, and one webhook
+//! endpoint receives the events of the platform and of its connected accounts.
+
+mod error;
+mod faults;
+mod gateway;
+mod idempotency;
+mod params;
+mod platform;
+mod server;
+mod webhooks;
+
+pub use error::ApiError;
+pub use faults::{Fault, Faults};
+pub use platform::books::{BookedCharge, BookedTransfer, Books, Movement};
+pub use platform::{API_VERSION, Card, DisputeStatus};
+pub use server::{FakeStripe, Options};
+pub use webhooks::{SignedWebhook, WEBHOOK_SECRET};
+
+/// An API key that the stand-in accepts, like any other test key.
+pub const SECRET_KEY: &str = "sk_test_simulated";
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,94 @@
+//! The routing table: each endpoint with the parameters that it accepts.
+//!
+//! Every name is in Stripe's OpenAPI description. A parameter whose effect the stand-in does not model is refused as
+//! unknown, unless it only changes text or appearance.
+
+use super::{Call, Platform};
+use crate::error::{ApiError, ApiResult};
+
+pub(crate) struct Endpoint {
+    /// The method and the path, in which `{}` stands for an id.
+    route: &'static str,
+    pub(crate) run: fn(&mut Platform, &Call) -> ApiResult,
+    /// As `Params::check_names` reads them.
+    pub(crate) params: &'static [&'static str],
+}
+
+const fn endpoint(
+    route: &'static str,
+    run: fn(&mut Platform, &Call) -> ApiResult,
+    params: &'static [&'static str],
+) -> Endpoint {
+    Endpoint { route, run, params }
+}
+
+#[rustfmt::skip]
+static ENDPOINTS: &[Endpoint] = &[
+    endpoint("POST /v1/customers", Platform::create_customer, &["description", "email", "name", "metadata*"]),
+    endpoint("DELETE /v1/customers/{}", Platform::delete_customer, &[]),
+    endpoint("GET /v1/payment_methods/{}", Platform::get_payment_method, &[]),
+    endpoint("POST /v1/payment_methods/{}/attach", Platform::attach_payment_method, &["customer"]),
+    endpoint("POST /v1/payment_methods/{}/detach", Platform::detach_payment_method, &[]),
+    endpoint("POST /v1/checkout/sessions", Platform::create_session, &[
+        "mode", "currency", "customer", "client_reference_id", "success_url", "cancel_url", "expires_at", "locale",
+        "submit_type", "metadata*", "payment_method_types[]", "custom_text[submit][message]",
+        "adaptive_pricing[enabled]", "line_items[][quantity]", "line_items[][price_data][currency]",
+        "line_items[][price_data][unit_amount]", "line_items[][price_data][product_data][name]",
+        "payment_intent_data[description]", "payment_intent_data[metadata]*",
+        "setup_intent_data[description]", "setup_intent_data[metadata]*",
+    ]),
+    endpoint("GET /v1/checkout/sessions/{}", Platform::get_session, &[]),
+    endpoint("POST /v1/checkout/sessions/{}/expire", Platform::expire_session, &[]),
+    endpoint("GET /v1/setup_intents/{}", Platform::get_setup_intent, &[]),
+    endpoint("POST /v1/payment_intents", Platform::create_intent, &[
+        "amount", "currency", "customer", "payment_method", "description", "metadata*", "transfer_group", "confirm",
+        "off_session", "error_on_requires_action", "return_url", "payment_method_types[]",
+        "automatic_payment_methods[enabled]", "automatic_payment_methods[allow_redirects]",
+        "statement_descriptor_suffix",
+    ]),
+    endpoint("GET /v1/payment_intents", Platform::list_intents, &["customer", "created*", "limit", "starting_after"]),
+    endpoint("GET /v1/payment_intents/{}", Platform::get_intent, &[]),
+    endpoint("POST /v1/payment_intents/{}/confirm", Platform::confirm_intent, &[
+        "payment_method", "off_session", "error_on_requires_action", "return_url",
+    ]),
+    endpoint("POST /v1/payment_intents/{}/cancel", Platform::cancel_intent, &["cancellation_reason"]),
+    endpoint("POST /v1/transfers", Platform::create_transfer, &[
+        "amount", "currency", "destination", "source_transaction", "transfer_group", "description", "metadata*",
+    ]),
+    endpoint("GET /v1/transfers", Platform::list_transfers, &["transfer_group", "created*", "limit", "starting_after"]),
+    endpoint("POST /v1/transfers/{}/reversals", Platform::create_reversal, &["amount", "description", "metadata*"]),
+    endpoint("GET /v1/transfers/{}/reversals", Platform::list_reversals, &["limit", "starting_after"]),
+    endpoint("POST /v1/refunds", Platform::create_refund, &["payment_intent", "amount", "reason", "metadata*"]),
+    endpoint("GET /v1/refunds", Platform::list_refunds, &["payment_intent", "created*", "limit", "starting_after"]),
+    endpoint("GET /v1/disputes", Platform::list_disputes, &["payment_intent", "created*", "limit", "starting_after"]),
+    endpoint("POST /v1/accounts", Platform::create_account, &[
+        "country", "email", "business_type", "metadata*", "capabilities[transfers][requested]",
+        "capabilities[card_payments][requested]", "controller[fees][payer]", "controller[losses][payments]",
+        "controller[requirement_collection]", "controller[stripe_dashboard][type]", "tos_acceptance[service_agreement]",
+    ]),
+    endpoint("GET /v1/accounts/{}", Platform::get_account, &[]),
+    endpoint("POST /v1/account_links", Platform::create_account_link, &[
+        "account", "type", "return_url", "refresh_url", "collection_options[fields]",
+    ]),
+    endpoint("GET /v1/balance", Platform::get_balance, &[]),
+    endpoint("GET /v1/webhook_endpoints", Platform::list_webhook_endpoints, &["limit"]),
+];
+
+/// The endpoint of a request, and the id in its path.
+pub(crate) fn find(method: &str, path: &str) -> ApiResult<(&'static Endpoint, String)> {
+    let route = format!("{method} {path}");
+    let found = ENDPOINTS.iter().find_map(|endpoint| {
+        let Some((before, after)) = endpoint.route.split_once("{}") else {
+            return (endpoint.route == route).then(|| (endpoint, String::new()));
+        };
+        let id = route.strip_prefix(before)?.strip_suffix(after)?;
+        (!id.is_empty() && !id.contains('/')).then(|| (endpoint, id.to_owned()))
+    });
+    found.ok_or_else(|| {
+        ApiError::new(
+            404,
+            "invalid_request_error",
+            format!("Unrecognized request URL ({route})."),
+        )
+    })
+}

@@ -1,0 +1,75 @@
+//! Stripe's API over HTTP: parses a request for the gateway, and performs the faults that concern the connection.
+
+use super::shared::{Shared, now_ms};
+use crate::faults::Fault;
+use crate::gateway::{Admission, Request};
+use crate::idempotency;
+use crate::params::Params;
+use axum::Json;
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use base64::Engine as _;
+use std::time::Duration;
+
+pub(super) async fn handle(
+    State(shared): State<Shared>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    let header = |name: &str| Some(headers.get(name)?.to_str().ok()?.to_owned());
+    let request = Request {
+        method: method.to_string(),
+        path: uri.path().to_owned(),
+        params: Params::parse(&[uri.query().unwrap_or_default().as_bytes(), b"&", &body].concat()),
+        api_key: header("authorization").as_deref().and_then(api_key),
+        version: header("stripe-version"),
+        idempotency_key: header("idempotency-key"),
+    };
+    let admission = shared.lock().admit(request, now_ms());
+    let admitted = match admission {
+        Admission::Admitted(admitted) => admitted,
+        Admission::Answered(response) => return render(response),
+    };
+    let fault = admitted.fault;
+    // In a task of its own, the request runs to its end even if the client disconnects.
+    let execution = tokio::spawn(async move {
+        if let Some(Fault::Slow(delay_ms)) = fault {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        }
+        shared.lock().execute(admitted, now_ms())
+    });
+    match execution.await {
+        Ok(response) if fault != Some(Fault::LoseResponse) => render(response),
+        _ => broken_connection(),
+    }
+}
+
+/// The key is a bearer token, or the user name of basic authentication.
+fn api_key(authorization: &str) -> Option<String> {
+    if let Some(key) = authorization.strip_prefix("Bearer ") {
+        return Some(key.to_owned());
+    }
+    let credentials = base64::prelude::BASE64_STANDARD.decode(authorization.strip_prefix("Basic ")?);
+    let credentials = String::from_utf8(credentials.ok()?).ok()?;
+    Some(credentials.split(':').next()?.to_owned())
+}
+
+fn render(response: idempotency::Response) -> Response {
+    let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut rendered = (status, Json(response.body)).into_response();
+    if response.is_replay {
+        let headers = rendered.headers_mut();
+        headers.insert("idempotent-replayed", HeaderValue::from_static("true"));
+    }
+    rendered
+}
+
+/// hyper closes the connection when a body fails.
+fn broken_connection() -> Response {
+    let failure = Err::<Bytes, _>(std::io::Error::from(std::io::ErrorKind::ConnectionReset));
+    Response::new(Body::from_stream(futures_util::stream::iter([failure])))
+}

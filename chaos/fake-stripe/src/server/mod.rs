@@ -1,0 +1,156 @@
+//! The stand-in as a running HTTP server, and the handle that controls it in process.
+
+mod api;
+mod control;
+mod delivery;
+mod pages;
+mod shared;
+
+use crate::error::ApiError;
+use crate::faults::{Fault, Faults};
+use crate::gateway::Gateway;
+use crate::platform::books::Books;
+use crate::platform::{Card, DisputeStatus, Platform};
+use crate::webhooks::SignedWebhook;
+use anyhow::Context as _;
+use axum::serve::ListenerExt as _;
+use shared::{Shared, now_ms};
+use std::net::{Ipv4Addr, SocketAddr};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// How to start the stand-in.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Defaults to a free port on loopback. The control endpoint has no authentication.
+    pub listen: SocketAddr,
+    /// The seed of ids and faults.
+    pub seed: u64,
+    /// The only API key that is accepted. By default, every test key is.
+    pub secret_key: Option<String>,
+    /// As in [`FakeStripe::set_webhook_urls`].
+    pub webhook_urls: Vec<String>,
+    /// The secret that signs webhooks.
+    pub webhook_secret: String,
+    /// A [`FakeStripe::snapshot`] to continue from.
+    pub snapshot: Option<String>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            listen: (Ipv4Addr::LOCALHOST, 0).into(),
+            seed: 1,
+            secret_key: None,
+            webhook_urls: Vec::new(),
+            webhook_secret: crate::webhooks::WEBHOOK_SECRET.into(),
+            snapshot: None,
+        }
+    }
+}
+
+/// A running stand-in. Dropping it stops the server.
+pub struct FakeStripe {
+    url: String,
+    webhook_secret: String,
+    shared: Shared,
+    _stop: DropGuard,
+}
+
+impl FakeStripe {
+    /// Starts the server on the current tokio runtime.
+    pub async fn start(options: Options) -> anyhow::Result<FakeStripe> {
+        let listener = tokio::net::TcpListener::bind(options.listen).await;
+        let listener = listener.with_context(|| format!("binding the simulated Stripe to {}", options.listen))?;
+        let url = format!("http://{}", listener.local_addr()?);
+        let mut platform: Platform = match &options.snapshot {
+            Some(snapshot) => serde_json::from_str(snapshot).context("reading the simulated Stripe's snapshot")?,
+            None => Platform::default(),
+        };
+        platform.seed = options.seed;
+        platform.base_url.clone_from(&url);
+        platform.webhook_urls = options.webhook_urls;
+        let shared = Shared::new(Gateway::new(platform, options.seed, options.secret_key));
+
+        let stop = CancellationToken::new();
+        let sender = delivery::run(shared.clone(), delivery::http_client()?, options.webhook_secret.clone());
+        tokio::spawn(stop.clone().run_until_cancelled_owned(sender));
+        let routes = pages::routes().merge(control::routes()).fallback(api::handle);
+        let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
+        let server = axum::serve(listener, routes.with_state(shared.clone()));
+        tokio::spawn(
+            server
+                .with_graceful_shutdown(stop.clone().cancelled_owned())
+                .into_future(),
+        );
+        Ok(FakeStripe {
+            url,
+            webhook_secret: options.webhook_secret,
+            shared,
+            _stop: stop.drop_guard(),
+        })
+    }
+
+    /// The base URL, without a final slash.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Sets where webhooks go. Several URLs take turns, as behind a load balancer. With none, webhooks stay queued.
+    pub fn set_webhook_urls(&self, urls: Vec<String>) {
+        self.shared.update(|platform| platform.webhook_urls = urls);
+    }
+
+    /// Removes the queued webhooks, in the order in which they would be sent.
+    pub fn take_webhooks(&self) -> Vec<SignedWebhook> {
+        let mut gateway = self.shared.lock();
+        let queued = std::iter::from_fn(|| gateway.webhooks.pop_due(u64::MAX));
+        queued.map(|it| it.sign(&self.webhook_secret, now_ms())).collect()
+    }
+
+    /// Replaces the standing faults.
+    pub fn set_faults(&self, faults: Faults) {
+        self.shared.lock().injector.faults = faults;
+    }
+
+    /// Applies a fault once, to the next POST that runs and whose path ends with `path`.
+    pub fn inject(&self, fault: Fault, path: &str) {
+        self.shared.lock().injector.scripted.push((fault, path.to_owned()));
+    }
+
+    /// Expires all idempotency keys, as if a day had passed.
+    pub fn expire_keys(&self) {
+        self.shared.lock().keys.expire_all();
+    }
+
+    /// Enters a card on a Checkout page. Returns the URL to which the browser would go.
+    pub fn submit_page(&self, url: &str, card: Card) -> Result<String, ApiError> {
+        self.shared
+            .update(|platform| platform.submit_card(last_segment(url), card))
+    }
+
+    /// Completes an onboarding page. Returns the URL to which the browser would go.
+    pub fn complete_onboarding(&self, url: &str) -> Result<String, ApiError> {
+        self.shared
+            .update(|platform| platform.complete_onboarding(last_segment(url)))
+    }
+
+    /// Opens the dispute of a PaymentIntent that has succeeded, or decides it.
+    pub fn set_dispute(&self, payment_intent: &str, status: DisputeStatus) -> Result<(), ApiError> {
+        self.shared
+            .update(|platform| platform.set_dispute(payment_intent, status))
+    }
+
+    /// Exports the records.
+    pub fn books(&self) -> Books {
+        self.shared.lock().books()
+    }
+
+    /// Serializes all objects. Idempotency keys and queued webhooks are left out.
+    pub fn snapshot(&self) -> anyhow::Result<String> {
+        Ok(serde_json::to_string(self.shared.lock().platform())?)
+    }
+}
+
+fn last_segment(url: &str) -> &str {
+    url.rsplit('/').next().unwrap_or(url)
+}
