@@ -6,11 +6,13 @@
 use super::profile;
 use crate::{
     account_store::AccountStore,
+    aftersale::dto::{OrderMessage, OrderRating},
     auctions::lists::AuctionLists,
     auth::TokenUser,
     history::{self, HistoryState},
     http::problem::Problem,
     orders::{OrdersState, privacy::CheckoutExport, settings::SellerSettings},
+    payments_api::{payout_account::PayoutAccountBody, wallet::WalletBody},
     ports::Freshness,
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
@@ -24,6 +26,7 @@ use axum::{
     http::header,
     response::IntoResponse,
 };
+use commerce::{orders::aftersale::privacy::orders_to_export, payout_accounts::PayoutAccount, wallet::Wallet};
 use futures_util::{StreamExt, stream};
 use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use serde::Serialize;
@@ -64,6 +67,12 @@ pub(crate) struct ExportBody {
     orders: Vec<SaleRecord>,
     checkouts: Vec<CheckoutExport>,
     seller_settings: SellerSettings,
+    /// The threads of the user's purchases and sales, each oldest first.
+    order_messages: Vec<OrderMessage>,
+    /// The ratings that the user gave.
+    ratings: Vec<OrderRating>,
+    wallet: WalletBody,
+    payout_account: PayoutAccountBody,
     /// Grouped by auction, oldest first within each.
     bids: Vec<BidBody>,
     /// The user's chat messages, newest first.
@@ -174,6 +183,8 @@ impl ExportWriter {
         let bid_on = self.auctions().await?;
         self.orders().await?;
         self.checkouts().await?;
+        self.after_sale(&who).await?;
+        self.payment_details(&who).await?;
         self.begin("bids");
         for auction in bid_on {
             self.bids(&auction).await?;
@@ -309,6 +320,33 @@ impl ExportWriter {
         }
         let settings = serde_json::to_string(&SellerSettings::of(&orders.commerce, &who).await?).unwrap_or_default();
         self.text.push_str(&format!("],\"seller_settings\":{settings}"));
+        Ok(())
+    }
+
+    /// Writes the saved address and card, and the status of the payout account.
+    async fn payment_details(&mut self, who: &Id) -> Result<(), Problem> {
+        let cx = &self.state.orders.commerce;
+        let wallet = serde_json::json!(WalletBody::from(Wallet::of(cx, who).await?));
+        let account = serde_json::json!(PayoutAccountBody::from(PayoutAccount::of(cx, who).await?));
+        self.text
+            .push_str(&format!(",\"wallet\":{wallet},\"payout_account\":{account}"));
+        Ok(())
+    }
+
+    /// Writes the threads of the user's orders, and the user's ratings.
+    async fn after_sale(&mut self, who: &Id) -> Result<(), Problem> {
+        let (commerce, mut ratings) = (self.state.orders.commerce.clone(), Vec::new());
+        self.begin("order_messages");
+        for read in orders_to_export(&commerce, who).await? {
+            let order = commerce.call(&read).await?;
+            for message in order.messages {
+                self.row(&OrderMessage::from(message));
+            }
+            ratings.extend(order.rating.map(OrderRating::from));
+            self.send().await;
+        }
+        self.text
+            .push_str(&format!("],\"ratings\":{}", serde_json::json!(ratings)));
         Ok(())
     }
 

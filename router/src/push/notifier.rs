@@ -25,13 +25,19 @@ impl Notifier for PushNotifier {
             Err(_) => return Err(unavailable("account")),
         };
         let service = Arc::downgrade(&self.0);
-        let (auction, amount) = match notification {
-            Notification::Offered { auction, amount, .. } => (auction, amount),
+        let send = |text: serde_json::Value| {
+            let messages = for_each_session(&account, &text.to_string().into_bytes().into());
+            join_all(messages.into_iter().map(|message| deliver(&service, message)))
+        };
+        let (kind, auction, amount) = match notification {
+            Notification::Offered { auction, amount, .. } => (NotificationKind::Offered, auction, amount),
+            Notification::PaymentDeclined { auction, amount } => (NotificationKind::Declined, auction, amount),
             Notification::Live { show, title, seller } => {
-                let text = serde_json::json!({"kind": "live", "show": show, "title": title, "seller": seller});
-                for message in for_each_session(&account, &text.to_string().into_bytes().into()) {
-                    deliver(&service, message).await;
-                }
+                send(serde_json::json!({"kind": "live", "show": show, "title": title, "seller": seller})).await;
+                return Ok(());
+            }
+            Notification::Message { auction, offer, title } => {
+                send(serde_json::json!({"kind": "message", "auction": auction, "offer": offer, "title": title})).await;
                 return Ok(());
             }
         };
@@ -40,7 +46,7 @@ impl Notifier for PushNotifier {
             Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
             Err(_) => return Err(unavailable("auction")),
         };
-        let messages = notifications(&account, &view, NotificationKind::Offered, *amount);
+        let messages = notifications(&account, &view, kind, *amount);
         join_all(messages.into_iter().map(|message| deliver(&service, message))).await;
         Ok(())
     }

@@ -15,6 +15,8 @@ pub(super) enum NotificationKind {
     Won,
     /// A second-chance offer. Sent by the order service, not by polling.
     Offered,
+    /// The card was declined for a win.
+    Declined,
 }
 
 impl NotificationKind {
@@ -25,6 +27,7 @@ impl NotificationKind {
             NotificationKind::Started => "begun",
             NotificationKind::Won => "won",
             NotificationKind::Offered => "offered",
+            NotificationKind::Declined => "declined",
         }
     }
 }

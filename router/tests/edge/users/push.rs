@@ -197,6 +197,36 @@ async fn the_next_bidder_is_notified_of_an_offer() {
 }
 
 #[tokio::test]
+async fn a_run_of_messages_notifies_once_and_without_their_text() {
+    let (kit, mut browser) = setup().await;
+    kit.fake.run_jobs();
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    kit.live(&seller, "tea").await;
+    kit.fake.act("tea", &ann.id, Action::Bid { amount: 1_000 });
+    kit.fake.advance(60_000);
+    kit.fake.finish_jobs().await;
+    kit.fake
+        .accounts
+        .apply(&id(&ann.id), browser.subscription("/ann"))
+        .unwrap();
+    for who in [&seller, &seller, &ann] {
+        let sent = kit.call(
+            Method::POST,
+            "/api/v1/orders/tea/messages",
+            Some(who),
+            json!({"text": "Hello"}),
+        );
+        assert_eq!(sent.await.0, 200);
+        kit.fake.finish_jobs().await;
+    }
+    assert_eq!(
+        browser.next().await,
+        json!({"kind": "message", "auction": "tea", "offer": 1, "title": "A teapot"})
+    );
+    assert!(browser.received.try_recv().is_err());
+}
+
+#[tokio::test]
 async fn a_follower_is_notified_about_a_show() {
     let (kit, mut browser) = setup().await;
     let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
