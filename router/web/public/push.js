@@ -18,10 +18,11 @@ function formatAmount(price, currency) {
   return money.format(price / 10 ** digits);
 }
 
-function describe({ kind, auction, show, title, seller, price, currency }) {
-  const blanks = { title, seller, amount: show ? '' : formatAmount(price, currency) };
+function describe({ kind, auction, offer, show, title, seller, price, currency }) {
+  const blanks = { title, seller, amount: show || offer ? '' : formatAmount(price, currency) };
   // What this worker was given no words for has a name at least.
   const body = (words.get(kind) ?? '{title}').replace(/\{(\w+)\}/g, (_, name) => blanks[name]);
+  if (offer) return { body, tag: `order ${auction} ${offer}`, data: { auction, offer } };
   return { body, tag: show ?? auction, data: show ? { show } : auction };
 }
 
@@ -36,9 +37,14 @@ async function tell(data) {
   await self.registration.showNotification('Rushroom', { ...content, icon: '/icon-192.png' });
 }
 
+function pathOf(target) {
+  if (target?.offer) return `/orders/${target.auction}?offer=${target.offer}`;
+  return target?.show ? `/s/${target.show}` : target ? `/a/${target}` : '/';
+}
+
 async function open(target) {
   const [page] = await self.clients.matchAll({ type: 'window' });
-  const to = target?.show ? `/s/${target.show}` : target ? `/a/${target}` : '/';
+  const to = pathOf(target);
   if (!page) return self.clients.openWindow(to);
   await page.focus();
   return page.navigate(to);

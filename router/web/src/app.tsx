@@ -6,11 +6,12 @@
  */
 import { Component, type ComponentChildren, type ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { href, parseRoute, type Route } from './core/routes';
-import { lang, t } from './i18n';
+import { CARD_RETURN, href, parseRoute, type Route } from './core/routes';
+import { lang, loadClusterStrings, t } from './i18n';
 import { arrived, reloadWhenBack } from './net/reload';
 import { isImmersive, useImmersive } from './state/chrome';
 import { go, navigate, path } from './state/navigation';
+import { lazy } from './ui/kit/lazy';
 import { Toasts } from './ui/kit/toast';
 import { SignInDialog } from './ui/signin';
 import { Footer } from './ui/shell/footer';
@@ -72,7 +73,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   studio: () => import('./pages/studio'),
   studioShow: () => import('./pages/studio'),
 
-  cluster: () => import('./pages/cluster'),
+  cluster: async () => (await Promise.all([import('./pages/cluster'), loadClusterStrings()]))[0],
 
   me: () => import('./pages/me'),
   staff: () => import('./pages/staff'),
@@ -153,6 +154,9 @@ function Later() {
   return Notices ? <Notices /> : null;
 }
 
+const CardReturn = lazy(async () => (await import('./ui/payments/cardreturn')).CardReturn);
+const isCardReturn = new URLSearchParams(location.search).has(CARD_RETURN);
+
 export function App() {
   const route = parseRoute(path.value);
   useEffect(() => {
@@ -173,6 +177,7 @@ export function App() {
       <Toasts />
       <Announcer />
       <Later />
+      {isCardReturn && <CardReturn />}
     </>
   );
 }

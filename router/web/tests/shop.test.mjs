@@ -180,6 +180,57 @@ async function openOrder({ page }, lot, state) {
   await awaitStatus(page, state);
 }
 
+async function write({ page }, text) {
+  await page.fill(`${b.at('thread')} textarea`, text);
+  await page.click(`${b.at('thread')} button[type=submit]`);
+}
+
+/** The seller and staff find a dispute, and the buyer's open page receives their messages. Leaves staff on the order. */
+async function talkAboutDispute({ seller, buyer, operator }, lot) {
+  await seller.page.goto(url('/sales'));
+  await seller.page.waitForSelector(b.at('unread-orders'));
+  await look(seller.page, 'unread');
+  await seller.page.click(`${b.at('unread-orders')} a`);
+  await seller.page.waitForSelector('[data-by=buyer]:has-text("<b>Not</b> what we agreed")');
+  await write(seller, 'Sorry, that bowl broke while I packed it.');
+  await operator.page.setViewportSize({ width: 1440, height: 900 });
+  await operator.page.goto(url('/staff?tab=disputes'));
+  assert.match(await operator.page.textContent(`[data-dispute="${lot}"]`), /Something else · Opened by the buyer/);
+  await look(operator.page, 'disputes');
+  await operator.page.click(`[data-dispute="${lot}"] a`);
+  assert.match(await operator.page.textContent(b.at('no-clip')), /no video of this sale/);
+  await write(operator, 'We will refund this lot.');
+  for (const { page } of [buyer, operator]) await page.waitForSelector('[data-by=seller] + [data-by=operator]');
+  await look(buyer.page, 'thread');
+  await look(operator.page, 'dispute');
+}
+
+async function rateAndModerate({ seller, buyer, operator }, lot, show) {
+  const { page } = buyer;
+  await openOrder(buyer, lot, 'shipped');
+  assert.match(await page.getAttribute(`${b.at('tracking')} a`, 'href'), /^https:.+=688912345678$/);
+  await page.click('[data-action=open_dispute]');
+  await b.shot(page, 'shop-problem');
+  await page.keyboard.press('Escape');
+  await step(page, 'confirm_delivery');
+  await page.check('input[name=stars][value="4"]');
+  await page.fill('textarea[name=comment]', '포장이 꼼꼼했어요');
+  await look(page, 'rate');
+  await page.click(`${b.at('rating')} button[type=submit]`);
+  await page.waitForSelector(`${b.at('rating')} [data-stars="4"]`);
+  // The refunded lot does not count as sold.
+  await page.goto(url(`/s/${show.id}`));
+  assert.equal(await page.textContent(b.at('reputation')), '4.0 (1)판매 1건');
+  await b.shot(page, 'shop-reputation');
+  await operator.page.goto(url(`/u/${seller.id}`));
+  assert.match(await operator.page.textContent(b.at('seller-ratings')), /포장이 꼼꼼했어요/);
+  await look(operator.page, 'ratings');
+  await operator.page.click(`${b.at('seller-ratings')} a`);
+  await operator.page.click('[data-action=remove_rating]');
+  await operator.page.click(b.at('yes'));
+  await operator.page.waitForSelector(b.at('rating-removed'));
+}
+
 test('a changed amount is confirmed again, a parcel is split, and a dispute ends in a refund', options, async () => {
   const [seller, buyer, operator] = await Promise.all([member('dana', { ...PHONE, lang: 'en' }), member('ben', PHONE), member('olga')]);
   const { page } = seller;
@@ -219,7 +270,7 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
   await step(buyer.page, 'open_dispute');
   await step(buyer.page, 'withdraw_dispute', 'paid');
   await step(buyer.page, 'open_dispute');
-  await openOrder(operator, soup, 'disputed');
+  await talkAboutDispute({ seller, buyer, operator }, soup);
   await step(operator.page, 'refund_dispute');
   await page.goto(url('/me'));
   await page.click(b.at('erase'));
@@ -238,6 +289,7 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
   assert.equal(await page.textContent(b.at('net-sales')), '₩22,000');
   assert.match(await page.textContent('[data-event=refunded]'), /Received by you−₩20,500/);
   await look(page, 'earnings');
+  await rateAndModerate({ seller, buyer, operator }, rice, show);
   await leave(seller, buyer, operator);
 });
 

@@ -10,6 +10,14 @@ UG UM US UY UZ VA VC VE VG VI VN VU WF WS YE YT ZA ZM ZW`.split(/\s/);
 
 export type AddressField = Exclude<keyof ShippingAddress, 'country'>;
 
+const HOME_COUNTRY: Record<string, string> = { KRW: 'KR', JPY: 'JP', GBP: 'GB' };
+
+/** An empty address in the most likely country: that of the currency, or else of the browser's language tag. */
+export function blankAddress(language: string, currency = ''): ShippingAddress {
+  const country = HOME_COUNTRY[currency] ?? /-([A-Z]{2})$/.exec(language)?.[1] ?? (language === 'ko' ? 'KR' : 'US');
+  return { name: '', phone: '', line1: '', country };
+}
+
 /** The form's fields, in the order that people in the country write them. */
 export function addressFields(country: string): AddressField[] {
   return country === 'KR' ? ['name', 'phone', 'postal_code', 'line1', 'line2', 'note'] : ['name', 'phone', 'line1', 'line2', 'city', 'region', 'postal_code', 'note'];

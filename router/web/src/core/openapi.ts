@@ -1345,7 +1345,7 @@ export interface paths {
         post?: never;
         /**
          * Delete the caller's account and end its sessions and shows. Bids and chat messages remain under an anonymous id.
-         *     Refused while the account has a scheduled or running auction, or an unfinished sale.
+         *     Refused while the account has a scheduled or running auction, an unfinished sale, or a charge in progress.
          */
         delete: operations["deleteMe"];
         options?: never;
@@ -1567,6 +1567,43 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/payout-account": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller's payout account. While it is incomplete, its status is read from the payment provider. */
+        get: operations["getMePayoutAccount"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/payout-account/onboarding": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Create a page of the payment provider on which the caller completes their payout account. For sellers, and for
+         *     former sellers who have an account.
+         */
+        post: operations["postMePayoutAccountOnboarding"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/profile": {
         parameters: {
             query?: never;
@@ -1684,6 +1721,75 @@ export interface paths {
         /** Replace the caller's seller settings. Lots that have started keep their shipping fees. */
         put: operations["putMeSellerSettings"];
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/wallet": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller's wallet. It includes a card that was just saved on the provider's page. */
+        get: operations["getMeWallet"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/wallet/address": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Save the address that the caller's wins are shipped to. Existing orders keep theirs. */
+        put: operations["putMeWalletAddress"];
+        post?: never;
+        /** Remove the caller's saved address. */
+        delete: operations["deleteMeWalletAddress"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/wallet/card": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Remove the caller's saved card. A charge that has started still uses it. */
+        delete: operations["deleteMeWalletCard"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/wallet/card-setup": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Create a page of the payment provider on which the caller saves a card. It replaces the saved one. */
+        post: operations["postMeWalletCardSetup"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1826,6 +1932,40 @@ export interface paths {
         get: operations["getOrderQuote"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/payments": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get how this site takes payments. */
+        get: operations["getPayments"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/payments/stripe/webhook": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Receive an event from Stripe. Its signature authenticates it. Stripe retries after any response but 204. */
+        post: operations["postPaymentsStripeWebhook"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2581,12 +2721,14 @@ export interface components {
             messages?: components["schemas"]["OwnChatRecord"][];
             /** @description Newest first. */
             orders: components["schemas"]["SaleRecord"][];
+            payout_account: components["schemas"]["PayoutAccount"];
             /**
              * @deprecated
              * @description Use `messages`.
              */
             said: components["schemas"]["OwnChatRecord"][];
             seller_settings: components["schemas"]["SellerSettings"];
+            wallet: components["schemas"]["Wallet"];
         };
         /**
          * @deprecated
@@ -2872,7 +3014,7 @@ export interface components {
          * @description An action that the caller may take. `offer` is `POST /orders/{id}/offers`, and `checkout` has its own route too.
          * @enum {string}
          */
-        AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer";
+        AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "refund" | "refund_part" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer";
         /** @description A bid. */
         BidInput: {
             /**
@@ -2987,6 +3129,29 @@ export interface components {
             /** Format: double */
             s: number;
         };
+        /** @description A request for a page that saves a card. */
+        CardSetupRequest: {
+            /**
+             * @description The path on this site to which the page returns, whether or not a card was saved.
+             * @example /wallet
+             */
+            return_path: string;
+        };
+        /**
+         * @description Why a card payment failed. `abandoned`: its payment page was closed.
+         * @enum {string}
+         */
+        ChargeFailure: "declined" | "authentication_required" | "abandoned";
+        /**
+         * @description The progress of a card payment.
+         * @enum {string}
+         */
+        ChargeStatus: "pending" | "page_open" | "failed";
+        /**
+         * @description The state of a dispute that the buyer has opened with their bank. `lost`: the bank has returned the money.
+         * @enum {string}
+         */
+        ChargebackStatus: "open" | "won" | "lost";
         /** @description A chat message. */
         Chat: {
             /** @description The message is a moderator's announcement. */
@@ -3417,7 +3582,10 @@ export interface components {
              * @description The `amount_due` that the buyer saw. The request fails with `stale` if it has changed.
              */
             amount?: number | null;
-            /** @description The provider's id of the payment method. */
+            /**
+             * @description With a card processor, `saved_card` charges the saved card, and any other value opens a payment page, whose
+             *     address is the response's `charge.url`. With another provider, its id of the payment method.
+             */
             method?: string;
         } | {
             /** @enum {string} */
@@ -3458,6 +3626,17 @@ export interface components {
             /** @enum {string} */
             action: "correct_address";
             address: components["schemas"]["ShippingAddress"];
+        } | {
+            /** @enum {string} */
+            action: "refund";
+        } | {
+            /** @enum {string} */
+            action: "refund_part";
+            /**
+             * Format: int64
+             * @description In minor units. It must be below what earlier refunds have left.
+             */
+            amount: number;
         } | {
             /** @enum {string} */
             action: "confirm_refund";
@@ -4187,6 +4366,19 @@ export interface components {
         Notifications: {
             items: components["schemas"]["Notification"][];
         };
+        /** @description A request for the page on which a seller completes their payout account. */
+        OnboardingRequest: {
+            /**
+             * @description The seller's country, as an ISO 3166-1 alpha-2 code. An existing account keeps its country.
+             * @example US
+             */
+            country: string;
+            /**
+             * @description The path on this site to which the page returns.
+             * @example /studio
+             */
+            return_path: string;
+        };
         /** @description The order of a sold auction. */
         Order: {
             /**
@@ -4262,7 +4454,14 @@ export interface components {
          * @description Who or what ended a sale. `superseded`: the auction closed differently after a restore.
          * @enum {string}
          */
-        OrderCancelReason: "buyer" | "seller" | "operator" | "expired" | "seller_unavailable" | "superseded";
+        OrderCancelReason: "buyer" | "seller" | "operator" | "expired" | "seller_unavailable" | "superseded" | "chargeback";
+        /** @description The current or last card payment for an unpaid order. */
+        OrderCharge: {
+            reason?: components["schemas"]["ChargeFailure"] | null;
+            status: components["schemas"]["ChargeStatus"];
+            /** @description The open payment page. Only for the buyer. */
+            url?: string | null;
+        };
         /** @description An order. Amounts are in minor units, and times in Unix milliseconds. */
         OrderDetails: {
             address?: components["schemas"]["ShippingAddress"] | null;
@@ -4272,6 +4471,7 @@ export interface components {
             buyer: components["schemas"]["OrderParty"];
             cancel_reason?: components["schemas"]["OrderCancelReason"] | null;
             carrier?: string | null;
+            chargeback?: components["schemas"]["ChargebackStatus"] | null;
             /** @description The auctions that were checked out together, including this one. */
             combined: string[];
             /**
@@ -4302,6 +4502,12 @@ export interface components {
             /** Format: int64 */
             paid_ms?: number | null;
             payment_note?: string | null;
+            payout?: components["schemas"]["OrderPayout"] | null;
+            /**
+             * Format: int64
+             * @description The sum of the partial refunds.
+             */
+            refunded: number;
             /** Format: int64 */
             reported_ms?: number | null;
             role: components["schemas"]["OrderRole"];
@@ -4324,7 +4530,7 @@ export interface components {
         OrderEvent: {
             /**
              * Format: int64
-             * @description The sum of their totals at that time, in minor units.
+             * @description The sum of their totals at that time, or the amount of a partial refund or a reversal, in minor units.
              */
             amount: number;
             /**
@@ -4371,6 +4577,7 @@ export interface components {
              */
             amount_due: number;
             available_actions: components["schemas"]["AvailableAction"][];
+            charge?: components["schemas"]["OrderCharge"] | null;
             /** @description This lot and those that ship with it. */
             lots: components["schemas"]["OrderLot"][];
             /** @description How to pay the seller, while a direct payment is due. */
@@ -4384,6 +4591,20 @@ export interface components {
             id: string;
             /** @description Empty if the account was erased. */
             name: string;
+        };
+        /** @description What the seller gets from the payment provider for a lot. */
+        OrderPayout: {
+            /**
+             * Format: int64
+             * @description The total, less partial refunds and the commission.
+             */
+            amount: number;
+            /**
+             * Format: int64
+             * @description When a scheduled payout is made.
+             */
+            due_ms?: number | null;
+            status: components["schemas"]["PayoutStatus"];
         };
         /**
          * @description The caller's relation to an order.
@@ -4453,6 +4674,38 @@ export interface components {
          * @enum {string}
          */
         PaymentMode: "direct" | "provider";
+        /**
+         * @description `direct`: buyers pay sellers themselves. `fake`: payments are pretended. `stripe`: buyers pay by card.
+         * @enum {string}
+         */
+        PaymentProviderName: "direct" | "fake" | "stripe";
+        /** @description How this site takes payments. */
+        PaymentSettings: {
+            /**
+             * Format: int32
+             * @description The operator's share of each price, in hundredths of a percent.
+             */
+            commission_bps: number;
+            provider: components["schemas"]["PaymentProviderName"];
+            /** @description Whether no real money moves, which a page must say. */
+            simulated: boolean;
+            /** @description Whether buyers can save a card, and sellers need a payout account. */
+            takes_cards: boolean;
+        };
+        /** @description The account that receives a seller's payouts. */
+        PayoutAccount: {
+            status: components["schemas"]["PayoutReadiness"];
+        };
+        /**
+         * @description `incomplete`: the provider needs more from the seller, or is still verifying it. Payouts wait until it is `ready`.
+         * @enum {string}
+         */
+        PayoutReadiness: "none" | "incomplete" | "ready";
+        /**
+         * @description The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: the order is disputed.
+         * @enum {string}
+         */
+        PayoutStatus: "awaiting_delivery" | "scheduled" | "needs_account" | "held" | "processing" | "paid";
         /** @description A lot that is new, has changed or has moved. */
         PlacedLot: {
             /**
@@ -4524,6 +4777,11 @@ export interface components {
             issuer: string;
             /** @description Display name. */
             label: string;
+        };
+        /** @description A page of the payment provider. */
+        ProviderPage: {
+            /** @description Where to send the browser. */
+            url: string;
         };
         /** @description The cluster's VAPID public key. */
         PushKey: {
@@ -4859,6 +5117,13 @@ export interface components {
              * @description The shipping fee for a parcel's first lot.
              */
             shipping_fee: number;
+        };
+        /** @description A card that the payment provider keeps. */
+        SavedCard: {
+            /** @description The card network, such as `visa`. */
+            brand: string;
+            /** @description The last four digits of its number. */
+            last4: string;
         };
         /** @description The time of an automatic start. */
         ScheduleInput: {
@@ -5421,6 +5686,11 @@ export interface components {
              * @description The auction version that the command created, or was rejected at.
              */
             seq: number;
+        };
+        /** @description The address that a buyer's wins are shipped to, and the card that they are charged to. */
+        Wallet: {
+            address?: components["schemas"]["ShippingAddress"];
+            card?: components["schemas"]["SavedCard"];
         };
         /** @description Whether to watch an auction. */
         Watch: {
@@ -11710,6 +11980,140 @@ export interface operations {
             };
         };
     };
+    getMePayoutAccount: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PayoutAccount"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMePayoutAccountOnboarding: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["OnboardingRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProviderPage"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     putMeProfile: {
         parameters: {
             query?: never;
@@ -12131,6 +12535,321 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeWallet: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Wallet"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putMeWalletAddress: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ShippingAddress"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Wallet"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteMeWalletAddress: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Wallet"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteMeWalletCard: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Wallet"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMeWalletCardSetup: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["CardSetupRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProviderPage"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -12781,6 +13500,104 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getPayments: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PaymentSettings"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postPaymentsStripeWebhook: {
+        parameters: {
+            query?: never;
+            header: {
+                "Stripe-Signature": string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": Record<string, never>;
+            };
+        };
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Payload Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };

@@ -2,16 +2,18 @@
 import type { OrderActionRequest, OrderPage } from './order';
 
 const PAYMENT_STEPS = ['pay', 'report_payment', 'confirm_payment', 'mark_paid'] as const;
-const NAMED_AS_ACTIONS = ['pay', 'report_payment', 'confirm_payment', 'reject_payment', 'confirm_delivery', 'confirm_refund', 'open_dispute', 'cancel'] as const;
+const NAMED_AS_ACTIONS = ['pay', 'report_payment', 'confirm_payment', 'reject_payment', 'confirm_delivery', 'confirm_refund', 'cancel', 'refund'] as const;
 
-export type Step = (typeof NAMED_AS_ACTIONS)[number] | 'mark_paid' | 'withdraw_dispute' | 'dismiss_dispute' | 'refund_dispute';
+export type Step = (typeof NAMED_AS_ACTIONS)[number] | 'accept_delivery' | 'mark_paid' | 'withdraw_dispute' | 'dismiss_dispute' | 'refund_dispute';
 
 /** Whether a step names the amount due, and so can be refused as `stale`. */
 export const isPaymentStep = (step: Step): step is (typeof PAYMENT_STEPS)[number] => (PAYMENT_STEPS as readonly Step[]).includes(step);
 
 export function availableSteps(order: Pick<OrderPage, 'available_actions' | 'role' | 'state' | 'payment_mode'>): Step[] {
   const { available_actions: actions, role } = order;
-  const steps: Step[] = NAMED_AS_ACTIONS.filter((name) => actions.includes(name));
+  const steps: Step[] = NAMED_AS_ACTIONS.filter((name) => actions.includes(name))
+    // A buyer who agrees with the seller's word on the delivery releases the payout early.
+    .map((name) => (name === 'confirm_delivery' && order.state === 'delivered' ? 'accept_delivery' : name));
   if (actions.includes('resolve_dispute')) steps.push(...(role === 'operator' ? (['refund_dispute', 'dismiss_dispute'] as const) : (['withdraw_dispute'] as const)));
   if (role === 'operator' && order.payment_mode === 'provider' && order.state === 'awaiting_payment') steps.push('mark_paid');
   return steps;
@@ -25,6 +27,8 @@ export function stepRequest(step: Exclude<Step, 'mark_paid'>, amount: number, no
       return { action: step, amount };
     case 'report_payment':
       return { action: step, amount, note };
+    case 'accept_delivery':
+      return { action: 'confirm_delivery' };
     case 'withdraw_dispute':
     case 'dismiss_dispute':
     case 'refund_dispute':

@@ -25,6 +25,9 @@ const ID = /^[A-Za-z0-9_-]{1,64}$/;
 const PREFIXES = { room: 'a', show: 's', seller: 'u', studio: 'studio', studioShow: 'studio/shows', checkout: 'checkout', order: 'orders', problem: 'problems' } as const;
 const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'staff', 'developers'] as const;
 
+/** The query parameter that marks a return from saving a card. Its value is `tab` if that was done in a tab of its own. */
+export const CARD_RETURN = 'card-setup';
+
 export function parseRoute(path: string): Route {
   const parts = path.split('/').filter(Boolean);
   const id = parts.pop();

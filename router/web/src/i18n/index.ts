@@ -3,7 +3,7 @@ import { batch, computed, signal } from '@preact/signals';
 import { formatMoney } from '../core/money';
 import type { Problem } from '../core/types';
 import { localStore } from '../storage';
-import type { Key } from './en';
+import type { ClusterKey, Key } from './en';
 import { particle } from './particles';
 
 export type Lang = 'ko' | 'en';
@@ -24,22 +24,33 @@ const STORE = 'rushroom.lang';
 export const lang = signal<Lang>(typeof navigator === 'undefined' ? 'en' : chooseLang(localStore.get(STORE), navigator.languages));
 export const locale = computed(() => (lang.value === 'ko' ? 'ko-KR' : 'en-US'));
 
-const TABLES: Record<Lang, () => Promise<Record<Key, string>>> = {
+const TABLES: Record<Lang, () => Promise<Record<Exclude<Key, ClusterKey>, string>>> = {
   en: async () => (await import('./en')).en,
   ko: async () => (await import('./ko')).ko,
 };
+const CLUSTER_TABLES: Record<Lang, () => Promise<Record<ClusterKey, string>>> = {
+  en: async () => (await import('./en/cluster')).cluster,
+  ko: async () => (await import('./ko/cluster')).cluster,
+};
+let needsCluster = false;
 const table = signal<Partial<Record<string, string>>>({});
 let requested: Lang | undefined;
 
 /** Downloads a language's strings and switches to it. The latest call wins. */
 export async function loadLang(next: Lang): Promise<void> {
   requested = next;
-  const strings = await TABLES[next]();
+  const [strings, cluster] = await Promise.all([TABLES[next](), needsCluster ? CLUSTER_TABLES[next]() : {}]);
   if (requested !== next) return;
   batch(() => {
-    table.value = strings;
+    table.value = { ...table.peek(), ...strings, ...cluster };
     lang.value = next;
   });
+}
+
+/** Adds the strings of the operator console, which no other page downloads. */
+export function loadClusterStrings(): Promise<void> {
+  needsCluster = true;
+  return loadLang(requested ?? lang.peek());
 }
 
 export function setLang(next: Lang): void {

@@ -87,7 +87,7 @@ export function client(site: Site) {
     const headers = new Headers({ Accept: 'application/json, application/problem+json', ...options.headers });
     if (token) headers.set('Authorization', `Bearer ${token}`);
     const method = options.method ?? 'GET';
-    if (method !== 'GET') headers.set('Idempotency-Key', freshId());
+    if (method !== 'GET' && !headers.has('Idempotency-Key')) headers.set('Idempotency-Key', freshId());
     if (options.raw) headers.set('Content-Type', options.raw.type);
     else if (options.body !== undefined) headers.set('Content-Type', 'application/json');
     const body = options.raw?.text ?? (options.body === undefined ? null : JSON.stringify(options.body));

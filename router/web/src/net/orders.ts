@@ -48,7 +48,7 @@ const afterClaim = <T>(request: () => Promise<T>): Promise<T> => claimGuest().th
 const pageAt = (cursor: string | undefined) => ({ limit: 50, ...(cursor && { cursor }) });
 
 // During a rolling upgrade, a node of release 0.2.0 may respond without the newer fields.
-const withState = <T extends OrderDetails>(order: T): T => Object.assign({ state: order.status, commission: 0 }, order);
+const withState = <T extends OrderDetails>(order: T): T => Object.assign({ state: order.status, commission: 0, refunded: 0 }, order);
 const completePage = (order: OrderPage): OrderPage => Object.assign({ available_actions: order.actions, seller_active: true }, withState(order));
 const completeList = (list: OrderList): OrderList => ({ ...list, items: list.items.map(withState) });
 
@@ -61,6 +61,9 @@ export const getQuote = (id: string, combine: boolean): Promise<Quote> => ask('g
 export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> => ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' }).then(completePage);
 export const actOnOrder = ({ auction: id, offer }: OrderRef, hat: Hat, body: OrderActionRequest): Promise<OrderPage> =>
   ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body, hat }).then(completePage);
+/** Requests with the same `key` refund once. */
+export const refundPart = ({ auction: id, offer }: OrderRef, hat: Hat, amount: number, key: string): Promise<OrderPage> =>
+  ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body: { action: 'refund_part', amount }, headers: { 'Idempotency-Key': key }, hat });
 export const markPaid = (id: string, body: Schemas['ExternalPayment']): Promise<OrderPage> => ask('post', '/api/v1/admin/orders/{id}/mark-paid', { at: { id }, body, hat: 'bidder' }).then(completePage);
 export const getNextOffer = (id: string, hat: Hat): Promise<NextOffer> => ask('get', '/api/v1/orders/{id}/offers/next', { at: { id }, hat });
 export const makeOffer = (id: string, hat: Hat, body: Schemas['NewOffer']): Promise<OrderPage> => ask('post', '/api/v1/orders/{id}/offers', { at: { id }, body, hat });

@@ -124,11 +124,11 @@ async function post(path: string, body: unknown, token?: string): Promise<Respon
   return fetch(origin() + path, { method: 'POST', headers, body: JSON.stringify(body), signal: AbortSignal.timeout(CALL_MS) });
 }
 
-/** Gets the account's next token, if the one that is held ends soon. What can't be reached is asked again; a refusal signs out. */
-export async function renew(): Promise<void> {
+/** Gets the account's next token, if the one that is held ends soon or `isOutdated`. What can't be reached is asked again; a refusal signs out. */
+export async function renew(isOutdated = false): Promise<void> {
   await alone(async () => {
     const held = kept<Account>(ACCOUNT) ?? account.value;
-    if (!held || (held.token && lasts(held))) {
+    if (!held || (!isOutdated && held.token && lasts(held))) {
       hold(held, false);
       return;
     }
@@ -141,7 +141,7 @@ export async function renew(): Promise<void> {
     } else {
       if (!response) elsewhere();
       window.clearTimeout(timers.account);
-      timers.account = window.setTimeout(() => void renew(), AGAIN_MS);
+      timers.account = window.setTimeout(() => void renew(isOutdated), AGAIN_MS);
     }
   });
 }

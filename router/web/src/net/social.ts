@@ -16,6 +16,8 @@ const hat = 'bidder';
 
 export const getSiteLinks = (): Promise<SiteLinks> => ask('get', '/api/v1/site', {});
 export const getSeller = (id: string, signal?: AbortSignal): Promise<Seller> => ask('get', '/api/v1/sellers/{id}', { at: { id }, hat, signal });
+/** Sent without a token, so that a CDN can share the response. */
+export const getReputation = (id: string, signal: AbortSignal): Promise<Schemas['SellerReputation']> => ask('get', '/api/v1/sellers/{id}/reputation', { at: { id }, signal, once: true });
 export const listSellerShows = async (seller: string, signal: AbortSignal): Promise<Schemas['Show'][]> => (await ask('get', '/api/v1/shows', { query: { seller }, signal })).items;
 export const saveBio = (bio: string): Promise<unknown> => ask('put', '/api/v1/me/profile', { body: { bio }, hat });
 export const setFollowing = (id: string, following: boolean): Promise<unknown> => ask(following ? 'put' : 'delete', '/api/v1/me/following/{id}', { at: { id }, hat });

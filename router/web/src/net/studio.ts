@@ -1,7 +1,7 @@
 /** API calls with which a seller runs shows. */
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
-import { ask } from './api';
+import { ask, listAuctions } from './api';
 
 export interface ShowDetails { title: string; description: string; start_at_ms?: number }
 const hat = 'seller';
@@ -19,5 +19,9 @@ export const removeLot = (id: string, lot: string): Promise<Show> => ask('delete
 /** Moves these lots to the front of the queue, in this order. */
 export const reorderLots = (id: string, order: string[]): Promise<Show> => ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });
 export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> => ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
+
+/** The currency of each of the seller's recent listings, or of none if they cannot be listed. */
+export const listCurrencies = (seller: string, signal: AbortSignal): Promise<string[]> =>
+  listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal }).then(({ items }) => items.map(({ currency }) => currency), () => []);
 
 export const listRecentSales = async (signal: AbortSignal): Promise<components['schemas']['OrderDetails'][]> => (await ask('get', '/api/v1/me/sales', { query: { limit: 50 }, hat, signal })).items;

@@ -1,13 +1,14 @@
 /** Checkout: the winner enters a shipping address, sees the fee, and may combine the lots won in one show. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type AddressField, cleanAddress, missingFields, refusedField } from '../core/address';
+import { type AddressField, blankAddress, cleanAddress, missingFields, refusedField } from '../core/address';
 import type { Quote, ShippingAddress } from '../core/order';
 import { href } from '../core/routes';
 import { money, t } from '../i18n';
 import { problemOf } from '../net/api';
 import { actOnOrder, checkOut, getOrderPage, getQuote, listOrders } from '../net/orders';
-import { arriving, users } from '../net/session';
+import { getWallet } from '../net/payments';
+import { arriving, hasAccount, users } from '../net/session';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
 import { navigate, query } from '../state/navigation';
@@ -15,17 +16,17 @@ import { GuardedButton } from '../ui/kit/guarded';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
 import { AddressForm, AddressView } from '../ui/orders/address';
 import { GuestWarning, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
-
-const HOME_COUNTRY: Record<string, string> = { KRW: 'KR', JPY: 'JP', GBP: 'GB' };
+import { SimulatedNotice } from '../ui/payments/parts';
 
 interface Start { quote: Quote; address: ShippingAddress }
 
 const showOrder = (id: string): void => navigate(href({ page: 'order', id }), { replace: true });
 
-/** Prefills the address from this order or the buyer's latest one. */
+/** Prefills the address from this order, the buyer's wallet or their latest order. */
 async function startingAddress(quote: Quote): Promise<ShippingAddress> {
-  const earlier = quote.address ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
-  return earlier ?? { name: '', phone: '', line1: '', country: HOME_COUNTRY[quote.currency] ?? /-([A-Z]{2})$/.exec(navigator.language)?.[1] ?? 'US' };
+  const saved = quote.address ?? (hasAccount.peek() ? (await getWallet().catch(() => undefined))?.address : undefined);
+  const earlier = saved ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
+  return earlier ?? blankAddress(navigator.language, quote.currency);
 }
 
 export default function Checkout({ id = '' }: { id?: string }): VNode {
@@ -68,9 +69,10 @@ function CheckoutForm({ id, start }: { id: string; start: Start }): VNode {
     document.getElementById(`address-${fields[0]}`)?.focus();
   };
   const place = async () => {
+    let paymentPage: string | null | undefined;
     try {
       const order = await checkOut(id, { address: locked ?? cleanAddress(address), lots: quote.lots.map((lot) => lot.auction), total: quote.total });
-      if (quote.payment_mode === 'provider') await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total });
+      if (quote.payment_mode === 'provider') paymentPage = (await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total })).charge?.url;
     } catch (caught) {
       const { code, detail } = problemOf(caught);
       const field = refusedField(address, detail);
@@ -79,6 +81,7 @@ function CheckoutForm({ id, start }: { id: string; start: Start }): VNode {
       throw caught;
     }
     showOrder(id);
+    if (paymentPage) location.assign(paymentPage);
   };
   const submit = (event: Event) => {
     event.preventDefault();
@@ -111,6 +114,7 @@ function CheckoutForm({ id, start }: { id: string; start: Start }): VNode {
         <section class="panel stack checkout-total">
           <h2>{t('checkout.summary')}</h2>
           <Totals subtotal={quote.subtotal} shipping={quote.shipping_fee} currency={quote.currency} />
+          <SimulatedNotice />
           {problem?.code === 'stale' ? <p class="field-error" role="alert">{t('checkout.stale')}</p> : <ErrorLine problem={problem} />}
           <GuardedButton meaning={quote.total} type="submit" class="button big" aria-disabled={isBusy}>{quote.payment_mode === 'direct' ? t('checkout.place') : t('order.action.pay', { amount: money(quote.total, quote.currency) })}</GuardedButton>
           {quote.payment_mode === 'direct' && <p class="hint">{t('checkout.direct')}</p>}

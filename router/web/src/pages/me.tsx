@@ -15,6 +15,7 @@ import { Devices, PersonalData, SignInMethods } from '../ui/account/security';
 import { Bag, Bookmark, Box, Camera, Forward, Server, Shield } from '../ui/icons';
 import { Avatar } from '../ui/kit/avatar';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
+import { WalletPanel } from '../ui/payments/walletpanel';
 import { SignIn, SignOutButton, Ways } from '../ui/signin';
 import '../styles/account.css';
 
@@ -73,6 +74,7 @@ function Member({ user }: { user: User }): VNode {
         {oversees.value && <a href="/cluster"><Server />{t('nav.cluster')}</a>}
       </nav>
       <ProfileForm me={me} bio={bio} onSaved={setLoaded} />
+      <WalletPanel />
       <FollowedSellers />
       <Preferences />
       <SignInMethods me={me} onChange={setMe} />

@@ -1,6 +1,7 @@
 /** An order as its buyer, its seller or an operator sees it: status, timeline, next step, address and items. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { trackingUrl } from '../core/carriers';
 import { isMember } from '../core/names';
 import { isUnpaid, milestones, offerInQuery, type OrderPage } from '../core/order';
 import { href } from '../core/routes';
@@ -18,10 +19,13 @@ import { userName } from '../ui/kit/names';
 import { SkeletonRows } from '../ui/kit/states';
 import { CopyButton, OrderActions } from '../ui/orders/actions';
 import { addressText, AddressView } from '../ui/orders/address';
+import { AfterSalePanels } from '../ui/orders/aftersale/panels';
 import { AddressCorrection } from '../ui/orders/correction';
 import { SellerFollowUp } from '../ui/orders/followup';
 import { OrderHistory } from '../ui/orders/history';
 import { GuestWarning, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
+import { SimulatedNotice } from '../ui/payments/parts';
+import { Settlement } from '../ui/payments/settlement';
 import { ReportDialog } from '../ui/report';
 
 /** Checkout, payment reports and shipping are not pushed to the other party. */
@@ -61,6 +65,7 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
       {!me && !arriving.value ? <SignInFirst hat="bidder" text={t('order.signIn')} /> : loaded === undefined && <SkeletonRows />}
       {loaded === null && <OrderNotFound />}
       {loaded?.order.role === 'buyer' && <GuestWarning />}
+      {loaded && <SimulatedNotice />}
       {loaded && <OrderBody key={loaded.order.offer} {...loaded} onChange={(order) => setLoaded({ order, hat: loaded.hat })} reload={reload} />}
     </div>
   );
@@ -74,15 +79,19 @@ function OrderBody({ order, hat, sale, onChange, reload }: Loaded & { onChange: 
   };
   return (
     <div class="order-columns" data-testid="order-page" data-status={order.status} data-state={order.state} data-offer={order.offer} data-role={order.role}>
-      <section class="panel stack order-status">
-        <Status order={order} />
-        <Timeline order={order} />
-        {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.status) && <InstructionsReminder />}
-        {order.payment_note && isUnpaid(order.status) && <dl class="facts pay-box"><dt>{t('order.note')}</dt><dd data-testid="payment-note">{order.payment_note}</dd></dl>}
-        {order.carrier && <Tracking carrier={order.carrier} number={order.tracking_number} />}
-        <OrderActions order={order} hat={hat} onChange={change} />
-        {sale && <SellerFollowUp order={order} sale={sale} hat={hat} onChange={reload} />}
-      </section>
+      <div class="stack">
+        <section class="panel stack order-status">
+          <Status order={order} />
+          <Timeline order={order} />
+          {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.status) && <InstructionsReminder />}
+          {order.payment_note && isUnpaid(order.status) && <dl class="facts pay-box"><dt>{t('order.note')}</dt><dd data-testid="payment-note">{order.payment_note}</dd></dl>}
+          {order.carrier && <Tracking carrier={order.carrier} number={order.tracking_number} />}
+          <Settlement order={order} />
+          <OrderActions order={order} hat={hat} onChange={change} reload={reload} />
+          {sale && <SellerFollowUp order={order} sale={sale} hat={hat} onChange={reload} />}
+        </section>
+        <AfterSalePanels order={order} hat={hat} />
+      </div>
       <div class="stack">
         <section class="panel stack">
           <h2>{t('order.items')}</h2>
@@ -110,7 +119,7 @@ function Status({ order }: { order: OrderPage }): VNode {
   const text = isOthersRefund ? 'order.seller.refund_pending' : state === 'disputed' && role === 'operator' ? 'order.operator.disputed' : (`order.${side}.${state}` as const);
   return (
     <div class="order-headline" role="status">
-      <h2>{t(`order.${side}.${state}.title`, { amount })}</h2>
+      <h2>{t(order.charge?.status === 'pending' ? 'charge.title' : `order.${side}.${state}.title`, { amount })}</h2>
       <p class="muted">{cancelReason && <span data-testid="cancel-reason">{t(`order.reason.${cancelReason}`)} </span>}{t(text)}</p>
       {dueMs != null && isUnpaid(state) && state !== 'payment_reported' && <p class="banner warn" data-testid="deadline">{t('order.due', { when: when(dueMs) })} {t('order.dueText')}</p>}
       {!order.seller_active && <p class="banner bad" data-testid="seller-inactive">{t(role === 'buyer' ? 'order.sellerInactive.buyer' : 'order.sellerInactive')}</p>}
@@ -151,10 +160,12 @@ function Timeline({ order }: { order: OrderPage }): VNode {
 }
 
 function Tracking({ carrier, number }: { carrier: string; number: string | null | undefined }): VNode {
+  const url = trackingUrl(carrier, number ?? '');
   return (
     <div class="pay-box tracking" data-testid="tracking">
       <Truck />
       <p><span class="muted small">{carrier}</span><strong class="digits">{number}</strong></p>
+      {url && <a class="button soft small" href={url} target="_blank" rel="noopener noreferrer">{t('order.track')}</a>}
       {number && <CopyButton text={number} label={t('order.tracking')} />}
     </div>
   );

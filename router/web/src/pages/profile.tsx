@@ -18,6 +18,8 @@ import { userName } from '../ui/kit/names';
 import { ShareButton } from '../ui/kit/share';
 import { EmptyState } from '../ui/kit/states';
 import { isEmpty, ListingSections } from '../ui/listing';
+import { SellerRatings } from '../ui/orders/aftersale/rating';
+import { SellerReputation } from '../ui/orders/aftersale/reputation';
 import { ReportDialog } from '../ui/report';
 import Missing from './missing';
 
@@ -52,6 +54,7 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
       {live && <FeaturedShow show={live} />}
       {listing && <ListingSections listing={{ ...listing, shows: listing.shows.filter((show) => show !== live) }} />}
       {listing && isEmpty(listing) && <EmptyState icon={<Tag />} title={t('profile.empty')} />}
+      {seller && <SellerRatings seller={seller.id} />}
     </>
   );
 }
@@ -67,6 +70,7 @@ function ProfileHeader({ seller, isMine, isLive, onFollow }: { seller: Seller; i
         <p class="profile-stats">
           {seller.handle && <span>@{seller.handle}</span>}
           {isMember(seller.id) ? <strong data-testid="followers">{tn('profile.followers', seller.followers)}</strong> : <span>{t('user.guest')}</span>}
+          <SellerReputation seller={seller.id} />
           {seller.since_ms != null && <span>{t('profile.joined', { when: new Date(seller.since_ms).toLocaleDateString(locale.value, { year: 'numeric', month: 'long' }) })}</span>}
         </p>
         {seller.bio && <p class="profile-bio" data-testid="bio">{seller.bio}</p>}

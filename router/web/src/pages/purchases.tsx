@@ -5,6 +5,7 @@ import { arriving, hasAccount, users } from '../net/session';
 import { useTitle } from '../state/chrome';
 import { currentTab, Tabs } from '../ui/kit/tabs';
 import { MyAuctions } from '../ui/mine';
+import { UnreadOrders } from '../ui/orders/aftersale/unread';
 import { OrderList } from '../ui/orders/list';
 import { GuestWarning, SignInFirst } from '../ui/orders/parts';
 
@@ -18,6 +19,7 @@ export default function Purchases(): VNode {
     <div class="list-page">
       <h1 tabIndex={-1}>{t('nav.purchases')}</h1>
       <GuestWarning />
+      {me && <UnreadOrders key={`unread ${me}`} side="buyer" />}
       {hasAccount.value && <Tabs tabs={TABS} label={t('nav.purchases')} name={(one) => t(`purchases.tab.${one}`)} />}
       {me && (tab === 'orders' ? <OrderList key={me} side="purchases" /> : <MyAuctions key={`${me} ${tab}`} which={tab} me={me} />)}
       {!me && !arriving.value && <SignInFirst hat="bidder" text={t('purchases.signIn')} />}

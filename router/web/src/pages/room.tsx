@@ -10,6 +10,7 @@ import { t } from '../i18n';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
 import { useSaleTerms } from '../state/saleterms';
+import { useWinOrders } from '../state/wins';
 import { coverOf } from '../ui/cover';
 import { OrderCard } from '../ui/order';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
@@ -42,6 +43,8 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   const me = room.me.value?.id;
   const cover = coverOf(room.media.value ?? []);
   const terms = useSaleTerms(auction, room.hat);
+  const wins = wonBy([{ ...asLot(auction), cover: cover ?? null }], me);
+  useWinOrders(wins, me);
   const showLink = show && <a class="link" href={href({ page: 'show', id: show.id })}>{t('room.toShow', { title: show.title })}</a>;
   const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={auction.title} />
     : <Video room={room} title={auction.title} cover={cover} isUp={auction.stream != null && !isClosed && auction.phase !== 'draft'} />;
@@ -62,7 +65,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   const state = { 'data-lot': auction.id, 'data-phase': auction.phase, 'data-seq': auction.seq, 'data-bids': auction.bids };
   return (
     <RoomLayout room={room} kind="auction" title={auction.title} seller={auction.seller} state={state} stage={stage} dock={dock} details={details} panel={panel} onPanel={setPanel}>
-      {!watched && <Celebration key={me} wins={wonBy([{ ...asLot(auction), cover: cover ?? null }], me)} isShowRunning={false} />}
+      {!watched && <Celebration key={me} wins={wins} isShowRunning={false} />}
     </RoomLayout>
   );
 }

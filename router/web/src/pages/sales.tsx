@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import { t } from '../i18n';
 import { exportSales, getSellerSettings } from '../net/orders';
 import { arriving, users } from '../net/session';
+import { listCurrencies } from '../net/studio';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
 import { useLooks } from '../state/looks';
@@ -10,13 +11,16 @@ import { Download } from '../ui/icons';
 import { saveFile } from '../ui/kit/forms';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
 import { currentTab, Tabs } from '../ui/kit/tabs';
+import { UnreadOrders } from '../ui/orders/aftersale/unread';
 import { Earnings } from '../ui/orders/earnings';
 import { OrderList } from '../ui/orders/list';
 import { SignInFirst } from '../ui/orders/parts';
 import { SellerSettingsForm } from '../ui/orders/settings';
+import { PayoutAccountPanel } from '../ui/payments/payoutaccount';
 
 const TABS = ['orders', 'earnings', 'settings'] as const;
 const SETTINGS_POLL_MS = 15_000;
+const CURRENCIES_POLL_MS = 60_000;
 
 export default function Sales(): VNode {
   useTitle(t('nav.sales'));
@@ -36,15 +40,18 @@ export default function Sales(): VNode {
         )}
       </div>
       <ErrorLine problem={problem} />
+      {me && <UnreadOrders key={`unread ${me}`} side="seller" />}
       {me && <Tabs tabs={TABS} label={t('nav.sales')} name={(tab) => t(`sales.tab.${tab}`)} />}
-      {me && (shown === 'orders' ? <OrderList key={me} side="sales" /> : shown === 'earnings' ? <Earnings key={me} /> : <Settings key={me} />)}
+      {me && shown === 'earnings' && <PayoutAccountPanel key={`payouts ${me}`} />}
+      {me && (shown === 'orders' ? <OrderList key={me} side="sales" /> : shown === 'earnings' ? <Earnings key={me} /> : <Settings key={me} seller={me} />)}
       {!me && !arriving.value && <SignInFirst hat="seller" text={t('sales.signIn')} />}
     </div>
   );
 }
 
-function Settings(): VNode {
+function Settings({ seller }: { seller: string }): VNode {
+  const [currencies] = useLooks(CURRENCIES_POLL_MS, (signal) => listCurrencies(seller, signal), []);
   const [settings, setSettings, failed] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
-  if (settings) return <SellerSettingsForm settings={settings} onSaved={setSettings} />;
+  if (settings && currencies) return <SellerSettingsForm settings={settings} currencies={currencies} onSaved={setSettings} />;
   return failed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : <SkeletonRows />;
 }

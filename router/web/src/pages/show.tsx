@@ -7,16 +7,18 @@ import { t, tn, when } from '../i18n';
 import { isModerator } from '../net/session';
 import { useSaleTerms } from '../state/saleterms';
 import { ShowRoom } from '../state/show';
+import { useWinOrders } from '../state/wins';
 import { Bidders } from '../ui/admission';
 import { announce } from '../ui/announce';
 import { coverOf } from '../ui/cover';
-import { Trophy } from '../ui/icons';
+import { Trophy, Warning } from '../ui/icons';
+import { progressOf, WinLink, WinStatus } from '../ui/payments/win';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
 import { LotDock, SignInButton } from '../ui/room/dock';
 import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { LotList, UpNext } from '../ui/room/lots';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
-import { Celebration, CheckoutLink, Outcome } from '../ui/room/result';
+import { Celebration, Outcome } from '../ui/room/result';
 import { Video } from '../ui/room/video';
 import Missing from './missing';
 
@@ -40,6 +42,8 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const listed = listedLots(show);
   const current = listed.find((one) => one.auction === show.current);
   const wins = wonBy(show.lots, me);
+  useWinOrders(wins, me);
+  const hasFailedCharge = wins.some((win) => progressOf(win) === 'failed');
   const openLots = () => setPanel('lots');
   useEffect(() => current && announce(t('say.lot', { title: current.title })), [current?.auction]);
 
@@ -66,7 +70,7 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const lots = { count: upcoming(show).length, list: <LotList show={show} me={me} /> };
   return (
     <RoomLayout room={room} kind="show" title={show.title} seller={show.seller} state={state} stage={stage} dock={dock} details={details} lots={lots} panel={panel} onPanel={setPanel}>
-      {wins.length > 0 && !isEnded && <button type="button" class="button small room-wins" data-testid="wins" onClick={openLots}><Trophy />{tn('room.wins', wins.length)}</button>}
+      {wins.length > 0 && !isEnded && <button type="button" class="button small room-wins" data-testid="wins" data-failed={hasFailedCharge} onClick={openLots}>{hasFailedCharge ? <><Warning />{t('win.attention')}</> : <><Trophy />{tn('room.wins', wins.length)}</>}</button>}
       <Celebration key={me} wins={wins} isShowRunning={!isEnded} />
     </RoomLayout>
   );
@@ -88,7 +92,7 @@ function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undef
   return (
     <div class="dock-stack">
       {last && <Outcome key={last.auction} lot={last} me={me} />}
-      {last && me !== undefined && last.winner === me && <CheckoutLink lot={last} newTab />}
+      {last && me !== undefined && last.winner === me && <><WinStatus lot={last} />{progressOf(last) !== 'paid' && progressOf(last) !== 'charging' && <WinLink lot={last} newTab />}</>}
       {next && <UpNext lot={next} isFirst={!last} onOpen={onLots} />}
       {me === undefined ? <SignInButton />
         : me === show.seller ? <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>{t('room.toStudio')}</a>
@@ -99,14 +103,14 @@ function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undef
 
 function Ended({ show, wins, onLots, children }: { show: Show; wins: Lot[]; onLots: () => void; children: VNode }): VNode {
   const sold = show.lots.filter((lot) => lot.outcome === 'sold').length;
-  const [firstWin] = wins;
+  const firstWin = wins.find((win) => ['checkout', 'unpaid', 'failed'].includes(progressOf(win) ?? '')) ?? wins[0];
   return (
     <div class="dock-stack" data-testid="show-ended">
       <div role="status"><h2>{t('show.ended')}</h2>{sold > 0 && <p class="muted">{tn('show.sold', sold)}</p>}</div>
       {firstWin ? (
         <div class="dialog-actions">
           <button type="button" class="button soft" onClick={onLots}><Trophy />{tn('room.wins', wins.length)}</button>
-          <CheckoutLink lot={firstWin} newTab={false} />
+          <WinLink lot={firstWin} newTab={false} />
         </div>
       ) : <a class="button" href="/">{t('room.browse')}</a>}
       {children}

@@ -8,14 +8,15 @@ import { EmptyState } from '../ui/kit/states';
 import { currentTab, Tabs } from '../ui/kit/tabs';
 import { Ways } from '../ui/signin';
 import { Auctions } from '../ui/staff/auctions';
+import { Disputes } from '../ui/staff/disputes';
 import { AuditLog, Orders } from '../ui/staff/records';
 import { Reports } from '../ui/staff/reports';
 import { Users } from '../ui/staff/users';
 import { Work } from '../ui/work';
 import '../styles/staff.css';
 
-const TABS = ['reports', 'users', 'auctions', 'orders', 'media', 'audit'] as const;
-const VIEWS = { reports: Reports, users: Users, auctions: Auctions, orders: Orders, media: Work, audit: AuditLog };
+const TABS = ['reports', 'disputes', 'users', 'auctions', 'orders', 'media', 'audit'] as const;
+const VIEWS = { reports: Reports, disputes: Disputes, users: Users, auctions: Auctions, orders: Orders, media: Work, audit: AuditLog };
 
 export default function Staff(): VNode {
   useTitle(t('staff.title'));

@@ -20,6 +20,7 @@ export const Eye = () => <svg {...box}><path d="M2 12s4-7 10-7 10 7 10 7-4 7-10 
 export const Camera = () => <svg {...box}><rect x="2" y="6" width="13" height="12" rx="2" /><path d="m15 11 7-4v10l-7-4z" /></svg>;
 export const Screen = () => <svg {...box}><rect x="2" y="4" width="20" height="13" rx="2" /><path d="M8 21h8m-4-4v4" /></svg>;
 export const Card = () => <svg {...box}><rect x="3" y="3" width="18" height="18" rx="2" /><path d="M3 9h18M9 3v6M15 3v6M8 15h8" /></svg>;
+export const CreditCard = () => <svg {...box}><rect x="2" y="5" width="20" height="14" rx="2" /><path d="M2 10h20M6 15h4" /></svg>;
 export const Check = () => <svg {...box}><path d="m4 12 5 6L20 6" /></svg>;
 export const Up = () => <svg {...box}><path d="M12 19V5m-6 6 6-6 6 6" /></svg>;
 export const Hold = () => <svg {...box}><path d="M12 3v18M5 7l14 10M19 7 5 17" /></svg>;
@@ -42,6 +43,7 @@ export const Flag = () => <svg {...box}><path d="M5 21V4h13l-2.5 4.5L18 13H5" />
 export const Bell = () => <svg {...box}><path d="M4 17c1.5-1.5 2-3 2-7a6 6 0 0 1 12 0c0 4 .5 5.5 2 7zM10 21h4" /></svg>;
 export const Bookmark = () => <svg {...box}><path d="M6 3h12v18l-6-4.5L6 21z" /></svg>;
 export const More = () => <svg {...box}><circle cx="5" cy="12" r="1" /><circle cx="12" cy="12" r="1" /><circle cx="19" cy="12" r="1" /></svg>;
+export const Star = () => <svg {...box}><path d="m12 3 2.8 5.8 6.2.9-4.5 4.4 1.1 6.3-5.6-3-5.6 3 1.1-6.3L3 9.7l6.2-.9z" /></svg>;
 export const Send = () => <svg {...box}><path d="M21 3 10 14M21 3l-6 18-5-7-7-5z" /></svg>;
 export const List = () => <svg {...box}><path d="M9 6h12M9 12h12M9 18h12M4 6h.01M4 12h.01M4 18h.01" /></svg>;
 export const Info = () => <svg {...box}><circle cx="12" cy="12" r="9" /><path d="M12 11v5M12 8h.01" /></svg>;

@@ -22,6 +22,10 @@ export async function step(page, action, result = RESULTS[action]) {
     await page.fill('input[name=tracking]', '6889-1234-5678');
   }
   await page.click(`[data-action=${action}]`);
-  if (!['report_payment', 'reject_payment', 'ship'].includes(action)) await page.click(at('yes'));
+  if (action === 'open_dispute') {
+    await page.check(`${at('problem')} input[value=other]`);
+    await page.fill(`${at('problem')} textarea`, '<b>Not</b> what we agreed');
+    await page.click(`${at('problem')} button[type=submit]`);
+  } else if (!['report_payment', 'reject_payment', 'ship'].includes(action)) await page.click(at('yes'));
   await awaitStatus(page, result);
 }

@@ -1,12 +1,15 @@
-/** All English strings, bundled as one chunk. */
-import { cluster } from './cluster';
+/** The English strings, bundled as one chunk. The operator console's are a chunk of their own. */
+import { aftersale } from './aftersale';
+import type { cluster } from './cluster';
 import { orders } from './orders';
+import { payments } from './payments';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
 import { staff } from './staff';
 import { studio } from './studio';
 
-export const en = { ...cluster, ...orders, ...room, ...shared, ...site, ...staff, ...studio };
+export const en = { ...aftersale, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
 
-export type Key = keyof typeof en;
+export type ClusterKey = keyof typeof cluster;
+export type Key = keyof typeof en | ClusterKey;

@@ -1,10 +1,11 @@
-/** All Korean strings, bundled as one chunk. */
-import { cluster } from './cluster';
+/** The Korean strings, bundled as one chunk. The operator console's are a chunk of their own. */
+import { aftersale } from './aftersale';
 import { orders } from './orders';
+import { payments } from './payments';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
 import { staff } from './staff';
 import { studio } from './studio';
 
-export const ko = { ...cluster, ...orders, ...room, ...shared, ...site, ...staff, ...studio };
+export const ko = { ...aftersale, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { chooseLang, fill } from '..';
-import { en } from '../en';
-import { ko } from '../ko';
+import { en as enMain } from '../en';
+import { cluster as enCluster } from '../en/cluster';
+import { ko as koMain } from '../ko';
+import { cluster as koCluster } from '../ko/cluster';
 
+const [en, ko] = [{ ...enMain, ...enCluster }, { ...koMain, ...koCluster }];
 const blanks = (text: string) => [...text.matchAll(/\{(\w+)\}/g)].map((m) => m[1]).sort();
 
 describe('the two languages', () => {

@@ -30,6 +30,11 @@ it('announces a show, which has no price', async () => {
   expect(await push(live)).toMatchObject([{ body: 'Sora is live: Teaware', tag: 'show-1', data: { show: 'show-1' } }]);
 });
 
+it('leads from a message to its order', async () => {
+  const message = JSON.stringify({ kind: 'message', auction: 'lamp', offer: 2, title: 'Lamp' });
+  expect(await push(message)).toMatchObject([{ body: 'Lamp', tag: 'order lamp 2', data: { auction: 'lamp', offer: 2 } }]);
+});
+
 it('formats every currency as the pages do', async () => {
   for (const currency of [...Intl.supportedValuesOf('currency'), 'CLF', 'UYI', 'UYW']) {
     expect(await push(outbid(1_234_500, currency))).toMatchObject([{ body: `Lamp: ${formatMoney(1_234_500, currency, 'en-US')}` }]);

@@ -1,14 +1,17 @@
 /** The next steps of an order. The server lists the actions that the user may take. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { suggestedCarriers } from '../../core/carriers';
 import { canSplitParcel, type OrderActionRequest, type OrderPage } from '../../core/order';
 import { availableSteps, isPaymentStep, type Step, stepRequest } from '../../core/ordersteps';
+import { refundable } from '../../core/payments';
 import { href } from '../../core/routes';
 import { type Key, money, t } from '../../i18n';
 import { problemOf } from '../../net/api';
 import { actOnOrder, getOrderPage, markPaid } from '../../net/orders';
 import type { Hat } from '../../net/session';
 import { useSingleAction } from '../../state/action';
+import { usePaymentSetup } from '../../state/payments';
 import { Copy } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { submitted } from '../kit/forms';
@@ -16,8 +19,9 @@ import { GuardedButton } from '../kit/guarded';
 import { copyText } from '../kit/share';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
-
-const CARRIERS = { KR: ['CJ대한통운', '우체국택배', '한진택배', '롯데택배', '로젠택배'], other: ['USPS', 'UPS', 'FedEx', 'DHL', 'EMS'] };
+import { CardPayment } from '../payments/charge';
+import { PartialRefund } from '../payments/refund';
+import { ProblemButton } from './aftersale/problem';
 
 /** A step with the order as it was on screen, which later polls do not change. `staleAmount`: the amount that the server refused. */
 interface Attempt<S = Step> { step: S; seen: OrderPage; note?: string; staleAmount?: number }
@@ -35,7 +39,9 @@ function sendAttempt({ step, seen, note }: Attempt, hat: Hat): Promise<OrderPage
   return step === 'mark_paid' ? markPaid(auction, { amount, offer }) : actOnOrder(seen, hat, stepRequest(step, amount, note));
 }
 
-export function OrderActions({ order, hat, onChange }: { order: OrderPage; hat: Hat; onChange: (order: OrderPage) => void }): VNode {
+export function OrderActions({ order, hat, onChange, reload }: { order: OrderPage; hat: Hat; onChange: (order: OrderPage) => void; reload: () => void }): VNode {
+  const takesCards = usePaymentSetup()?.takes_cards;
+  const [isRefunding, setRefunding] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
   const [asking, ask] = useState<Question | undefined>(undefined);
   const steps = availableSteps(order);
@@ -67,38 +73,46 @@ export function OrderActions({ order, hat, onChange }: { order: OrderPage; hat: 
     <>
       {order.role === 'buyer' && order.seller_active && (steps.includes('report_payment') || order.payment_instructions) && <Instructions order={order} />}
       {steps.includes('report_payment') && <PaymentForm amount={amount} onReport={(note) => take({ step: 'report_payment', seen: order, note })} />}
+      {takesCards && order.role === 'buyer' && order.state === 'awaiting_payment' && order.seller_active && <CardPayment order={order} onChange={onChange} reload={reload} />}
       {canShip && order.state === 'paid' && <ShipForm order={order} send={send} />}
       <div class="order-buttons">
         {order.available_actions.includes('checkout') && order.state === 'awaiting_checkout' && <a class="button" data-action="checkout" href={href({ page: 'checkout', id: order.auction })}>{t('order.action.checkout')}</a>}
-        {button('pay', '')}
+        {takesCards === false && button('pay', '')}
         {button('confirm_payment', order.state === 'payment_reported' ? '' : 'soft')}
         {button('mark_paid', 'soft')}
         {button('reject_payment', 'soft')}
         {button('confirm_delivery', order.role === 'buyer' ? '' : 'soft')}
+        {button('accept_delivery', '')}
         {button('confirm_refund', '')}
         {button('refund_dispute', '')}
         {button('dismiss_dispute', 'soft')}
         {button('withdraw_dispute', 'soft')}
-        {button('open_dispute', 'ghost')}
+        {order.available_actions.includes('refund_part') && <button type="button" class="button soft" data-action="refund_part" onClick={() => setRefunding(true)}>{t('order.action.refund_part')}</button>}
+        {order.available_actions.includes('open_dispute') && <ProblemButton order={order} hat={hat} onReported={reload} />}
         {button('cancel', 'ghost-danger')}
+        {button('refund', 'ghost-danger')}
       </div>
       {canShip && order.state === 'shipped' && <details class="disclosure"><summary>{t('order.editTracking')}</summary><ShipForm order={order} send={send} /></details>}
       <ErrorLine problem={problem} />
+      {isRefunding && <PartialRefund order={order} hat={hat} onChange={onChange} onClose={() => setRefunding(false)} />}
       {isAsking && <Confirmation attempt={asking} onYes={() => take(asking)} onNo={() => ask(undefined)} />}
     </>
   );
 }
 
 function warningOf({ step, seen }: Question): Key {
-  if (step === 'cancel' && seen.role !== 'buyer') return seen.state === 'awaiting_checkout' || seen.state === 'awaiting_payment' ? 'order.warn.end' : 'order.warn.refund';
+  if (step === 'refund' || (step === 'cancel' && seen.role !== 'buyer')) {
+    if (seen.state === 'awaiting_checkout' || seen.state === 'awaiting_payment') return 'order.warn.end';
+    return seen.payment_mode === 'provider' ? 'order.warn.refund_provider' : 'order.warn.refund';
+  }
   return `order.warn.${step}`;
 }
 
 function Confirmation({ attempt, onYes, onNo }: { attempt: Question; onYes: () => void; onNo: () => void }): VNode {
   const { step, seen, staleAmount } = attempt;
-  const values = { amount: money(isPaymentStep(step) ? seen.amount_due : seen.total, seen.currency), title: seen.title };
+  const values = { amount: money(isPaymentStep(step) ? seen.amount_due : refundable(seen), seen.currency), title: seen.title };
   return (
-    <Confirm title={t(`order.ask.${step}`, values)} text={t(warningOf(attempt), values)} yes={t(`order.action.${step}`, values)} no={t('order.back')} danger={step === 'cancel'} onYes={onYes} onNo={onNo}>
+    <Confirm title={t(`order.ask.${step}`, values)} text={t(warningOf(attempt), values)} yes={t(`order.action.${step}`, values)} no={t('order.back')} danger={step === 'cancel' || step === 'refund'} onYes={onYes} onNo={onNo}>
       {staleAmount !== undefined && <p class="banner warn" role="alert" data-testid="amount-changed">{t('order.amountChanged', { before: money(staleAmount, seen.currency), amount: values.amount })}</p>}
     </Confirm>
   );
@@ -151,7 +165,7 @@ function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
         <label class="field">{t('order.carrier')}<input name="carrier" list="carriers" required maxLength={60} autocomplete="off" defaultValue={order.carrier ?? ''} /></label>
         <label class="field">{t('order.tracking')}<input name="tracking" maxLength={60} autocomplete="off" defaultValue={order.tracking_number ?? ''} /></label>
       </div>
-      <datalist id="carriers">{CARRIERS[order.address?.country === 'KR' ? 'KR' : 'other'].map((name) => <option key={name} value={name} />)}</datalist>
+      <datalist id="carriers">{suggestedCarriers(order.address?.country).map((name) => <option key={name} value={name} />)}</datalist>
       <GuardedButton type="submit" class={order.state === 'paid' ? 'button big' : 'button soft'} data-action="ship">{t(order.state === 'paid' ? 'order.action.ship' : 'ui.save')}</GuardedButton>
     </form>
   );

@@ -1,9 +1,13 @@
 /** The shipping address form, and an address as text. */
-import type { VNode } from 'preact';
-import { useMemo } from 'preact/hooks';
-import { type AddressField, addressFields, addressLines, COUNTRIES } from '../../core/address';
+import type { ComponentChildren, VNode } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import { type AddressField, addressFields, addressLines, cleanAddress, COUNTRIES, missingFields, refusedField } from '../../core/address';
 import type { ShippingAddress } from '../../core/order';
 import { locale, t } from '../../i18n';
+import { problemOf } from '../../net/api';
+import { useSingleAction } from '../../state/action';
+import { ErrorLine } from '../kit/states';
+import '../../styles/orders.css';
 
 /** The phone number and postal code have no `maxLength`, which would count invisible characters and cut off pasted digits. */
 const INPUTS = {
@@ -31,17 +35,21 @@ export function AddressView({ address }: { address: ShippingAddress }): VNode {
   );
 }
 
-export function AddressForm({ address, invalid, onChange }: { address: ShippingAddress; invalid: AddressField[]; onChange: (address: ShippingAddress) => void }): VNode {
+export function CountrySelect({ id, value, onChange }: { id: string; value: string; onChange: (country: string) => void }): VNode {
   const countries = useMemo(() => {
     const names = new Intl.DisplayNames(locale.value, { type: 'region' });
     const all = COUNTRIES.map((code) => ({ code, name: names.of(code) ?? code }));
     all.sort((a, b) => a.name.localeCompare(b.name, locale.value));
     return all.map(({ code, name }) => <option key={code} value={code}>{name}</option>);
   }, [locale.value]);
+  return <select id={id} autocomplete="shipping country" value={value} onChange={(e) => onChange(e.currentTarget.value)}>{countries}</select>;
+}
+
+export function AddressForm({ address, invalid, onChange }: { address: ShippingAddress; invalid: AddressField[]; onChange: (address: ShippingAddress) => void }): VNode {
   return (
     <div class="address-form">
       <label class="field">{t('address.country')}
-        <select id="address-country" autocomplete="shipping country" value={address.country} onChange={(e) => onChange({ ...address, country: e.currentTarget.value })}>{countries}</select>
+        <CountrySelect id="address-country" value={address.country} onChange={(country) => onChange({ ...address, country })} />
       </label>
       {addressFields(address.country).map((field) => {
         const [id, isInvalid] = [`address-${field}`, invalid.includes(field)];
@@ -56,5 +64,45 @@ export function AddressForm({ address, invalid, onChange }: { address: ShippingA
         );
       })}
     </div>
+  );
+}
+
+interface AddressEditorProps { initial: ShippingAddress; submitLabel: string; onSave: (address: ShippingAddress) => Promise<void>; children?: ComponentChildren }
+
+/** A form that saves an address, and marks the field that the server refuses. */
+export function AddressEditor({ initial, submitLabel, onSave, children }: AddressEditorProps): VNode {
+  const [address, setAddress] = useState(initial);
+  const [invalid, setInvalid] = useState<AddressField[]>([]);
+  const { isBusy, problem, run } = useSingleAction();
+  const reject = (fields: AddressField[]) => {
+    setInvalid(fields);
+    document.getElementById(`address-${fields[0]}`)?.focus();
+  };
+  const save = async () => {
+    try {
+      await onSave(cleanAddress(address));
+    } catch (caught) {
+      const field = refusedField(address, problemOf(caught).detail);
+      if (!field) throw caught;
+      reject([field]);
+    }
+  };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    const missing = missingFields(address);
+    reject(missing);
+    if (missing.length === 0) run(save);
+  };
+  const edit = (next: ShippingAddress) => {
+    setInvalid(invalid.filter((field) => next[field] === address[field]));
+    setAddress(next);
+  };
+  return (
+    <form class="stack" onSubmit={submit} noValidate>
+      {children}
+      <AddressForm address={address} invalid={invalid} onChange={edit} />
+      <ErrorLine problem={problem} />
+      <button type="submit" class="button big" aria-disabled={isBusy}>{submitLabel}</button>
+    </form>
   );
 }

@@ -8,6 +8,7 @@ import { getLedger } from '../../net/orders';
 import { listRecentSales } from '../../net/studio';
 import { useLooks } from '../../state/looks';
 import { usePaged } from '../../state/paged';
+import { usePaymentSetup } from '../../state/payments';
 import { Box } from '../icons';
 import { EmptyState, PageEnd } from '../kit/states';
 import { eventName } from './history';
@@ -15,6 +16,7 @@ import { eventName } from './history';
 const TITLES_POLL_MS = 60_000;
 
 export function Earnings(): VNode {
+  const isDirect = usePaymentSetup()?.provider === 'direct';
   const [balances, setBalances] = useState<LedgerPage['balances']>([]);
   const list = usePaged(async (cursor, signal) => {
     const page = await getLedger(cursor, signal);
@@ -40,6 +42,7 @@ export function Earnings(): VNode {
           </dl>
           <p class="hint">{t('ledger.netHint')}</p>
           {figures(accounts, 'funds').length > 0 && <dl class="totals money pay-box"><Figures rows={figures(accounts, 'funds')} currency={currency} /></dl>}
+          {figures(accounts, 'funds').map(({ account, amount }) => account === 'commission_owed' && isDirect && <p key={account} class="banner warn" data-testid="commission-owed">{t('ledger.commissionOwed', { amount: money(amount, currency) })}</p>)}
         </section>
       ))}
       {list.items && <h2>{t('ledger.activity')}</h2>}
@@ -51,8 +54,9 @@ export function Earnings(): VNode {
 
 /** `isChange` gives increases a plus sign. */
 function Figures({ rows, currency, isChange = false }: { rows: Figure[]; currency: string; isChange?: boolean }): VNode {
+  const takesCards = usePaymentSetup()?.takes_cards;
   const signOf = (amount: number) => (amount < 0 ? '−' : isChange ? '+' : '');
-  return <>{rows.map(({ account, amount }) => <div key={account} data-account={account}><dt>{t(`ledger.account.${account}`)}</dt><dd>{signOf(amount) + money(Math.abs(amount), currency)}</dd></div>)}</>;
+  return <>{rows.map(({ account, amount }) => <div key={account} data-account={account}><dt>{t(takesCards && account === 'seller_cash' ? 'ledger.paidOut' : `ledger.account.${account}`)}</dt><dd>{signOf(amount) + money(Math.abs(amount), currency)}</dd></div>)}</>;
 }
 
 function Entry({ entry: { event, lots, currency, at_ms: atMs, postings }, titleOf }: { entry: LedgerEntry; titleOf: (lot: string) => string }): VNode {

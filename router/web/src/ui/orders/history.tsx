@@ -9,7 +9,7 @@ import { useLooks } from '../../state/looks';
 
 /** For the few events that leave the order page as it is. */
 const POLL_MS = 60_000;
-const EVENTS_WITH_AMOUNT = new Set(['created', 'checked_out', 'payment_reported', 'paid', 'refunded']);
+const EVENTS_WITH_AMOUNT = new Set(['created', 'checked_out', 'payment_reported', 'paid', 'refunded', 'partly_refunded', 'payout_reversed']);
 
 /** A later release may add events. */
 export function eventName(event: string | null | undefined): string {

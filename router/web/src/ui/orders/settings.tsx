@@ -3,12 +3,15 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { parseMoney, plainMoney } from '../../core/money';
 import type { SellerSettings } from '../../core/order';
+import { unratedCurrencies } from '../../core/payments';
 import { lang, t } from '../../i18n';
 import { saveSellerSettings } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
+import { usePaymentSetup } from '../../state/payments';
 import { Plus, Trash } from '../icons';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
+import '../../styles/orders.css';
 
 const CURRENCIES = ['KRW', 'USD', 'EUR', 'GBP', 'JPY'];
 const FEES = ['fee', 'additional_fee'] as const;
@@ -22,13 +25,18 @@ function parseFee(text: string, currency: string): number | undefined {
   return parsed.ok ? parsed.minor : undefined;
 }
 
-function toDrafts({ shipping }: SellerSettings): RateDraft[] {
-  if (shipping.length === 0) return [{ currency: lang.value === 'ko' ? 'KRW' : 'USD', fee: '', additional_fee: '' }];
-  return shipping.map(({ currency, fee, additional_fee }) => ({ currency, fee: plainMoney(fee, currency), additional_fee: plainMoney(additional_fee, currency) }));
+/** The saved rates, and a blank one for each currency that the seller uses without a rate. */
+function toDrafts(settings: SellerSettings, inUse: readonly string[]): RateDraft[] {
+  const saved = settings.shipping.map(({ currency, fee, additional_fee }) => ({ currency, fee: plainMoney(fee, currency), additional_fee: plainMoney(additional_fee, currency) }));
+  const missing = saved.length + inUse.length === 0 ? [lang.value === 'ko' ? 'KRW' : 'USD'] : unratedCurrencies(settings, inUse);
+  return [...saved, ...missing.map((currency) => ({ currency, fee: '', additional_fee: '' }))];
 }
 
-export function SellerSettingsForm({ settings, onSaved }: { settings: SellerSettings; onSaved: (settings: SellerSettings) => void }): VNode {
-  const [rates, setRates] = useState(() => toDrafts(settings));
+/** `currencies` are those of the seller's lots. */
+export function SellerSettingsForm({ settings, currencies, onSaved }: { settings: SellerSettings; currencies: readonly string[]; onSaved: (settings: SellerSettings) => void }): VNode {
+  const takesCards = usePaymentSetup()?.takes_cards;
+  const unrated = unratedCurrencies(settings, currencies);
+  const [rates, setRates] = useState(() => toDrafts(settings, currencies));
   const [instructions, setInstructions] = useState(settings.payment_instructions);
   const [wasSubmitted, setSubmitted] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
@@ -48,6 +56,7 @@ export function SellerSettingsForm({ settings, onSaved }: { settings: SellerSett
     <form class="stack seller-settings" onSubmit={submit} noValidate>
       <section class="panel stack">
         <div><h2>{t('settings.shipping')}</h2><p class="muted small">{t('settings.shippingText')}</p></div>
+        {unrated.length > 0 && <p class="banner warn" data-testid="unrated">{t('setup.unrated', { currencies: unrated.join(', ') })}</p>}
         {rates.map((rate, index) => (
           <RateRow key={index} rate={rate} currencies={[rate.currency, ...unused]} showErrors={wasSubmitted}
             onChange={(next) => setRates(rates.flatMap((old) => (old === rate ? (next ?? []) : old)))} />
@@ -57,7 +66,7 @@ export function SellerSettingsForm({ settings, onSaved }: { settings: SellerSett
           <p><button type="button" class="button soft small" onClick={() => setRates([...rates, { currency: unused[0] ?? '', fee: '', additional_fee: '' }])}><Plus />{t('settings.addCurrency')}</button></p>
         )}
       </section>
-      <section class="panel stack">
+      <section class="panel stack" hidden={takesCards}>
         <div><h2 id="instructions-title">{t('order.instructions')}</h2><p class="muted small">{t('settings.instructionsText')}</p></div>
         <textarea id="payment-instructions" aria-labelledby="instructions-title" rows={4} maxLength={1000} placeholder={t('settings.instructionsExample')} value={instructions} onInput={(e) => setInstructions(e.currentTarget.value)} />
       </section>

@@ -18,6 +18,7 @@ import { Sheet } from '../kit/dialog';
 import { share } from '../kit/share';
 import { LinkState } from '../link';
 import { sellerName } from '../log';
+import { SellerReputation } from '../orders/aftersale/reputation';
 import { ReportDialog } from '../report';
 import { Reactions } from './reactions';
 import { useMediaQuery, useVisualViewport } from './viewport';
@@ -110,6 +111,7 @@ function Header({ room, title, seller, isPhone }: Pick<LayoutProps, 'room' | 'ti
         <Avatar id={seller} name={name} size={isPhone ? 34 : 38} />
         <div>
           {isMember(seller) ? <a class="truncate" href={href({ page: 'seller', id: seller })}>{name}</a> : <strong class="truncate">{name}</strong>}
+          <SellerReputation seller={seller} />
           <h1 class="truncate" tabIndex={-1}>{title}</h1>
         </div>
         <FollowButton seller={seller} small />

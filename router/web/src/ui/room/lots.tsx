@@ -5,7 +5,7 @@ import { listedLots, type Lot, type Show } from '../../core/show';
 import { money, t } from '../../i18n';
 import { Cover } from '../cover';
 import { personName } from '../log';
-import { CheckoutLink } from './result';
+import { WinLink, WinStatus } from '../payments/win';
 
 export function LotList({ show, me }: { show: Show; me: string | undefined }): VNode {
   const isRunning = show.phase !== 'ended';
@@ -25,8 +25,9 @@ export function LotList({ show, me }: { show: Show; me: string | undefined }): V
           <div>
             {lot.status === 'closed' && !isRunning ? <a class="clamp" href={href({ page: 'room', id: lot.auction })}>{lot.title}</a> : <strong class="clamp">{lot.title}</strong>}
             <LotState lot={lot} me={me} />
+            {me !== undefined && lot.winner === me && <WinStatus lot={lot} />}
           </div>
-          {me !== undefined && lot.winner === me && <CheckoutLink lot={lot} newTab={isRunning} class="button small" />}
+          {me !== undefined && lot.winner === me && <WinLink lot={lot} newTab={isRunning} class="button small" />}
         </li>
       ))}
     </ol>

@@ -1,21 +1,16 @@
 /** How a lot ended, and the celebration when the user wins it. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { href } from '../../core/routes';
 import type { Lot } from '../../core/show';
 import { money, t } from '../../i18n';
 import { Gavel, Trophy } from '../icons';
 import { personName } from '../log';
+import { progressOf, WinLink, WinStatus } from '../payments/win';
 import { vibrate } from './feedback';
 
 const CONFETTI = 36;
 /** In a running show the celebration makes way for the video after this long. */
 const CELEBRATION_MS = 8_000;
-
-/** `newTab`: the show is still running, and leaving the page would drop its video and chat. */
-export function CheckoutLink({ lot, newTab, class: style = 'button' }: { lot: Lot; newTab: boolean; class?: string }): VNode {
-  return <a class={style} href={href({ page: 'checkout', id: lot.auction })} {...(newTab && { target: '_blank', rel: 'noopener' })} data-testid="checkout">{t('room.checkout')}</a>;
-}
 
 /** `isForfeited`: the user won, but the order was canceled. */
 export function Outcome({ lot, me, isForfeited = false }: { lot: Lot; me: string | undefined; isForfeited?: boolean }): VNode {
@@ -55,8 +50,9 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
         <p class="celebration-title">{t('room.won')}</p>
         <p class="clamp">{lot.title}</p>
         <p class="price money">{money(lot.price ?? 0, lot.currency)}</p>
-        <CheckoutLink lot={lot} newTab={isShowRunning} class="button big ink" />
-        {isShowRunning && <p class="celebration-hint">{t('room.newTab')}</p>}
+        <WinStatus lot={lot} />
+        <WinLink lot={lot} newTab={isShowRunning} class="button big ink" />
+        {isShowRunning && progressOf(lot) && <p class="celebration-hint">{t('room.newTab')}</p>}
         <button type="button" class="button ghost" onClick={() => dismiss(lot.auction)}>{t(isShowRunning ? 'room.keepWatching' : 'ui.close')}</button>
       </div>
     </section>

@@ -20,6 +20,7 @@ import { Calendar, Edit } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
 import { BidLog } from '../log';
 import { OrderCard } from '../order';
+import { SetupReminder } from '../payments/checklist';
 import { CameraStage, isPublishing, useBroadcaster } from './camera';
 import { CancelButton, Commission, LotResult, RunningLot, UpcomingLot } from './desk';
 import { ListingEditor } from './editors';
@@ -105,6 +106,7 @@ function BeforeStart({ room, auction, broadcaster }: { room: Room; auction: Auct
   };
   return (
     <>
+      <SetupReminder currency={auction.currency} />
       <div class="desk-next">
         <UpcomingLot lot={auction} label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })} cover={<Cover id={id} known={coverOf(media) ?? null} />} />
         <StartButton lot={auction} label={t('studio.start')} testId="start" disabled={action.isBusy} broadcaster={broadcaster} hasStream={auction.stream != null} onStart={() => action.run(() => command(id, 'start'))} />

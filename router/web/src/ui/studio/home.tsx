@@ -14,6 +14,7 @@ import { go } from '../../state/navigation';
 import { Cover } from '../cover';
 import { Camera, Plus, Tag } from '../icons';
 import { EmptyState, SkeletonRows } from '../kit/states';
+import { SetupChecklist } from '../payments/checklist';
 import { ShowEditor } from './editors';
 
 const POLL_MS = 5_000;
@@ -53,6 +54,7 @@ export function StudioHome({ seller }: { seller: string }): VNode {
       </div>
       {(showsFailed || listingsFailed) && <p class="banner warn" role="status">{t('studio.loadFailed')}</p>}
       {toHandle > 0 && <p class="banner studio-todo">{tn('studio.toHandle', toHandle)}<a class="link" href="/sales">{t('studio.orders')}</a></p>}
+      {recent && <SetupChecklist currencies={recent.filter(({ phase }) => phase !== 'closed').map(({ currency }) => currency)} />}
       <section class="stack" aria-labelledby="shows-title">
         <h2 id="shows-title">{t('studio.shows')}</h2>
         {shows ? <Shows shows={shows} /> : !showsFailed && <SkeletonRows count={1} />}

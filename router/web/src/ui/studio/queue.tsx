@@ -6,8 +6,9 @@ import { inOrder, isWaiting, moveTo } from '../../core/studio';
 import type { Auction } from '../../core/types';
 import { money, t } from '../../i18n';
 import { getAuction } from '../../net/api';
-import { changeLot, removeLot, reorderLots } from '../../net/studio';
+import { changeLot, listRecentSales, removeLot, reorderLots } from '../../net/studio';
 import { type Action, useAction } from '../../state/action';
+import { useLooks } from '../../state/looks';
 import type { ShowRoom } from '../../state/show';
 import { uploads } from '../../state/uploads';
 import { announce } from '../announce';
@@ -18,7 +19,9 @@ import { personName } from '../log';
 import { termsLine } from './desk';
 import { ListingEditor } from './editors';
 import { ErrorBanner } from './fields';
+import { isAwaitingBuyer, UnpaidLot } from './unpaid';
 
+const SALES_POLL_MS = 5_000;
 const KEY_STEPS: Record<string, number> = { ArrowUp: -1, ArrowDown: 1, Home: -Infinity, End: Infinity };
 
 /** Shows a new order at once, and sends the changes one at a time so that the last one wins. */
@@ -63,6 +66,9 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
   const waiting = inOrder(show.lots.filter(isWaiting), order);
   const ids = waiting.map(({ auction }) => auction);
   const started = show.lots.filter((lot) => !isWaiting(lot)).toReversed();
+  const canRelist = show.phase !== 'ended';
+  const hasSales = canRelist && started.some(({ winner }) => winner);
+  const [sales = []] = useLooks(SALES_POLL_MS, hasSales ? listRecentSales : undefined, [hasSales]);
   const change = (request: () => Promise<Show>) => action.run(async () => room.changed(await request()));
   const move = (lot: Lot, index: number, control: HTMLElement) => {
     const next = moveTo(ids, lot.auction, index);
@@ -105,7 +111,15 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
       </ol>
       {started.length > 0 && <h2>{t('studio.lot.results')}</h2>}
       <ol data-testid="started">
-        {started.map((lot, index) => <StartedLot key={lot.auction} lot={lot} index={index} onRelist={show.phase === 'ended' ? undefined : () => change(() => changeLot(show.id, lot.auction, 'relist'))} />)}
+        {started.map((lot, index) => {
+          const relist = () => changeLot(show.id, lot.auction, 'relist');
+          const unpaid = sales.find((sale) => sale.auction === lot.auction && isAwaitingBuyer(sale));
+          return (
+            <StartedLot key={lot.auction} lot={lot} index={index} onRelist={canRelist ? () => change(relist) : undefined}>
+              {unpaid && !lot.relisted_as && <UnpaidLot sale={unpaid} position={index} relist={async () => room.changed(await relist())} />}
+            </StartedLot>
+          );
+        })}
       </ol>
       {editing && ids.includes(editing.id) && (
         <ListingEditor auction={editing} onSaved={() => undefined} onClose={() => setEditing(undefined)}>
@@ -134,7 +148,7 @@ function WaitingNote({ lot }: { lot: Lot }): VNode {
   return <>{own.length > 0 ? t('goods.sending') : lot.status === 'skipped' ? t('studio.lot.skipped') : termsLine(lot)}</>;
 }
 
-function StartedLot({ lot, index, onRelist }: { lot: Lot; index: number; onRelist: (() => void) | undefined }): VNode {
+function StartedLot({ lot, index, onRelist, children }: { lot: Lot; index: number; onRelist: (() => void) | undefined; children: ComponentChildren }): VNode {
   const { outcome, winner } = lot;
   return (
     <li class="queue-row" data-lot={lot.auction} data-status={lot.status}>
@@ -146,6 +160,7 @@ function StartedLot({ lot, index, onRelist }: { lot: Lot; index: number; onRelis
       {!outcome && <span class="badge live">{t('phase.live')}</span>}
       {outcome && lot.relisted_as && <span class="badge">{t('studio.lot.relisted')}</span>}
       {outcome && !lot.relisted_as && onRelist && <GuardedButton meaning={index} class="button small soft" aria-label={`${t('studio.again')}: ${lot.title}`} data-action="relist" onClick={onRelist}>{t('studio.again')}</GuardedButton>}
+      {children}
     </li>
   );
 }

@@ -16,6 +16,7 @@ import { Edit, Plus } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { BidLog } from '../log';
+import { SetupReminder } from '../payments/checklist';
 import { AddLotDialog } from './addlot';
 import { CameraStage, isPublishing, useBroadcaster } from './camera';
 import { Commission, LotResult, RunningLot, UpcomingLot } from './desk';
@@ -77,6 +78,7 @@ function BetweenLots({ room, show, broadcaster, onAdd }: ShowProps & { broadcast
         </LotResult>
       )}
       <ErrorBanner text={action.error} />
+      {next && <SetupReminder currency={next.currency} />}
       <div class="desk-next">
         {next ? <UpcomingLot lot={next} label={t('studio.upNext')} cover={<Cover id={next.auction} known={next.cover ?? null} />} /> : <p class="muted">{t(previous ? 'studio.queueDone' : 'studio.queueEmpty')}</p>}
         {next ? (

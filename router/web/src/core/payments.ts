@@ -1,0 +1,73 @@
+/** The pure rules of paying and being paid: wallets, the progress of a charge, partial refunds and a seller's checklist. */
+import { parseMoney } from './money';
+import type { paths } from './openapi';
+import type { OrderPage, SellerSettings } from './order';
+
+type Body<P extends keyof paths> = paths[P] extends { get: { responses: { 200: { content: { 'application/json': infer B } } } } } ? B : never;
+export type PaymentSetup = Body<'/api/v1/payments'>;
+export type Wallet = Body<'/api/v1/me/wallet'>;
+export type PayoutStatus = Body<'/api/v1/me/payout-account'>['status'];
+export type SavedCard = NonNullable<Wallet['card']>;
+export type WalletItem = 'address' | 'card';
+
+const BRANDS: Record<string, string> = { amex: 'American Express', diners: 'Diners Club', jcb: 'JCB', unionpay: 'UnionPay' };
+
+export const cardLabel = ({ brand, last4 }: SavedCard): string => `${BRANDS[brand] ?? brand.charAt(0).toUpperCase() + brand.slice(1)} •••• ${last4}`;
+
+/** What the buyer has to add next. A card is charged only for an order with an address, so the address comes first. */
+export function missingItem(wallet: Wallet, needs: WalletItem): WalletItem | undefined {
+  if (!wallet.address) return 'address';
+  return needs === 'card' && !wallet.card ? 'card' : undefined;
+}
+
+/** `path` may have a query string. An undefined `value` removes the parameter. */
+export function withParameter(path: string, name: string, value: string | undefined): string {
+  const url = new URL(path, 'http://site');
+  if (value === undefined) url.searchParams.delete(name);
+  else url.searchParams.set(name, value);
+  return url.pathname + url.search;
+}
+
+export type PaymentProgress = 'checkout' | 'unpaid' | 'charging' | 'failed' | 'reported' | 'paid' | 'canceled';
+
+export function paymentProgress({ state, status, charge }: Pick<OrderPage, 'state' | 'status' | 'charge'>): PaymentProgress {
+  if (status === 'canceled') return 'canceled';
+  if (state === 'awaiting_checkout') return 'checkout';
+  if (state === 'payment_reported') return 'reported';
+  if (state !== 'awaiting_payment') return 'paid';
+  if (charge?.status === 'pending') return 'charging';
+  return charge?.status === 'failed' && charge.reason !== 'abandoned' ? 'failed' : 'unpaid';
+}
+
+const CHARGING_POLL_MS = { least: 1_000, most: 15_000 };
+const UNPAID_POLL_MS = 30_000;
+
+/** How long to wait before reading a won lot's order again. A charge that has taken long is unlikely to finish in the next second. */
+export function nextPollMs(progress: PaymentProgress | undefined, watchedMs: number): number | undefined {
+  if (progress === 'paid' || progress === 'canceled') return undefined;
+  if (progress !== undefined && progress !== 'charging') return UNPAID_POLL_MS;
+  return Math.min(CHARGING_POLL_MS.most, Math.max(CHARGING_POLL_MS.least, watchedMs / 4));
+}
+
+export const refundable = ({ total, refunded }: Pick<OrderPage, 'total' | 'refunded'>): number => total - (refunded ?? 0);
+
+/** Checks a typed partial refund. Returning all that is left ends the sale, which is another action. */
+export function partialRefund(text: string, order: Pick<OrderPage, 'total' | 'refunded' | 'currency'>): number | 'invalid' | 'too_large' {
+  const parsed = parseMoney(text, order.currency);
+  if (!parsed.ok) return parsed.why === 'too_big' ? 'too_large' : 'invalid';
+  if (parsed.minor === 0) return 'invalid';
+  return parsed.minor < refundable(order) ? parsed.minor : 'too_large';
+}
+
+/** The currencies of a seller's lots that would ship free only because they have no rate. */
+export const unratedCurrencies = ({ shipping }: SellerSettings, inUse: readonly string[]): string[] =>
+  [...new Set(inUse)].filter((currency) => !shipping.some((rate) => rate.currency === currency));
+
+export interface SetupStep { name: 'payouts' | 'instructions' | 'shipping'; isDone: boolean }
+
+/** What a seller needs before a show. `inUse` are the currencies of their lots. */
+export function setupSteps({ provider, takes_cards: takesCards }: Pick<PaymentSetup, 'provider' | 'takes_cards'>, settings: SellerSettings, payouts: PayoutStatus, inUse: readonly string[]): SetupStep[] {
+  const shipping: SetupStep = { name: 'shipping', isDone: settings.shipping.length > 0 && unratedCurrencies(settings, inUse).length === 0 };
+  if (takesCards) return [{ name: 'payouts', isDone: payouts === 'ready' }, shipping];
+  return provider === 'direct' ? [{ name: 'instructions', isDone: settings.payment_instructions !== '' }, shipping] : [shipping];
+}

@@ -1,0 +1,24 @@
+/** How this site takes payments, fetched once per page load. */
+import { signal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import type { PaymentSetup } from '../core/payments';
+import { getPaymentSetup } from '../net/payments';
+
+const RETRY_MS = 5_000;
+
+const setup = signal<PaymentSetup | undefined>(undefined);
+let isRequested = false;
+
+function load(): void {
+  // A node of an older release lacks the route, but the next request may reach a newer one.
+  getPaymentSetup().then((found) => (setup.value = found), () => window.setTimeout(load, RETRY_MS));
+}
+
+/** `undefined` until it has loaded. */
+export function usePaymentSetup(): PaymentSetup | undefined {
+  useEffect(() => {
+    if (!isRequested) load();
+    isRequested = true;
+  }, []);
+  return setup.value;
+}

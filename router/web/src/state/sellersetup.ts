@@ -1,0 +1,40 @@
+/** What a seller has set up in order to be paid and to charge for shipping. */
+import type { SellerSettings } from '../core/order';
+import { type PayoutStatus, type SetupStep, setupSteps, unratedCurrencies } from '../core/payments';
+import { getSellerSettings } from '../net/orders';
+import { getPayoutStatus } from '../net/payments';
+import { hasAccount } from '../net/session';
+import { useLooks } from './looks';
+import { usePaymentSetup } from './payments';
+import { useOnReturn } from './returning';
+
+const POLL_MS = 30_000;
+
+/** `undefined` while it loads, and on a site without a card processor. */
+export function usePayoutStatus(): PayoutStatus | undefined {
+  const takesCards = usePaymentSetup()?.takes_cards ?? false;
+  const [status, , , reload] = useLooks(POLL_MS, takesCards && hasAccount.value ? getPayoutStatus : undefined, [takesCards, hasAccount.value]);
+  useOnReturn(reload);
+  return takesCards && !hasAccount.value ? 'none' : status;
+}
+
+export interface SellerSetup {
+  steps: SetupStep[];
+  settings: SellerSettings;
+  setSettings: (settings: SellerSettings) => void;
+  payouts: PayoutStatus;
+  currencies: readonly string[];
+  /** Those of `currencies` that have no shipping rate. */
+  unrated: string[];
+}
+
+/** `currencies` are those of the seller's lots. `undefined` while it loads. */
+export function useSellerSetup(currencies: readonly string[]): SellerSetup | undefined {
+  const site = usePaymentSetup();
+  const status = usePayoutStatus();
+  const [settings, setSettings, , reload] = useLooks(POLL_MS, getSellerSettings, []);
+  useOnReturn(reload);
+  if (!site || !settings || (site.takes_cards && !status)) return undefined;
+  const payouts = status ?? 'none';
+  return { steps: setupSteps(site, settings, payouts, currencies), settings, setSettings, payouts, currencies, unrated: unratedCurrencies(settings, currencies) };
+}

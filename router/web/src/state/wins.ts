@@ -1,0 +1,51 @@
+/** The orders of the lots that the user has won in the open room. A charge's result is not pushed, so they are polled until paid. */
+import { signal } from '@preact/signals';
+import { useEffect, useRef } from 'preact/hooks';
+import type { OrderPage } from '../core/order';
+import { nextPollMs, paymentProgress } from '../core/payments';
+import { refetcher, type Refetcher } from '../core/refetch';
+import type { Lot } from '../core/show';
+import { isFinalRefusal } from '../net/api';
+import { getOrderPage } from '../net/orders';
+import { useOnReturn } from './returning';
+
+/** By auction. `null`: the order could not be read. */
+export const winOrders = signal<Readonly<Record<string, OrderPage | null>>>({});
+
+function follow(auction: string): Refetcher {
+  const startedMs = Date.now();
+  let timer = 0;
+  let isSettled = false;
+  const publish = (order: OrderPage | null) => (winOrders.value = { ...winOrders.peek(), [auction]: order });
+  const fetcher = refetcher(async (stopped) => {
+    window.clearTimeout(timer);
+    try {
+      const order = await getOrderPage(auction, 'bidder', { signal: stopped });
+      if (stopped.aborted) return;
+      publish(order);
+      const delayMs = nextPollMs(paymentProgress(order), Date.now() - startedMs);
+      isSettled = delayMs === undefined;
+      if (!isSettled) timer = window.setTimeout(fetcher.run, delayMs);
+    } catch (caught) {
+      if (!stopped.aborted) publish(winOrders.peek()[auction] ?? null);
+      if (!isFinalRefusal(caught)) throw caught;
+    }
+  });
+  fetcher.run();
+  return { run: () => void (isSettled || fetcher.run()), stop: fetcher.stop };
+}
+
+/** Keeps `winOrders` current for these wins of the user `me`. */
+export function useWinOrders(wins: readonly Lot[], me: string | undefined): void {
+  const followed = useRef(new Map<string, Refetcher>()).current;
+  useEffect(() => () => {
+    followed.forEach((fetcher) => fetcher.stop());
+    followed.clear();
+    winOrders.value = {};
+  }, [me]);
+  useEffect(() => {
+    for (const { auction } of wins) if (!followed.has(auction)) followed.set(auction, follow(auction));
+  }, [me, wins.length]);
+  // The user may have paid in another tab.
+  useOnReturn(() => followed.forEach((fetcher) => fetcher.run()));
+}

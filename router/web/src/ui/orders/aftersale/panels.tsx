@@ -1,0 +1,28 @@
+/** The parts of the order page that follow a sale: the dispute, the rating and the messages. */
+import type { VNode } from 'preact';
+import { useEffect } from 'preact/hooks';
+import type { OrderPage } from '../../../core/order';
+import { getAfterSale } from '../../../net/aftersale';
+import type { Hat } from '../../../net/session';
+import { useLooks } from '../../../state/looks';
+import { DisputeLine, Evidence } from './dispute';
+import { RatingPanel } from './rating';
+import { Thread } from './thread';
+import '../../../styles/aftersale.css';
+
+const POLL_MS = 4_000;
+
+/** Renders nothing on a cluster below version 6. */
+export function AfterSalePanels({ order, hat }: { order: OrderPage; hat: Hat }): VNode | null {
+  const [summary, , , reload] = useLooks(POLL_MS, (signal) => getAfterSale(order, hat, signal), []);
+  useEffect(reload, [order.state]);
+  if (!summary) return null;
+  return (
+    <>
+      {summary.dispute && <p class="banner warn" data-testid="dispute"><DisputeLine dispute={summary.dispute} /></p>}
+      {order.role === 'operator' && <Evidence auction={order.auction} />}
+      <RatingPanel order={order} hat={hat} summary={summary} reload={reload} />
+      <Thread order={order} hat={hat} summary={summary} reload={reload} />
+    </>
+  );
+}

@@ -1,0 +1,54 @@
+/** The studio's reminders of what a seller needs before a show: a way to be paid, and shipping rates. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { SetupStep } from '../../core/payments';
+import { t } from '../../i18n';
+import { type SellerSetup, useSellerSetup } from '../../state/sellersetup';
+import { Check, Forward, Warning } from '../icons';
+import { lazy } from '../kit/lazy';
+import '../../styles/payments.css';
+
+const SetupDialog = lazy(async () => (await import('./setupdialog')).SetupDialog);
+
+type StepName = SetupStep['name'];
+
+const warningOf = (name: StepName, { unrated }: SellerSetup): string =>
+  (name === 'shipping' && unrated.length > 0 ? t('setup.unrated', { currencies: unrated.join(', ') }) : t(`setup.${name}.text`));
+
+/** For the studio's home page. It disappears once every step is done. */
+export function SetupChecklist({ currencies }: { currencies: readonly string[] }): VNode | null {
+  const setup = useSellerSetup(currencies);
+  const [open, setOpen] = useState<StepName | undefined>(undefined);
+  if (!setup || setup.steps.every(({ isDone }) => isDone)) return null;
+  return (
+    <section class="panel stack" aria-labelledby="setup-title" data-testid="checklist">
+      <h2 id="setup-title">{t('setup.title')}</h2>
+      <ol class="checklist">
+        {setup.steps.map(({ name, isDone }, index) => (
+          <li key={name} data-step={name} data-done={isDone}>
+            <span class="checklist-mark" aria-hidden="true">{isDone ? <Check /> : index + 1}</span>
+            <p><strong id={`setup-${name}`}>{t(`setup.${name}`)}</strong><span class="hint">{isDone ? t('setup.done') : warningOf(name, setup)}</span></p>
+            {!isDone && <button type="button" class="button small" aria-describedby={`setup-${name}`} onClick={() => setOpen(name)}>{t('setup.start')}</button>}
+          </li>
+        ))}
+      </ol>
+      {open && <SetupDialog step={open} setup={setup} onClose={() => setOpen(undefined)} />}
+    </section>
+  );
+}
+
+/** For the live studio: the first step that is missing for a lot in `currency`. */
+export function SetupReminder({ currency }: { currency: string }): VNode | null {
+  const setup = useSellerSetup([currency]);
+  const [open, setOpen] = useState<StepName | undefined>(undefined);
+  const step = setup?.steps.find(({ isDone }) => !isDone)?.name;
+  if (!setup || !step) return null;
+  return (
+    <>
+      <button type="button" class="banner warn setup-reminder" data-testid="setup-reminder" data-step={step} onClick={() => setOpen(step)}>
+        <Warning /><span>{t(`setup.${step}.short`, { currency })}</span><Forward />
+      </button>
+      {open && <SetupDialog step={open} setup={setup} keepsPage onClose={() => setOpen(undefined)} />}
+    </>
+  );
+}

@@ -1,0 +1,58 @@
+/** Refunds part of a lot's total: the seller types an amount, and then confirms it. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { freshId } from '../../core/names';
+import type { OrderPage } from '../../core/order';
+import { partialRefund, refundable } from '../../core/payments';
+import { money, t } from '../../i18n';
+import { refundPart } from '../../net/orders';
+import type { Hat } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { AmountInput } from '../amount';
+import { Confirm, Dialog } from '../kit/dialog';
+import { ErrorLine } from '../kit/states';
+import { toast } from '../kit/toast';
+
+export function PartialRefund({ order, hat, onChange, onClose }: { order: OrderPage; hat: Hat; onChange: (order: OrderPage) => void; onClose: () => void }): VNode {
+  const [text, setText] = useState('');
+  const [error, setError] = useState<'invalid' | 'too_large' | undefined>(undefined);
+  // Confirming again after a timeout repeats the key, so it cannot refund twice.
+  const [refund, setRefund] = useState<{ amount: number; key: string } | undefined>(undefined);
+  const { problem, run } = useSingleAction();
+  if (refund) {
+    const amount = money(refund.amount, order.currency);
+    const send = () => run(async () => {
+      onChange(await refundPart(order, hat, refund.amount, refund.key));
+      toast(t('refund.done', { amount }));
+      onClose();
+    });
+    return (
+      <Confirm danger title={t('order.ask.refund', { amount })} text={t(`refund.warn.${order.payment_mode}`)} yes={t('refund.confirm', { amount })} no={t('order.back')} onYes={send} onNo={onClose}>
+        <ErrorLine problem={problem} />
+      </Confirm>
+    );
+  }
+  const review = (event: Event) => {
+    event.preventDefault();
+    const checked = partialRefund(text, order);
+    if (typeof checked === 'number') setRefund({ amount: checked, key: freshId() });
+    else setError(checked);
+  };
+  const values = { amount: money(refundable(order), order.currency), title: order.title };
+  return (
+    <Dialog title={t('order.action.refund_part')} testId="partial-refund" onClose={onClose}>
+      <form class="stack" onSubmit={review} noValidate>
+        <p class="muted">{t('refund.text', values)}</p>
+        <div class="field">
+          <label for="refund-amount">{t('refund.amount', { currency: order.currency })}</label>
+          <AmountInput id="refund-amount" currency={order.currency} value={text} aria-invalid={error !== undefined} aria-describedby={error && 'refund-error'} onValue={(next) => {
+            setText(next);
+            setError(undefined);
+          }} />
+          {error && <p class="field-error" id="refund-error" role="alert">{t(`refund.${error}`, values)}</p>}
+        </div>
+        <button type="submit" class="button big">{t('wallet.continue')}</button>
+      </form>
+    </Dialog>
+  );
+}

@@ -1,0 +1,21 @@
+/** Completes one step of the seller's checklist without leaving the studio. */
+import type { VNode } from 'preact';
+import type { SellerSettings } from '../../core/order';
+import type { SetupStep } from '../../core/payments';
+import { t } from '../../i18n';
+import type { SellerSetup } from '../../state/sellersetup';
+import { Dialog } from '../kit/dialog';
+import { SellerSettingsForm } from '../orders/settings';
+import { Onboarding } from './payoutaccount';
+
+export function SetupDialog({ step, setup, keepsPage = false, onClose }: { step: SetupStep['name']; setup: SellerSetup; keepsPage?: boolean; onClose: () => void }): VNode {
+  const saved = (settings: SellerSettings) => {
+    onClose();
+    setup.setSettings(settings);
+  };
+  return (
+    <Dialog title={t(step === 'payouts' ? 'payouts.title' : 'sales.tab.settings')} class="setup-dialog" testId="setup-dialog" onClose={onClose}>
+      {step === 'payouts' ? <Onboarding status={setup.payouts} keepsPage={keepsPage} /> : <SellerSettingsForm settings={setup.settings} currencies={setup.currencies} onSaved={saved} />}
+    </Dialog>
+  );
+}

@@ -1,0 +1,64 @@
+/** The account page's saved address and card. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { addressLines, blankAddress } from '../../core/address';
+import type { ShippingAddress } from '../../core/order';
+import { cardLabel, type Wallet, type WalletItem, withParameter } from '../../core/payments';
+import { CARD_RETURN } from '../../core/routes';
+import { t } from '../../i18n';
+import { getWallet, removeAddress, removeCard, saveAddress, startCardSetup } from '../../net/payments';
+import { renew } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { useLooks } from '../../state/looks';
+import { usePaymentSetup } from '../../state/payments';
+import { CreditCard, Trash, Truck } from '../icons';
+import { Confirm, Dialog } from '../kit/dialog';
+import { ErrorLine } from '../kit/states';
+import { AddressEditor } from '../orders/address';
+import { SimulatedNotice } from './parts';
+
+const POLL_MS = 60_000;
+const REMOVE = { address: removeAddress, card: removeCard };
+
+/** Renders nothing on a cluster below version 6, which has no wallets. */
+export function WalletPanel(): VNode | null {
+  const takesCards = usePaymentSetup()?.takes_cards;
+  const [wallet, setWallet] = useLooks(POLL_MS, getWallet, []);
+  const [isEditing, setEditing] = useState(false);
+  const [removing, setRemoving] = useState<WalletItem | undefined>(undefined);
+  const { isBusy, problem, run } = useSingleAction();
+  if (!wallet) return null;
+  const { address, card } = wallet;
+  const apply = async (request: Promise<Wallet>) => {
+    const changed = await request;
+    await renew(true);
+    setWallet(changed);
+  };
+  const save = (next: ShippingAddress) => apply(saveAddress(next)).then(() => setEditing(false));
+  const addCard = () => run(async () => location.assign(await startCardSetup(withParameter('/me', CARD_RETURN, 'page'))));
+  const remove = (item: WalletItem) => {
+    setRemoving(undefined);
+    run(() => apply(REMOVE[item]()));
+  };
+  const row = (item: WalletItem, icon: VNode, value: string | undefined, onEdit: () => void) => (
+    <div class="setting" data-testid={`wallet-${item}`} data-saved={value !== undefined}>
+      {icon}
+      <p class="setting-text">{t(`wallet.${item}`)}<span class="hint">{value ?? t('wallet.notSaved')}</span></p>
+      <button type="button" class="button soft small" data-action="edit" aria-label={`${t(value ? 'address.change' : 'wallet.add')}: ${t(`wallet.${item}`)}`} aria-disabled={isBusy} onClick={onEdit}>{t(value ? 'address.change' : 'wallet.add')}</button>
+      {value && <button type="button" class="icon-button" data-action="remove" aria-label={`${t('wallet.remove')}: ${t(`wallet.${item}`)}`} onClick={() => setRemoving(item)}><Trash /></button>}
+    </div>
+  );
+  return (
+    <section class="panel stack" data-testid="wallet">
+      <div><h2>{t(takesCards ? 'wallet.panel' : 'wallet.panel.address')}</h2><p class="muted small">{t(takesCards ? 'wallet.consent' : 'wallet.addressText')}</p></div>
+      <div class="wallet-rows">
+        {row('address', <Truck />, address ? [address.name, ...addressLines(address)].join(', ') : undefined, () => setEditing(true))}
+        {(takesCards || card) && row('card', <CreditCard />, card ? cardLabel(card) : undefined, addCard)}
+      </div>
+      {takesCards && <SimulatedNotice />}
+      <ErrorLine problem={problem} />
+      {isEditing && <Dialog title={t('wallet.address')} onClose={() => setEditing(false)}><AddressEditor initial={address ?? blankAddress(navigator.language)} submitLabel={t('wallet.saveAddress')} onSave={save} /></Dialog>}
+      {removing && <Confirm danger title={t(`wallet.ask.${removing}`)} text={t('wallet.removeText')} yes={t('wallet.remove')} onYes={() => remove(removing)} onNo={() => setRemoving(undefined)} />}
+    </section>
+  );
+}

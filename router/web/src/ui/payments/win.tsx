@@ -1,0 +1,44 @@
+/** What the room tells a winner about paying: charged, still charging, or what to do and by when. */
+import type { VNode } from 'preact';
+import { type PaymentProgress, paymentProgress } from '../../core/payments';
+import { href } from '../../core/routes';
+import type { Lot } from '../../core/show';
+import { money, t, when } from '../../i18n';
+import { usePaymentSetup } from '../../state/payments';
+import { winOrders } from '../../state/wins';
+import { Check, Warning } from '../icons';
+
+/** `undefined` while the order loads. If it cannot be read, the checkout page will lead to the right place. */
+export function progressOf(lot: Lot): PaymentProgress | undefined {
+  const order = winOrders.value[lot.auction];
+  return order === null ? 'checkout' : order && paymentProgress(order);
+}
+
+export function WinStatus({ lot }: { lot: Lot }): VNode {
+  const isSimulated = usePaymentSetup()?.simulated;
+  const order = winOrders.value[lot.auction];
+  const progress = progressOf(lot);
+  const isShown = order && progress && progress !== 'checkout';
+  const isOwed = progress === 'failed' || progress === 'unpaid';
+  // The live region exists before its text does, so that screen readers announce it.
+  return (
+    <p class="win-status" role="status" data-testid="win-status" data-progress={progress}>
+      {progress === 'charging' ? <span class="spinner" aria-hidden="true" /> : progress === 'paid' ? <Check /> : progress === 'failed' && <Warning />}
+      {isShown && (
+        <span>
+          {t(progress === 'failed' && order.charge?.reason === 'authentication_required' ? 'win.authentication' : `win.${progress}`, { amount: money(progress === 'paid' ? order.total : order.amount_due, order.currency) })}
+          {isOwed && order.due_ms != null && ` ${t('order.due', { when: when(order.due_ms) })}`}
+          {isSimulated && ` (${t('pay.simulated')})`}
+        </span>
+      )}
+    </p>
+  );
+}
+
+/** The winner's next step. `newTab`: the show is still running, and leaving the page would drop its video and chat. */
+export function WinLink({ lot, newTab, class: style = 'button' }: { lot: Lot; newTab: boolean; class?: string }): VNode | null {
+  const progress = progressOf(lot);
+  if (!progress) return null;
+  const [page, label] = progress === 'checkout' ? (['checkout', 'room.checkout'] as const) : (['order', progress === 'failed' || progress === 'unpaid' ? 'order.next.pay' : 'order.view'] as const);
+  return <a class={style} href={href({ page, id: lot.auction })} {...(newTab && { target: '_blank', rel: 'noopener' })} data-testid={page === 'checkout' ? 'checkout' : 'win-order'}>{t(label)}</a>;
+}
