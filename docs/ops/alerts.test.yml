@@ -462,6 +462,73 @@ tests:
       - alertname: RushroomWorkGivenUp
         eval_time: 1m45s
         exp_alerts: []
+  - name: RushroomChargesStuck
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '2x60'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n2",queue="charges"}', values: '1x60'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="transfers"}', values: '5x60'}
+    alert_rule_test:
+      - alertname: RushroomChargesStuck
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: "page"}
+            exp_annotations:
+              summary: "3 charges keep failing at the payment provider"
+              runbook: docs/operations/runbooks.md#rushroomchargesstuck
+      - alertname: RushroomChargesStuck
+        eval_time: 9m
+        exp_alerts: []
+  - name: RushroomTransfersStuck
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '5x140'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="transfers"}', values: '2x140'}
+    alert_rule_test:
+      - alertname: RushroomTransfersStuck
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "The payouts or refunds of 2 orders keep failing"
+              runbook: docs/operations/runbooks.md#rushroomtransfersstuck
+      - alertname: RushroomTransfersStuck
+        eval_time: 29m
+        exp_alerts: []
+  - name: RushroomChargebackOpened
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_chargebacks_total{instance="n1",state="open"}', values: '0x20 1x40'}
+      - {series: 'rushroom_commerce_chargebacks_total{instance="n1",state="won"}', values: '0 1x60'}
+    alert_rule_test:
+      - alertname: RushroomChargebackOpened
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "A buyer has disputed a charge with their bank, and the evidence has a deadline"
+              runbook: docs/operations/runbooks.md#rushroomchargebackopened
+      - alertname: RushroomChargebackOpened
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomPaymentWebhooksRejected
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n1",outcome="rejected"}', values: '0+1x40'}
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n1",outcome="accepted"}', values: '7x40'}
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n2",outcome="rejected"}', values: '0+1x40'}
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n2",outcome="accepted"}', values: '0+1x40'}
+    alert_rule_test:
+      - alertname: RushroomPaymentWebhooksRejected
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1 rejects all webhooks of the payment provider"
+              runbook: docs/operations/runbooks.md#rushroompaymentwebhooksrejected
+      - alertname: RushroomPaymentWebhooksRejected
+        eval_time: 4m
+        exp_alerts: []
   - name: RushroomMoveStuck
     interval: 15s
     input_series:

@@ -1,6 +1,6 @@
 # Prometheus alert rules for a Rushroom cluster. Scrape every node's /metrics with job="rushroom".
 #
-#   page     urgent: bids are being lost, rejected or delayed, or soon will be
+#   page     urgent: bids are being lost, rejected or delayed, or soon will be, or winners cannot be charged
 #   ticket   for working hours: the cluster works, but with reduced redundancy or headroom
 #   info     needs no action
 #
@@ -211,6 +211,39 @@ groups:
         annotations:
           summary: "{{ $value }} image or video jobs failed after all retries"
           runbook: docs/operations/runbooks.md#rushroomworkgivenup
+
+  - name: rushroom-payments
+    rules:
+      - alert: RushroomChargesStuck
+        expr: sum(rushroom_commerce_failing_payment_jobs{queue="charges"}) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} charges keep failing at the payment provider"
+          runbook: docs/operations/runbooks.md#rushroomchargesstuck
+      - alert: RushroomTransfersStuck
+        expr: sum(rushroom_commerce_failing_payment_jobs{queue="transfers"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The payouts or refunds of {{ $value }} orders keep failing"
+          runbook: docs/operations/runbooks.md#rushroomtransfersstuck
+      - alert: RushroomChargebackOpened
+        expr: sum(increase(rushroom_commerce_chargebacks_total{state="open"}[30m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A buyer has disputed a charge with their bank, and the evidence has a deadline"
+          runbook: docs/operations/runbooks.md#rushroomchargebackopened
+      # The endpoint is public, so rejections matter only if the node accepts no webhook either.
+      - alert: RushroomPaymentWebhooksRejected
+        expr: >-
+          sum by (instance) (increase(rushroom_commerce_processor_webhooks_total{outcome="rejected"}[30m])) > 0
+          unless sum by (instance) (increase(rushroom_commerce_processor_webhooks_total{outcome="accepted"}[30m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} rejects all webhooks of the payment provider"
+          runbook: docs/operations/runbooks.md#rushroompaymentwebhooksrejected
 
   - name: rushroom-changes
     rules:

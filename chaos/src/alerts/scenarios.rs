@@ -33,7 +33,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("cold-corruption", "cold"), ("clock-stall", "frozen"), ("slow-fsync", "slow"), ("late-close", "late"),
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
-    ("rolling-upgrade", "roll"),
+    ("payments", "payments"), ("rolling-upgrade", "roll"),
 ];
 
 /// Runs the selected scenarios and returns their failures.
@@ -76,6 +76,7 @@ pub(super) async fn run_all(
             "clamped-timestamps" => clamped_timestamps(test).await,
             "expiring-certificate" => expiring_certificate(test).await,
             "stuck-move" => stuck_move(test).await,
+            "payments" => payments(test).await,
             _ => rolling_upgrade(test).await,
         };
         if let Err(error) = result {
@@ -477,6 +478,33 @@ async fn clock_step(test: &mut AlertTest) -> Result<()> {
     test.start_timer();
     test.scrape_all()?;
     test.expect_resolved(&["RushroomClockUnfit"]).await
+}
+
+/// Serves fake metrics, because the cluster under test has no card processor.
+async fn payments(test: &mut AlertTest) -> Result<()> {
+    #[rustfmt::skip]
+    let alerts = [
+        ("RushroomChargesStuck", "rushroom_commerce_failing_payment_jobs{queue=\"charges\"}"),
+        ("RushroomTransfersStuck", "rushroom_commerce_failing_payment_jobs{queue=\"transfers\"}"),
+        ("RushroomChargebackOpened", "rushroom_commerce_chargebacks_total{state=\"open\"}"),
+        ("RushroomPaymentWebhooksRejected", "rushroom_commerce_processor_webhooks_total{outcome=\"rejected\"}"),
+    ];
+    let (mut targets, mut servers) = (test.cluster.urls(), Vec::new());
+    for (_, series) in alerts {
+        let metrics = FakeMetrics::serve(series).await?;
+        targets.push(metrics.url.clone());
+        servers.push(metrics);
+    }
+    test.prometheus.scrape(&targets)?;
+    // A counter's increase needs an earlier sample.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    test.start_timer();
+    servers.iter().for_each(|metrics| metrics.set(1));
+    let names = alerts.map(|(name, _)| name);
+    test.expect_firing("forged: a fake value of the metric", &names).await?;
+    test.start_timer();
+    test.scrape_all()?;
+    test.expect_resolved(&names).await
 }
 
 /// A child process that is killed on drop.

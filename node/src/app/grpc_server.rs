@@ -2,7 +2,9 @@
 
 use super::options::grpc_limits;
 use crate::adapters::ChatAdapter;
-use crate::admin::{ActivityMonitor, ActivityService, AdminService, ForwardingService, NodeAdmin, TokenService};
+use crate::admin::{
+    ActivityMonitor, ActivityService, AdminService, ForwardingService, NodeAdmin, PaymentsService, TokenService,
+};
 use crate::config::Config;
 use crate::grpc::{
     AdminBackend, ChatsService, ClusterService, CommerceService, Metered, PeerMediaService, ShardsService,
@@ -15,12 +17,13 @@ use proto::cluster::v1::admin_server::AdminServer;
 use proto::cluster::v1::api_tokens_server::ApiTokensServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::cluster::v1::forwarding_server::ForwardingServer;
+use proto::cluster::v1::payments_server::PaymentsServer;
 use proto::cluster::v1::roster_server::RosterServer;
 use proto::shard::v1::chats_server::ChatsServer;
 use proto::shard::v1::commerce_server::CommerceServer;
 use proto::shard::v1::peer_media_server::PeerMediaServer;
 use proto::shard::v1::shards_server::ShardsServer;
-use router::ApiTokens;
+use router::Edge;
 use sfu::Media;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,12 +82,9 @@ pub(super) fn add_commerce_service(routes: &mut RoutesBuilder, service: Commerce
 }
 
 /// Adds the operators' services that need no local replica.
-pub(super) fn add_operator_services(
-    routes: &mut RoutesBuilder,
-    activity: Arc<ActivityMonitor>,
-    tokens: Arc<ApiTokens>,
-) {
-    routes.add_service(ApiTokensServer::new(TokenService(tokens)));
+pub(super) fn add_operator_services(routes: &mut RoutesBuilder, activity: Arc<ActivityMonitor>, edge: &Edge) {
+    routes.add_service(ApiTokensServer::new(TokenService(edge.api_tokens())));
+    routes.add_service(PaymentsServer::new(PaymentsService(edge.clone())));
     routes.add_service(ActivityServer::new(ActivityService(activity)));
 }
 

@@ -8,6 +8,7 @@
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | | yes | |
 //! | `ApiTokens` | | | yes | `List` only |
+//! | `Payments.Reconcile` | | | yes | yes |
 //! | `Cluster.Stop` (demo) | yes | yes | yes | |
 //!
 //! Paths that are not in the table are denied, so a new service must declare its roles. Without TLS there are no
@@ -48,6 +49,7 @@ const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.cluster.v1.Activity/", READ),
     ("/rushroom.cluster.v1.ApiTokens/List", OPERATORS | AUDITORS),
     ("/rushroom.cluster.v1.ApiTokens/", OPERATORS),
+    ("/rushroom.cluster.v1.Payments/Reconcile", OPERATORS | AUDITORS),
     ("/rushroom.cluster.v1.Cluster/Status", READ),
     ("/rushroom.cluster.v1.Cluster/Stop", NODES | OPERATORS),
     ("/rushroom.cluster.v1.Admin/Overview", READ),
@@ -202,6 +204,7 @@ mod tests {
             ("/rushroom.cluster.v1.ApiTokens/Create", false, true, false),
             ("/rushroom.cluster.v1.ApiTokens/Revoke", false, true, false),
             ("/rushroom.cluster.v1.ApiTokens/List", false, true, true),
+            ("/rushroom.cluster.v1.Payments/Reconcile", false, true, true),
             ("/rushroom.cluster.v1.Admin/Unheard", false, false, false),
             ("/", false, false, false),
             ("", false, false, false),

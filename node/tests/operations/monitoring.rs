@@ -56,7 +56,8 @@ fn names(text: &str) -> BTreeSet<String> {
 
 /// The metric names declared in the crates' `metrics.rs` files.
 fn declared() -> BTreeSet<String> {
-    let files = ["node", "raft-store", "router", "sfu"].map(|c| read(&format!("{c}/src/metrics.rs")));
+    let files =
+        ["node", "raft-store", "router", "router/commerce", "sfu"].map(|c| read(&format!("{c}/src/metrics.rs")));
     let consts = files
         .iter()
         .flat_map(|text| text.lines().filter(|line| line.contains("const ")));

@@ -1,5 +1,6 @@
 //! Command-line arguments of `rushroom admin`.
 
+use super::payments::PaymentsCommand;
 use super::token::TokenCommand;
 use crate::tls::{Tls, TlsError};
 use clap::{Args, Subcommand};
@@ -129,6 +130,9 @@ pub(crate) enum AdminCommand {
     /// Create, list and revoke tokens for the HTTP admin API and the console.
     #[command(subcommand)]
     Token(TokenCommand),
+    /// Compare the orders with the card processor.
+    #[command(subcommand)]
+    Payments(PaymentsCommand),
     /// Show the audit log and the moves in progress.
     Ops {
         #[command(subcommand)]

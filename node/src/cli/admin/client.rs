@@ -5,6 +5,7 @@ use crate::admin::convert::{ClusterOverview, decode_overview};
 use crate::tls;
 use proto::cluster::v1::{
     self as pb, admin_client::AdminClient, api_tokens_client::ApiTokensClient, cluster_client::ClusterClient,
+    payments_client::PaymentsClient,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -84,6 +85,22 @@ impl NodeClient {
             tonic::Code::Unimplemented => {
                 RequestError::Denied(format!("[too_old] {} runs a release without API tokens", self.node))
             }
+            _ => self.error_from_status(status),
+        }
+    }
+
+    pub(crate) fn payments(&self) -> PaymentsClient<Channel> {
+        PaymentsClient::new(self.channel.clone())
+    }
+
+    /// Converts the failure of a call through [`NodeClient::payments`].
+    pub(crate) fn payments_error(&self, status: &tonic::Status) -> RequestError {
+        match status.code() {
+            tonic::Code::Unimplemented => {
+                RequestError::Denied(format!("[too_old] {} runs a release without card payments", self.node))
+            }
+            // Only the service's own errors have a code. The transport's mean that the node is unreachable.
+            _ if status.message().starts_with('[') => RequestError::Denied(status.message().to_owned()),
             _ => self.error_from_status(status),
         }
     }

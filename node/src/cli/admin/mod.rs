@@ -4,11 +4,13 @@
 //! `--version` makes a change conditional on the map version that was reviewed. An unsafe change is rejected with a
 //! reason. `--force REASON` overrides some checks and is recorded in the audit log.
 //!
-//! Exit codes: 0 success, 1 rejected or failed, 2 usage error (from clap), 3 node unreachable, 4 `--wait` timed out.
+//! Exit codes: 0 success, 1 rejected or failed, 2 usage error (from clap), 3 node unreachable, 4 `--wait` timed out,
+//! 5 `payments reconcile` found a difference.
 
 mod args;
 mod backup;
 mod client;
+mod payments;
 mod restore;
 mod restore_all;
 mod rolling_restart;

@@ -5,7 +5,7 @@ use super::args::{
     PlanCommand, RebalanceCommand, ShardCommand,
 };
 use super::client::{NodeClient, RequestError};
-use super::{backup, restore, restore_all, rolling_restart, tables, token};
+use super::{backup, payments, restore, restore_all, rolling_restart, tables, token};
 use crate::admin::convert::{ClusterOverview, encode_change};
 use crate::admin::json;
 use crate::cli::{print_stderr, print_stdout};
@@ -96,6 +96,7 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
             command: OpsCommand::List,
         } => session.show(|o| tables::ops(o, wall_ms())).await,
         AdminCommand::Token(command) => token::run(&session.client, command, &args.who, args.json).await,
+        AdminCommand::Payments(command) => payments::run(&session.client, command, args.json).await,
         AdminCommand::RollingRestart(flags) => rolling_restart::run(&session.client, flags, args).await,
         AdminCommand::Restore(request) => match request.shard {
             Some(shard) => restore::restore(&session.client, ShardId(shard), request, args).await,

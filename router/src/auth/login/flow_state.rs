@@ -84,7 +84,7 @@ impl LoginFlow {
 }
 
 /// Whether `path` stays on this server in any browser. Prevents open redirects.
-fn is_local_path(path: &str) -> bool {
+pub(crate) fn is_local_path(path: &str) -> bool {
     let plain = path.bytes().all(|b| b.is_ascii_graphic() && b != b'\\' && b != b'#');
     // Browsers remove `/.` before they parse the host, so `//` is unsafe anywhere in the path.
     let stays = !path.split('?').next().unwrap_or_default().contains("//");

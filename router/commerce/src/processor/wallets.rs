@@ -1,0 +1,172 @@
+//! Changes to a buyer's wallet.
+//!
+//! A card setup finishes through whichever comes first: the buyer's next read, the processor's webhook, or the job that
+//! polls its page. All three read the page's state and commit the same change.
+
+use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_cards, require_outbox};
+use crate::{
+    address::Address,
+    context::{Context, Operation, Transaction},
+    error::Result,
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::cards::{CardSetup, SavedCard},
+    registry::Registry,
+    wallet::{PendingSetup, Wallet, WalletChange},
+};
+use async_trait::async_trait;
+use auction::Id;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+/// How long a page is polled. The processor expires it much sooner, unless it has lost the page.
+const SETUP_LIFETIME_MS: u64 = 7 * DAY_MS;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.operation::<ChangeWallet>().operation::<PollSetupsNow>();
+    registry.job::<PollSetup>();
+}
+
+async fn change(cx: &Context, user: &Id, change: WalletChange) -> Result<Wallet> {
+    require_outbox(cx)?;
+    let user = user.clone();
+    cx.call(&ChangeWallet { user, change }).await
+}
+
+/// Saves an address, or removes it. Orders that were checked out keep theirs.
+pub async fn set_address(cx: &Context, user: &Id, address: Option<Address>) -> Result<Wallet> {
+    change(cx, user, WalletChange::SetAddress(address)).await
+}
+
+/// Removes the card, and supersedes all unfinished setups. A charge that has started still uses the card.
+pub async fn remove_card(cx: &Context, user: &Id) -> Result<Wallet> {
+    change(cx, user, WalletChange::RemoveCard).await
+}
+
+/// Returns the URL of a page that saves a card, and then returns to `return_path` on our site.
+pub async fn start_card_setup(cx: &Context, user: &Id, return_path: &str) -> Result<String> {
+    let cards = require_cards(cx)?;
+    let customer = match Wallet::of(cx, user).await?.customer {
+        Some(customer) => customer,
+        None => {
+            let created = cards.create_customer(user).await?;
+            let wallet = change(cx, user, WalletChange::AddCustomer(created.clone())).await?;
+            wallet.customer.unwrap_or(created)
+        }
+    };
+    let page = cards.start_card_setup(user, &customer, return_path).await?;
+    let setup = PendingSetup {
+        page: page.id,
+        started_ms: cx.now_ms(),
+    };
+    change(cx, user, WalletChange::StartSetup { customer, setup }).await?;
+    Ok(page.url)
+}
+
+/// Finishes the wallet's setups that have ended, and returns the result. If the processor is slow or fails, the setups
+/// are left to their jobs.
+pub async fn finish_setups(cx: &Context, user: &Id, wallet: &Wallet) -> Result<Wallet> {
+    let polls = join_all(wallet.setups.iter().map(|setup| poll(cx, user, &setup.page)));
+    let _ = tokio::time::timeout(REFRESH_TIMEOUT, polls).await;
+    Wallet::of(cx, user).await
+}
+
+/// Has the jobs of a user's setups run now.
+pub(super) async fn poll_setups_now(cx: &Context, user: &Id) -> Result<()> {
+    cx.call(&PollSetupsNow(user.clone())).await
+}
+
+/// Reads a page, and records its end. Returns whether it has ended.
+async fn poll(cx: &Context, user: &Id, page: &str) -> Result<bool> {
+    let card = match require_cards(cx)?.card_setup(page).await? {
+        CardSetup::Open => return Ok(false),
+        CardSetup::Saved(card) => Some(card),
+        CardSetup::Expired => None,
+    };
+    finish(cx, user, page, card).await.map(|()| true)
+}
+
+async fn finish(cx: &Context, user: &Id, page: &str, card: Option<SavedCard>) -> Result<()> {
+    let page = page.into();
+    change(cx, user, WalletChange::FinishSetup { page, card })
+        .await
+        .map(drop)
+}
+
+#[derive(Serialize, Deserialize)]
+struct ChangeWallet {
+    user: Id,
+    change: WalletChange,
+}
+
+#[async_trait]
+impl Operation for ChangeWallet {
+    const NAME: &'static str = "wallet.change";
+    type Output = Wallet;
+
+    fn partition(&self) -> &Id {
+        &self.user
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Wallet> {
+        let mut wallet = tx.get::<Wallet>("").await?.unwrap_or_default();
+        if let Some(unused) = wallet.apply(self.change.clone())? {
+            cleanup::schedule(tx, unused)?;
+        }
+        if let WalletChange::StartSetup { setup, .. } = &self.change {
+            tx.schedule_at(&PollSetup(setup.clone()), next_poll_ms(setup.started_ms, tx.now_ms()))?;
+        }
+        // A job that outlives an erasure must leave no record.
+        if wallet == Wallet::default() {
+            tx.delete::<Wallet>("").await?;
+        } else {
+            tx.put("", &wallet).await?;
+        }
+        Ok(wallet)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct PollSetupsNow(Id);
+
+#[async_trait]
+impl Operation for PollSetupsNow {
+    const NAME: &'static str = "wallet.poll_setups";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.0
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let setups = tx.get::<Wallet>("").await?.unwrap_or_default().setups;
+        setups.into_iter().try_for_each(|setup| tx.schedule(&PollSetup(setup)))
+    }
+}
+
+/// Polls a page until it ends. It continues if the setup is superseded, because the page can still attach a card.
+#[derive(Serialize, Deserialize)]
+struct PollSetup(PendingSetup);
+
+#[async_trait]
+impl Job for PollSetup {
+    const TYPE: &'static str = "wallet.poll_setup";
+
+    fn queue(&self) -> String {
+        QUEUE.into()
+    }
+
+    fn key(&self) -> String {
+        self.0.page.clone()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let (user, PendingSetup { page, started_ms }) = (attempt.partition, &self.0);
+        match poll(cx, user, page).await {
+            Ok(true) => Ok(JobOutcome::Done),
+            _ if cx.now_ms() > started_ms + SETUP_LIFETIME_MS => {
+                finish(cx, user, page, None).await.map(|()| JobOutcome::Done)
+            }
+            result => result.map(|_| JobOutcome::RunAt(next_poll_ms(*started_ms, cx.now_ms()))),
+        }
+    }
+}

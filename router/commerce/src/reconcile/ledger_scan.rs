@@ -1,0 +1,128 @@
+//! Reads a seller's orders in pages, and sums what they hold in escrow.
+//!
+//! Orders change between two pages. Each page therefore first adds the new ledger entries of the orders that are already
+//! summed, so the final sum and the balance describe the same moment.
+
+use super::compare::{CurrencyTotals, ReceivedPayment, received_payments};
+use crate::{
+    context::{Operation, Transaction},
+    error::Result,
+    orders::{
+        model::{
+            Order,
+            ledger::{Account, Balances, position},
+        },
+        records::{LedgerEntry, sortable},
+    },
+    records::Page,
+};
+use async_trait::async_trait;
+use auction::{Currency, Id};
+use serde::{Deserialize, Serialize};
+
+const ORDERS_PER_PAGE: usize = 100;
+/// A page ends early after this many payments, because each costs requests to the processor.
+const PAYMENTS_PER_PAGE: usize = 8;
+const ENTRIES_PER_PAGE: usize = 1_000;
+/// More currencies than exist.
+const MAX_CURRENCIES: usize = 500;
+
+/// How far the scan of one seller has come.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct ScanProgress {
+    /// The id of the last order that is summed.
+    last_order: Option<u64>,
+    /// The name of the last ledger entry that the sum reflects.
+    last_entry: Option<String>,
+    pub(super) escrow: CurrencyTotals,
+}
+
+impl ScanProgress {
+    fn add(&mut self, currency: Currency, postings: &Balances) {
+        let total = self.escrow.entry(currency.as_str().into()).or_default();
+        *total = total.saturating_add(postings.of(Account::Escrow));
+    }
+
+    /// Adds the changes to the summed orders since the last page. Returns whether it has seen all of them.
+    async fn catch_up(&mut self, tx: &mut Transaction<'_>) -> Result<bool> {
+        let Some(last_order) = self.last_order else {
+            self.last_entry = tx
+                .list::<LedgerEntry>(Page::last(1))
+                .await?
+                .pop()
+                .map(|entry| entry.name);
+            return Ok(true);
+        };
+        let page = Page {
+            after: self.last_entry.as_deref(),
+            ..Page::first(ENTRIES_PER_PAGE)
+        };
+        let entries = tx.list::<LedgerEntry>(page).await?;
+        let is_complete = entries.len() < ENTRIES_PER_PAGE;
+        for entry in entries {
+            if entry.value.order <= last_order {
+                self.add(entry.value.currency, &entry.value.postings);
+            }
+            self.last_entry = Some(entry.name);
+        }
+        Ok(is_complete)
+    }
+}
+
+/// Reads the next page of a seller's orders.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ScanOrders {
+    pub(super) seller: Id,
+    pub(super) since_ms: u64,
+    pub(super) progress: ScanProgress,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ScannedPage {
+    pub(super) payments: Vec<ReceivedPayment>,
+    pub(super) progress: ScanProgress,
+    /// On the last page: the ledger's escrow balances.
+    pub(super) balances: Option<CurrencyTotals>,
+}
+
+#[async_trait]
+impl Operation for ScanOrders {
+    const NAME: &'static str = "reconcile.scan_orders";
+    const IS_READ_ONLY: bool = true;
+    type Output = ScannedPage;
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<ScannedPage> {
+        let mut page = ScannedPage {
+            payments: Vec::new(),
+            progress: self.progress.clone(),
+            balances: None,
+        };
+        if !page.progress.catch_up(tx).await? {
+            return Ok(page);
+        }
+        let after = page.progress.last_order.map(sortable);
+        let range = Page {
+            after: after.as_deref(),
+            ..Page::first(ORDERS_PER_PAGE)
+        };
+        let orders = tx.list::<Order>(range).await?;
+        for order in orders.iter().map(|stored| &stored.value) {
+            if page.payments.len() >= PAYMENTS_PER_PAGE {
+                return Ok(page);
+            }
+            page.payments.extend(received_payments(order, self.since_ms));
+            page.progress.add(order.currency, &position(order));
+            page.progress.last_order = Some(order.id);
+        }
+        if orders.len() < ORDERS_PER_PAGE {
+            let balances = tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await?.into_iter();
+            let escrow = balances.map(|stored| (stored.name, stored.value.of(Account::Escrow)));
+            page.balances = Some(escrow.collect());
+        }
+        Ok(page)
+    }
+}

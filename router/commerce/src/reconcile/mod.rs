@@ -1,0 +1,186 @@
+//! Reconciliation: compares the orders and ledgers with the card processor's records. It changes nothing.
+//!
+//! It first walks the processor's charges and compares each with its order. It then walks the sellers, checks that each
+//! received payment has a charge, and compares each ledger with its orders. All progress is in a [`Cursor`] of bounded
+//! size, so any node can continue.
+
+mod compare;
+mod ledger_scan;
+mod sellers;
+#[cfg(test)]
+mod tests;
+
+pub use compare::{Finding, FindingKind};
+
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    orders::{effects::LoadOrder, model::Order},
+    ports::cards::ChargeRecord,
+    processor::require_cards,
+    registry::Registry,
+};
+use auction::{AuctionId, Id};
+use compare::{compare_charge, compare_escrow, compare_payment};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use ledger_scan::{ScanOrders, ScanProgress};
+use serde::{Deserialize, Serialize};
+
+/// It also bounds the sellers in a cursor, which must fit in a URL.
+const AUCTIONS_PER_STEP: usize = 64;
+/// Low enough to leave most of the processor's rate limit to live charges.
+const MAX_CONCURRENT_CHECKS: usize = 4;
+/// How often a charge is read again because its order changed meanwhile.
+const MAX_REREADS: usize = 4;
+
+pub(crate) fn register(registry: &mut Registry) {
+    registry.operation::<ScanOrders>();
+}
+
+/// Where a reconciliation continues. The default is its start.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Cursor(Position);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Position {
+    /// The processor's cursor.
+    Charges(Option<String>),
+    Sellers(SellerWalk),
+}
+
+impl Default for Cursor {
+    fn default() -> Cursor {
+        Cursor(Position::Charges(None))
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct SellerWalk {
+    finished_shards: u32,
+    /// The last auction that was read in the next shard.
+    after: Option<AuctionId>,
+    /// The sellers that remain to be scanned, from the last.
+    sellers: Vec<Id>,
+    progress: ScanProgress,
+}
+
+/// The results of some steps.
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// The number of the processor's charges that were compared with their orders.
+    pub charges: u64,
+    /// The number of the orders' payments that were looked up at the processor.
+    pub payments: u64,
+    /// The number of sellers whose ledgers were compared with their orders.
+    pub ledgers: u64,
+    /// The differences, and the calls in flight.
+    pub findings: Vec<Finding>,
+}
+
+/// Does a bounded amount of work, and adds its results to `report`. Returns `None` after the last step. Charges before
+/// the Unix time `since_ms` are left out, but ledgers are always compared in full.
+pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Report) -> Result<Option<Cursor>> {
+    let cards = require_cards(cx)?;
+    let next = match cursor.0 {
+        Position::Charges(cursor) => {
+            let page = cards.charges(since_ms, cursor.as_deref()).await?;
+            report.charges += page.charges.len() as u64;
+            let checks: Vec<_> = page.charges.into_iter().map(|one| check_charge(cx, one)).collect();
+            let findings: Vec<_> = stream::iter(checks)
+                .buffered(MAX_CONCURRENT_CHECKS)
+                .try_collect()
+                .await?;
+            report.findings.extend(findings.into_iter().flatten());
+            match page.next {
+                Some(next) => Position::Charges(Some(next)),
+                None => Position::Sellers(SellerWalk::default()),
+            }
+        }
+        Position::Sellers(mut walk) => {
+            match walk.sellers.last().cloned() {
+                Some(seller) => walk.scan(cx, seller, since_ms, report).await?,
+                None if walk.finished_shards < cx.ports.cluster.shard_count() => walk.find_sellers(cx).await?,
+                None => return Ok(None),
+            }
+            Position::Sellers(walk)
+        }
+    };
+    Ok(Some(Cursor(next)))
+}
+
+async fn load_order(cx: &Context, charge: &ChargeRecord) -> Result<Option<Order>> {
+    let (seller, order) = (charge.payment.seller.clone(), charge.payment.order);
+    match cx.call(&LoadOrder { seller, order }).await {
+        Err(Error::NotFound(_)) => Ok(None),
+        order => order.map(Some),
+    }
+}
+
+/// A call can finish between the reads of a charge and of its order. A difference therefore counts only if the order was
+/// the same before and after the charge was read.
+async fn check_charge(cx: &Context, mut charge: ChargeRecord) -> Result<Vec<Finding>> {
+    let mut earlier = None;
+    for _ in 0..MAX_REREADS {
+        let order = load_order(cx, &charge).await?;
+        let findings = compare_charge(&charge, order.as_ref());
+        if findings.iter().all(|finding| finding.is_in_flight) || earlier.as_ref() == Some(&order) {
+            return Ok(findings);
+        }
+        earlier = Some(order);
+        charge = require_cards(cx)?.charge(&charge.hold).await?.unwrap_or(charge);
+    }
+    Err(Error::Unavailable(format!(
+        "the order of {} keeps changing",
+        charge.hold
+    )))
+}
+
+impl SellerWalk {
+    async fn find_sellers(&mut self, cx: &Context) -> Result<()> {
+        let (cluster, shard) = (&cx.ports.cluster, self.finished_shards + 1);
+        let auctions = cluster
+            .closed_auctions(shard, self.after.as_ref(), AUCTIONS_PER_STEP)
+            .await?;
+        self.sellers = sellers::first_selling_in(cx, &auctions).await?;
+        self.after = auctions.get(AUCTIONS_PER_STEP - 1).cloned();
+        self.finished_shards += u32::from(self.after.is_none());
+        Ok(())
+    }
+
+    async fn scan(&mut self, cx: &Context, seller: Id, since_ms: u64, report: &mut Report) -> Result<()> {
+        let (cards, progress) = (require_cards(cx)?, std::mem::take(&mut self.progress));
+        let scan = ScanOrders {
+            seller,
+            since_ms,
+            progress,
+        };
+        let page = cx.call(&scan).await?;
+        let reads: Vec<_> = page
+            .payments
+            .iter()
+            .map(|payment| cards.charge(&payment.hold))
+            .collect();
+        let charges: Vec<_> = stream::iter(reads)
+            .buffered(MAX_CONCURRENT_CHECKS)
+            .try_collect()
+            .await?;
+        for (payment, charge) in page.payments.iter().zip(&charges) {
+            report.payments += 1;
+            report
+                .findings
+                .extend(compare_payment(&scan.seller, payment, charge.as_ref()));
+        }
+        match page.balances {
+            Some(balances) => {
+                report.ledgers += 1;
+                report
+                    .findings
+                    .extend(compare_escrow(&scan.seller, &balances, &page.progress.escrow));
+                self.sellers.pop();
+            }
+            None => self.progress = page.progress,
+        }
+        Ok(())
+    }
+}

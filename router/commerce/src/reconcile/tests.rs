@@ -1,0 +1,218 @@
+#![allow(clippy::unwrap_used)]
+
+use super::{compare::*, *};
+use crate::{
+    ids::fixed_id,
+    orders::{
+        model::{
+            Funding, Line, LineState, Payment, PaymentMethod, PaymentStatus, SaleTerms, Transfer, TransferKind,
+            ledger::{Balances, position},
+        },
+        order_number,
+        records::{LedgerEntry, sortable},
+    },
+    ports::cards::{Chargeback, PaymentRef},
+    testing::MemoryCluster,
+};
+use auction::{Currency, Money};
+
+/// An order of 10,000 won that the charge `pi_1` has paid.
+fn paid_order() -> Order {
+    let mut order = Order::new(1, fixed_id("sue"), Currency::parse("KRW").unwrap(), None);
+    order.lines.push(Line {
+        state: LineState::Paid,
+        funding: vec![Funding::new(0, 10_000)],
+        ..Line::new(fixed_id("jar"), 1, fixed_id("ann"), 10_000, SaleTerms::default())
+    });
+    order.payments.push(Payment {
+        status: PaymentStatus::Received,
+        reference: "pi_1".into(),
+        received_ms: Some(500),
+        ..Payment::pending(PaymentMethod::Provider, 10_000)
+    });
+    order
+}
+
+fn charge(refunded: Money, paid_out: Money) -> ChargeRecord {
+    ChargeRecord {
+        hold: "pi_1".into(),
+        payment: PaymentRef {
+            seller: fixed_id("sue"),
+            order: 1,
+            payment: 0,
+        },
+        currency: Currency::parse("KRW").unwrap(),
+        amount: 10_000,
+        refunded,
+        paid_out,
+        chargeback: None,
+    }
+}
+
+/// The kinds of the findings, with `?` after those in flight.
+fn kinds(charge: &ChargeRecord, order: Option<&Order>) -> String {
+    let name = |finding: &Finding| finding.kind.as_str().to_owned() + if finding.is_in_flight { "?" } else { "" };
+    Vec::from_iter(compare_charge(charge, order).iter().map(name)).join(" ")
+}
+
+#[test]
+fn an_unfinished_call_explains_only_its_own_amount() {
+    use TransferKind::{Payout, Refund, Reversal};
+    let paid = (Payout, 10_000, true);
+    // the order's transfers, of which a tenth is commission | refunded and paid out at the processor | findings
+    for (transfers, refunded, paid_out, expected) in [
+        (vec![], 0, 0, ""),
+        (vec![], 1, 0, "refund"),
+        (vec![], 0, 1, "payout"),
+        (vec![paid], 0, 9_000, ""),
+        (vec![paid], 0, 10_000, "payout"),
+        (vec![paid], 0, 0, "payout"),
+        (vec![(Payout, 10_000, false)], 0, 0, "payout?"),
+        (vec![(Payout, 10_000, false)], 0, 9_000, "payout?"),
+        (vec![(Payout, 10_000, false)], 0, 18_000, "payout"),
+        (vec![(Payout, 10_000, false)], 500, 0, "refund payout?"),
+        (vec![(Refund, 2_000, true)], 0, 0, "refund"),
+        (vec![(Refund, 2_000, false)], 2_000, 0, "refund?"),
+        (vec![(Refund, 2_000, false)], 4_000, 0, "refund"),
+        (
+            vec![paid, (Refund, 2_000, true), (Reversal, 2_000, false)],
+            2_000,
+            7_200,
+            "payout?",
+        ),
+        (
+            vec![paid, (Refund, 2_000, true), (Reversal, 2_000, false)],
+            2_000,
+            7_199,
+            "payout",
+        ),
+        (
+            vec![paid, (Refund, 2_000, true), (Reversal, 2_000, true)],
+            2_000,
+            7_200,
+            "",
+        ),
+    ] {
+        let mut order = paid_order();
+        order
+            .transfers
+            .extend(transfers.iter().map(|&(kind, amount, is_done)| Transfer {
+                commission: if kind == Refund { 0 } else { amount / 10 },
+                is_done,
+                ..Transfer::new(kind, 0, "pi_1", amount)
+            }));
+        let found = kinds(&charge(refunded, paid_out), Some(&order));
+        assert_eq!(found, expected, "{transfers:?} {refunded} {paid_out}");
+    }
+}
+
+#[test]
+fn a_charge_that_no_order_records_is_a_difference_until_it_is_refunded() {
+    let with_payment = |status, reference: &str| {
+        let mut order = paid_order();
+        (order.payments[0].status, order.payments[0].reference) = (status, reference.into());
+        Some(order)
+    };
+    for (order, refunded, paid_out, expected) in [
+        (None, 0, 0, "unrecorded_charge"),
+        (None, 9_999, 0, "unrecorded_charge"),
+        (None, 10_000, 9_000, "unrecorded_charge"),
+        (None, 10_000, 0, ""),
+        (with_payment(PaymentStatus::Pending, ""), 0, 0, "unrecorded_charge?"),
+        (with_payment(PaymentStatus::Failed, ""), 0, 0, "unrecorded_charge"),
+        (with_payment(PaymentStatus::Received, "pi_2"), 0, 0, "unrecorded_charge"),
+    ] {
+        let found = kinds(&charge(refunded, paid_out), order.as_ref());
+        assert_eq!(found, expected, "{order:?} {refunded} {paid_out}");
+    }
+}
+
+#[test]
+fn amounts_currencies_and_chargebacks_must_match() {
+    let (mut order, mut other) = (paid_order(), [(); 3].map(|()| charge(0, 0)));
+    other[0].amount = 9_999;
+    other[1].currency = Currency::parse("JPY").unwrap();
+    other[2].chargeback = Some(Chargeback::Open);
+    let found = other.each_ref().map(|charge| kinds(charge, Some(&order)));
+    assert_eq!(found, ["amount", "amount", "chargeback"]);
+    let explanation = &compare_charge(&other[0], Some(&order))[0].explanation;
+    let start = format!("Order {}, charge pi_1: ", order_number(&fixed_id("jar"), 1));
+    assert!(
+        explanation.starts_with(&start) && explanation.contains("9999 KRW"),
+        "{explanation}"
+    );
+    order.payments[0].chargeback = Some(Chargeback::Open);
+    assert_eq!(kinds(&other[2], Some(&order)), "");
+}
+
+#[test]
+fn a_received_payment_needs_a_charge_of_its_own_order() {
+    let (order, mut foreign) = (paid_order(), charge(0, 0));
+    assert_eq!(received_payments(&order, 501), []);
+    let payment = &received_payments(&order, 500)[0];
+    foreign.payment.order = 2;
+    let kind = |charge| compare_payment(&order.seller, payment, charge).map(|finding| finding.kind);
+    let (own, missing) = (charge(0, 0), Some(FindingKind::MissingCharge));
+    assert_eq!([Some(&own), Some(&foreign), None].map(kind), [None, missing, missing]);
+}
+
+#[test]
+fn escrow_is_compared_in_every_currency_of_either_side() {
+    let totals = |amounts: &[(&str, i128)]| amounts.iter().map(|(code, sum)| (code.to_string(), *sum)).collect();
+    let ledger = totals(&[("EUR", 0), ("JPY", 3), ("KRW", 5)]);
+    let findings = compare_escrow(&fixed_id("sue"), &ledger, &totals(&[("KRW", 5), ("USD", 7)]));
+    let [yen, dollars] = &findings[..] else {
+        panic!("{findings:?}")
+    };
+    assert!(yen.explanation.contains("is 3 JPY") && dollars.explanation.contains("hold 7 USD"));
+}
+
+/// Replaces an order of the seller `sue`, with its ledger entry and the new balance.
+async fn save(cx: &Context, order: &Order, sequence: u64) {
+    let (records, seller, name) = (&cx.records, &order.seller, sortable(order.id));
+    let before = records.get::<Order>(seller, &name).await.unwrap();
+    let postings = position(order).minus(&before.map(|stored| position(&stored.value)).unwrap_or_default());
+    records.put(seller, &name, order).await.unwrap();
+    let add = |balances: Option<Balances>| Ok(balances.unwrap_or_default().plus(&postings));
+    records.update(seller, "KRW", add).await.unwrap();
+    let entry = LedgerEntry {
+        order: order.id,
+        cause: None,
+        lots: Vec::new(),
+        currency: order.currency,
+        at_ms: 0,
+        postings,
+    };
+    records.put(seller, &sortable(sequence), &entry).await.unwrap();
+}
+
+#[tokio::test]
+async fn orders_that_change_between_pages_are_no_ledger_difference() {
+    let cx = MemoryCluster::at_version(6).commerce();
+    for id in 1..=20 {
+        save(&cx, &Order { id, ..paid_order() }, id).await;
+    }
+    let (mut progress, mut payments) = (ScanProgress::default(), 0);
+    for round in 0.. {
+        let (seller, since_ms) = (fixed_id("sue"), 0);
+        let page = cx
+            .call(&ScanOrders {
+                seller,
+                since_ms,
+                progress,
+            })
+            .await
+            .unwrap();
+        (progress, payments) = (page.progress, payments + page.payments.len());
+        if let Some(balances) = page.balances {
+            assert_eq!((round, payments, balances["KRW"]), (2, 20, 160_000));
+            return assert_eq!(progress.escrow, balances);
+        }
+        // One order that is summed already, and one that is not.
+        for id in [1 + round, 20 - round] {
+            let mut order = Order { id, ..paid_order() };
+            order.lines[0].is_paid_out = true;
+            save(&cx, &order, 100 * (round + 1) + id).await;
+        }
+    }
+}
