@@ -12,7 +12,7 @@ own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 help: ## this list (ARGS: only the lines with that word)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
 
-demo: demo-build ## a local cluster of three nodes in two regions, with live auctions and bots
+demo: demo-build ## a local cluster of three nodes in two regions, with live auctions, bots and simulated payments
 	$(TARGET)/demo/rushroom demo $(ARGS)
 
 demo-full: demo-build ## the same with Redis, Cassandra, an S3 server and an OIDC provider (installs what is missing)
@@ -76,8 +76,9 @@ bench-media: build ## a viewer's cost beside Medooze, Janus and str0m (builds th
 	install -D $(TARGET)/release/examples/forwarder out/peers/bin/forwarder
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 $(ARGS)
 
-chaos: build ## 20 minutes of random faults and operations: ARGS="--seed 2", or a plan: ARGS="chaos/plans/smoke.toml"
+chaos: build ## 20 minutes of random faults, then 10,000 card sales; or one run: ARGS="--seed 2", ARGS="chaos/plans/smoke.toml"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run $(ARGS)
+	$(if $(ARGS),,RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run chaos/plans/payments.toml)
 
 api: build ## the HTTP API held against its own description, so many cases of each operation: ARGS="1000"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns .ci/api $(ARGS)

@@ -5,6 +5,7 @@
 //!              ^     ^                          ^      (also samples roles and readiness)
 //!   nemesis ---'     '--- workload: a seller, bidders, readers, viewers, chatters
 //!                    '--- marketplace: shows, proxy bids, orders, a webhook receiver
+//!                    '--- cards: sales that are charged through a stand-in for Stripe
 //!                    '--- video: a WHIP publisher, and WHEP viewers at every edge
 //!   finally: heal, wait for all closes, dump every replica's log, read every seller's books, restore every backup
 //! ```
@@ -38,7 +39,9 @@ use judge::{
     check::{Status, check},
     history::{End, History, Record},
 };
-use marketplace::{Marketplace, ORDER_GUARANTEES_VERSION, SellerOrders, WebhookReceiver, read_books};
+use marketplace::{
+    CardSales, CardServices, Marketplace, ORDER_GUARANTEES_VERSION, SellerOrders, WebhookReceiver, read_books,
+};
 use nemesis::{Backup, Nemesis};
 use role_log::RoleLog;
 use rolling_upgrade::{NEXT_RULES_VERSION, RulesProbe};
@@ -67,6 +70,9 @@ pub(crate) struct Options {
     /// Replaces the plan's duration. The run still lasts until every kind of fault has had its turn.
     #[arg(long)]
     seconds: Option<u64>,
+    /// Replaces the number of card sales in a plan with a [payments] section.
+    #[arg(long)]
+    sales: Option<u64>,
     /// Run all nodes on loopback, and skip the faults that need namespaces.
     #[arg(long)]
     loopback: bool,
@@ -80,16 +86,61 @@ impl Options {
     fn replay(&self, seed: u64) -> String {
         let plan = self.plan.as_ref().map(|path| format!("{} ", path.display()));
         let seconds = self.seconds.map(|seconds| format!(" --seconds {seconds}"));
+        let sales = self.sales.map(|sales| format!(" --sales {sales}")).unwrap_or_default();
         let loopback = if self.loopback { " --loopback" } else { "" };
         let (plan, seconds) = (plan.unwrap_or_default(), seconds.unwrap_or_default());
-        format!("make chaos ARGS=\"{plan}--seed {seed}{seconds}{loopback}\"")
+        format!("make chaos ARGS=\"{plan}--seed {seed}{seconds}{sales}{loopback}\"")
+    }
+
+    /// The plan, with the sizes that these options replace.
+    fn load_plan(&self) -> Result<Plan> {
+        let mut plan = Plan::load(self.plan.as_deref())?;
+        plan.seconds = self.seconds.unwrap_or(plan.seconds);
+        if let Some(sales) = self.sales {
+            let payments = plan.payments.as_mut();
+            payments
+                .context("--sales needs a plan with a [payments] section")?
+                .sales = sales;
+        }
+        Ok(plan)
+    }
+}
+
+/// The outside parties that the harness plays.
+struct Services {
+    webhooks: WebhookReceiver,
+    cards: Option<Arc<CardServices>>,
+}
+
+impl Services {
+    async fn start(plan: &Plan, seed: u64, environment: &mut Environment) -> Result<Services> {
+        let webhooks = WebhookReceiver::start().await?;
+        if plan.people.shows > 0 {
+            environment.set_variable("RUSHROOM_WEBHOOKS_ENDPOINTS", &webhooks.endpoint);
+        }
+        let cards = match &plan.payments {
+            Some(spec) => Some(Arc::new(CardServices::start(spec, seed, environment).await?)),
+            None => None,
+        };
+        Ok(Services { webhooks, cards })
+    }
+
+    async fn start_card_sales(
+        &self,
+        nodes: &[String],
+        recorder: &Arc<Recorder>,
+        seed: u64,
+    ) -> Result<Option<CardSales>> {
+        match &self.cards {
+            Some(cards) => CardSales::start(cards, nodes, recorder, seed).await.map(Some),
+            None => Ok(None),
+        }
     }
 }
 
 /// Executes a plan, appends the report to `out` and returns the verdict.
 pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
-    let mut plan = Plan::load(options.plan.as_deref())?;
-    plan.seconds = options.seconds.unwrap_or(plan.seconds);
+    let plan = options.load_plan()?;
     let seed = options.seed.or(plan.seed).unwrap_or(1);
     let default_dir = || format!("out/chaos-{}-{seed}", plan.name).into();
     let dir = std::path::absolute(options.out.clone().unwrap_or_else(default_dir))?;
@@ -111,10 +162,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
         tracing::warn!("skipping {}: {reason}", kind.as_str());
         writeln!(out, "skipped {}: {reason}", kind.as_str())?;
     }
-    let webhooks = WebhookReceiver::start().await?;
-    if plan.people.shows > 0 {
-        environment.set_variable("RUSHROOM_WEBHOOKS_ENDPOINTS", &webhooks.endpoint);
-    }
+    let services = Services::start(&plan, seed, &mut environment).await?;
     tracing::info!(plan = plan.name, seed, "starting");
     let began = Instant::now();
     let cluster = testbed::Options {
@@ -128,7 +176,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     let version = testbed.read_cluster_version(1).await?;
     testbed.cluster_version.send_replace(version);
     let started_ms = began.elapsed().as_millis() as u64;
-    let errors = record_history(&plan, seed, &testbed, &webhooks).await?;
+    let errors = record_history(&plan, seed, &testbed, &services).await?;
     let run = report::Run {
         plan: plan.name.clone(),
         replay: options.replay(seed),
@@ -147,13 +195,13 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
 }
 
 /// Runs the plan into `history.jsonl`, and returns what went wrong outside the checkers' view.
-async fn record_history(plan: &Plan, seed: u64, testbed: &Testbed, webhooks: &WebhookReceiver) -> Result<Vec<String>> {
+async fn record_history(plan: &Plan, seed: u64, testbed: &Testbed, services: &Services) -> Result<Vec<String>> {
     let recorder = Arc::new(Recorder::create(&testbed.options.dir.join("history.jsonl"))?);
     recorder.write(&Record::Meta(
         plan.meta(seed, |kind| !testbed.environment.skipped.contains_key(&kind)),
     ));
     let mut errors = Vec::new();
-    if let Err(error) = execute(plan, seed, testbed, webhooks, &recorder, &mut errors).await {
+    if let Err(error) = execute(plan, seed, testbed, services, &recorder, &mut errors).await {
         errors.push(error);
     }
     testbed.shut_down();
@@ -166,32 +214,36 @@ async fn record_history(plan: &Plan, seed: u64, testbed: &Testbed, webhooks: &We
     Ok(errors.iter().map(|error| format!("{error:#}")).collect())
 }
 
+/// Two clients with one seed would generate the same idempotency keys.
+fn api_options(seed: u64, salt: u64) -> ApiOptions {
+    ApiOptions {
+        seed: seed ^ salt,
+        ..ApiOptions::default()
+    }
+}
+
 /// Runs the workload and faults, and collects the final state. After a step has failed, the rest still runs if it can,
 /// so that the checkers can tell whether anything was lost.
 async fn execute(
     plan: &Plan,
     seed: u64,
     testbed: &Testbed,
-    webhooks: &WebhookReceiver,
+    services: &Services,
     recorder: &Arc<Recorder>,
     errors: &mut Vec<anyhow::Error>,
 ) -> Result<()> {
-    // Two clients with one seed would generate the same idempotency keys.
-    let api_options = |salt: u64| ApiOptions {
-        seed: seed ^ salt,
-        ..ApiOptions::default()
-    };
-    let api = testbed.api(&plan.nodes.client_nodes(), api_options(u64::MAX))?;
+    let api = testbed.api(&plan.nodes.client_nodes(), api_options(seed, u64::MAX))?;
     let (edges, stop) = (api.nodes(), CancellationToken::new());
     let broadcast = match &plan.video {
         Some(video) => Some(video::start(plan, video, seed, &api, recorder).await?),
         None => None,
     };
+    let cards = services.start_card_sales(edges, recorder, seed).await?;
     let auctions = Arc::new(SharedAuctions::new(plan.rule.min_inc));
     let viewers = EventViewers::new(plan, &auctions, edges, recorder, seed, &stop);
     let seller = Seller::open(plan, edges, &auctions, &viewers, recorder, seed).await?;
     let (token, seller) = (seller.token.clone(), tokio::spawn(seller.relist_until(stop.clone())));
-    let shard_api = testbed.api(&testbed.member_ids(), api_options(1 << 63))?;
+    let shard_api = testbed.api(&testbed.member_ids(), api_options(seed, 1 << 63))?;
     let rules_probe = match plan.upgrade_to {
         Some(NEXT_RULES_VERSION) => Some(RulesProbe::open(&shard_api, seed).await?),
         _ => None,
@@ -211,7 +263,8 @@ async fn execute(
         steps_started: Cell::new(0),
     };
     let probes = readiness_log::start(testbed, recorder)?;
-    errors.extend(nemesis.run(seed).await.err());
+    let is_selling = || cards.as_ref().is_some_and(|cards| !cards.finished.is_cancelled());
+    errors.extend(nemesis.run(seed, is_selling).await.err());
     drop(probes);
     if let Some(broadcast) = broadcast {
         broadcast.finish().await;
@@ -226,7 +279,10 @@ async fn execute(
     drop(role_log);
     errors.extend(dump::dump_logs(&auctions, testbed, recorder).await.err());
     viewers.finish().await;
-    let sellers = sellers.unwrap_or_default();
+    if let Some(cards) = cards {
+        errors.extend(cards.finish().await.err());
+    }
+    let (sellers, webhooks) = (sellers.unwrap_or_default(), &services.webhooks);
     let final_state = FinalState {
         testbed,
         recorder,

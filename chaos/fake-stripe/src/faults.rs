@@ -60,6 +60,8 @@ pub struct Faults {
     pub key_ttl_ms: Option<u64>,
     /// The rate of events that are never sent.
     pub webhook_drop: f64,
+    /// The types of events that are exempt from `webhook_drop`.
+    pub webhook_never_drop: Vec<String>,
     /// The rate of events that are sent twice.
     pub webhook_repeat: f64,
     /// The longest delay of a webhook. Each has its own delay, which reorders them.
@@ -116,8 +118,9 @@ impl Injector {
     }
 
     /// The delay of each copy of an event: none if it is dropped, and two if it is repeated.
-    pub(crate) fn webhook_delays_ms(&mut self) -> Vec<u64> {
-        let copies = if self.chance(self.faults.webhook_drop) {
+    pub(crate) fn webhook_delays_ms(&mut self, event_type: &str) -> Vec<u64> {
+        let is_exempt = self.faults.webhook_never_drop.iter().any(|name| name == event_type);
+        let copies = if !is_exempt && self.chance(self.faults.webhook_drop) {
             self.count("webhook_drop");
             0
         } else if self.chance(self.faults.webhook_repeat) {

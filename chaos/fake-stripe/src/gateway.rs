@@ -163,7 +163,10 @@ impl Gateway {
         self.platform.set_time(now_ms);
         let result = change(&mut self.platform);
         for event in self.platform.take_events() {
-            for delay_ms in self.injector.webhook_delays_ms() {
+            for delay_ms in self
+                .injector
+                .webhook_delays_ms(event["type"].as_str().unwrap_or_default())
+            {
                 self.webhooks
                     .push(Delivery::new(&event), now_ms.saturating_add(delay_ms));
             }

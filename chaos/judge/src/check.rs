@@ -1,7 +1,7 @@
 //! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> HistoryIndex --> c01 … c20 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c21 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
@@ -92,7 +92,7 @@ pub struct Finding {
 /// The result of one checker.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// `C1` to `C20`.
+    /// `C1` to `C21`.
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,
@@ -251,6 +251,7 @@ pub fn check(history: &History) -> Report {
         marketplace::c18_orders::check(&index),
         c19_readiness::check(&index),
         marketplace::c20_order_guarantees::check(&index),
+        marketplace::c21_payments::check(&index),
     ];
     Report { results }
 }

@@ -5,12 +5,14 @@
 //! so that a violation can be reported with the lines that show it.
 
 mod marketplace;
+mod payments;
 mod readiness;
 
 pub use marketplace::{
     BookedOrder, ORDER_STATUSES, OrderAction, OrderState, OrderWebhook, ParcelState, Postings, ProxyBid,
     RestoredBackup, Sale, SellerBooks, ShowState,
 };
+pub use payments::{CardLedger, CardOrder, CardPlan, CardSale, ProviderCharge, ProviderFaults, ProviderTransfer};
 pub use readiness::{Isolation, ReadinessProbe};
 
 use serde::{Deserialize, Serialize};
@@ -442,6 +444,24 @@ pub enum Record {
     /// See [`SellerBooks`].
     #[serde(rename = "books")]
     SellerBooks(SellerBooks),
+    /// See [`CardPlan`].
+    #[serde(rename = "card_plan")]
+    CardPlan(CardPlan),
+    /// See [`CardSale`].
+    #[serde(rename = "card_sale")]
+    CardSale(CardSale),
+    /// See [`CardOrder`].
+    #[serde(rename = "card_order")]
+    CardOrder(CardOrder),
+    /// See [`CardLedger`].
+    #[serde(rename = "card_ledger")]
+    CardLedger(CardLedger),
+    /// See [`ProviderCharge`].
+    #[serde(rename = "charge")]
+    ProviderCharge(ProviderCharge),
+    /// See [`ProviderFaults`].
+    #[serde(rename = "provider_faults")]
+    ProviderFaults(ProviderFaults),
     /// See [`RestoredBackup`].
     #[serde(rename = "backup")]
     RestoredBackup(RestoredBackup),

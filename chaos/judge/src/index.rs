@@ -4,9 +4,10 @@
 //! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
 
 use crate::history::{
-    Backlog, ClockStall, Completion, End, FaultEvent, History, Invocation, Isolation, Located, Location, Log, Meta,
-    Nanos, OrderAction, OrderState, OrderWebhook, ParcelState, ProxyBid, ReadinessProbe, Record, RestoredBackup, Role,
-    Sale, SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
+    Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockStall, Completion, End, FaultEvent, History, Invocation,
+    Isolation, Located, Location, Log, Meta, Nanos, OrderAction, OrderState, OrderWebhook, ParcelState, ProviderCharge,
+    ProviderFaults, ProxyBid, ReadinessProbe, Record, RestoredBackup, Role, Sale, SellerBooks, ShowState, Subscription,
+    VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -81,6 +82,17 @@ pub(crate) struct Fault<'h> {
     pub(crate) nem: &'h FaultEvent,
 }
 
+/// The records of the card payment workload.
+#[derive(Debug, Default)]
+pub(crate) struct PaymentRecords<'h> {
+    pub(crate) plan: Option<&'h CardPlan>,
+    pub(crate) sales: Vec<(&'h CardSale, Location)>,
+    pub(crate) orders: Vec<(&'h CardOrder, Location)>,
+    pub(crate) ledgers: Vec<(&'h CardLedger, Location)>,
+    pub(crate) charges: Vec<(&'h ProviderCharge, Location)>,
+    pub(crate) faults: Option<&'h ProviderFaults>,
+}
+
 /// A history's records, grouped by type and linked to each other.
 #[derive(Debug, Default)]
 pub(crate) struct HistoryIndex<'h> {
@@ -113,6 +125,7 @@ pub(crate) struct HistoryIndex<'h> {
     pub(crate) parcels: Vec<(&'h ParcelState, Location)>,
     pub(crate) webhooks: Vec<(&'h OrderWebhook, Location)>,
     pub(crate) books: Vec<(&'h SellerBooks, Location)>,
+    pub(crate) payments: PaymentRecords<'h>,
     pub(crate) backups: Vec<(&'h RestoredBackup, Location)>,
     /// Sorted by time.
     pub(crate) probes: Vec<(&'h ReadinessProbe, Location)>,
@@ -189,6 +202,12 @@ impl<'h> HistoryIndex<'h> {
             Record::ParcelState(parcel) => self.parcels.push((parcel, at.location)),
             Record::OrderWebhook(webhook) => self.webhooks.push((webhook, at.location)),
             Record::SellerBooks(books) => self.books.push((books, at.location)),
+            Record::CardPlan(plan) => self.payments.plan = Some(plan),
+            Record::CardSale(sale) => self.payments.sales.push((sale, at.location)),
+            Record::CardOrder(order) => self.payments.orders.push((order, at.location)),
+            Record::CardLedger(ledger) => self.payments.ledgers.push((ledger, at.location)),
+            Record::ProviderCharge(charge) => self.payments.charges.push((charge, at.location)),
+            Record::ProviderFaults(faults) => self.payments.faults = Some(faults),
             Record::RestoredBackup(backup) => self.backups.push((backup, at.location)),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),

@@ -4,11 +4,13 @@
 //! compute the one correct state after each step.
 
 mod books;
+mod cards;
 mod fulfilment;
 mod orders;
 mod webhooks;
 
 pub(crate) use books::read_books;
+pub(crate) use cards::{CardSales, CardServices};
 pub(crate) use orders::OrderClient;
 pub(crate) use webhooks::WebhookReceiver;
 

@@ -48,10 +48,11 @@ pub(crate) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Runs the written faults, then random ones until the plan's time is up and every kind has had its turn.
+    /// Runs the written faults, then random ones until the plan's time is up, every kind has had its turn and
+    /// `is_busy` returns false.
     ///
     /// Fails if the cluster does not recover from a step.
-    pub(crate) async fn run(&self, seed: u64) -> Result<()> {
+    pub(crate) async fn run(&self, seed: u64, is_busy: impl Fn() -> bool) -> Result<()> {
         let began = Instant::now();
         let end = began + Duration::from_secs(self.plan.seconds);
         for (at, steps) in schedule::written(&self.plan.faults, seed) {
@@ -61,7 +62,7 @@ impl Nemesis<'_> {
         if let Some(spec) = &self.plan.random {
             let mut rounds = RandomRounds::new(spec, seed);
             let mut unused = spec.kinds();
-            while Instant::now() < end || !unused.is_empty() {
+            while Instant::now() < end || !unused.is_empty() || is_busy() {
                 let (pause, steps) = rounds.next_round();
                 unused.retain(|kind| steps.iter().all(|step| step.kind != *kind));
                 sleep(pause).await;

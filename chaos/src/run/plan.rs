@@ -1,9 +1,11 @@
 //! The TOML plan of a chaos run: its workload, faults and limits. A plan's first comment says what it tests.
 
 mod faults;
+mod payments;
 mod topology;
 
 pub(crate) use faults::{Fault, FaultKind, Target};
+pub(crate) use payments::Payments;
 pub(crate) use topology::{NodeSpec, Role, Topology};
 
 use crate::harness::clock;
@@ -50,6 +52,8 @@ pub(crate) struct Plan {
     pub(crate) people: WorkloadSpec,
     /// Without it the run has no video.
     pub(crate) video: Option<Video>,
+    /// Without it buyers pay sellers directly.
+    pub(crate) payments: Option<Payments>,
     #[serde(default, rename = "fault")]
     pub(crate) faults: Vec<Fault>,
     /// Faults that the seed chooses. They follow the written ones.
@@ -89,6 +93,11 @@ impl Plan {
                 ensure!(exists, "a `{name}` is on node {id}, which the plan does not have");
             }
         }
+        ensure!(
+            plan.payments.is_none() || plan.people.shows == 0,
+            "`shows` need direct payments, and so a plan without [payments]"
+        );
+        plan.payments.as_ref().map_or(Ok(()), Payments::validate)?;
         plan.random.as_ref().map_or(Ok(()), RandomSchedule::validate)?;
         Ok(plan)
     }

@@ -34,6 +34,8 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     /// The certificate directory, if TLS is enabled.
     pub(crate) tls_dir: Option<PathBuf>,
+    /// Environment variables of every node.
+    pub(crate) variables: Vec<(&'static str, String)>,
     dir: PathBuf,
     binary: PathBuf,
     http: reqwest::Client,
@@ -55,6 +57,7 @@ impl Cluster {
         let mut cluster = Cluster {
             nodes,
             tls_dir,
+            variables: Vec::new(),
             dir: dir.to_owned(),
             binary,
             http: http.context("creating an HTTP client")?,
@@ -93,7 +96,7 @@ impl Cluster {
     /// Starts a node without waiting for it.
     pub(crate) fn spawn(&mut self, index: usize) -> Result<()> {
         // Use a separate process group, so that Ctrl-C reaches only the parent, which drains the children.
-        self.nodes[index].spawn(Command::new(&self.binary).process_group(0))
+        self.nodes[index].spawn(Command::new(&self.binary).process_group(0).envs(self.variables.clone()))
     }
 
     pub(crate) async fn is_ready(&self, index: usize) -> bool {

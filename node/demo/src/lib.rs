@@ -3,6 +3,7 @@
 //! ```text
 //!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      the console can add, kill and restart nodes
 //!    '--public protocol--> scenario (a show, auctions, bots)   or   smoke (script, report)
+//!    '--serves--> a simulated Stripe and sign-in provider, which the nodes call
 //! ```
 //!
 //! One directory holds the configuration, logs and data of all nodes. A temporary directory is deleted on exit. One
@@ -14,7 +15,9 @@ mod guests;
 mod items;
 mod ports;
 mod scenario;
+mod sellers;
 mod show;
+mod simulated;
 mod smoke;
 mod supervisor;
 mod video;
@@ -26,15 +29,21 @@ use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use cluster::Cluster;
 use guests::ClientFactory;
+use sellers::Sellers;
+use simulated::SimulatedServices;
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// Poll interval for nodes that have exited, and for requests from the console.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How much of the simulated Stripe's state a demo loses if it is killed.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The options of `rushroom demo`.
 #[derive(Args)]
@@ -51,6 +60,9 @@ pub struct DemoArgs {
     /// Run the auctions without bots.
     #[arg(long)]
     no_bots: bool,
+    /// How buyers pay. Defaults to `stripe`, except with a script or in a directory that has used direct payments.
+    #[arg(long, value_name = "PROVIDER", overrides_with = "payments")]
+    payments: Option<PaymentMode>,
     /// Use plaintext between nodes, instead of mutual TLS with the demo's own CA.
     #[arg(long)]
     plain: bool,
@@ -72,6 +84,23 @@ pub struct DemoArgs {
     /// Stop after this many seconds. With a script, its approximate duration.
     #[arg(long)]
     seconds: Option<u64>,
+}
+
+impl DemoArgs {
+    fn simulates_stripe(&self, dir: &Path) -> bool {
+        let is_default = self.script.is_none()
+            && std::env::var_os("RUSHROOM_PAYMENTS_PROVIDER").is_none()
+            && (!dir.join("node1").exists() || SimulatedServices::were_used_in(dir));
+        self.payments.map_or(is_default, |mode| mode == PaymentMode::Stripe)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum PaymentMode {
+    /// By card, through a simulated Stripe and with a simulated sign-in. No money moves.
+    Stripe,
+    /// Directly to the seller.
+    Direct,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -102,21 +131,33 @@ pub async fn run(demo: DemoArgs, parse_export: ExportParser) -> Result<ExitCode>
             dir.display()
         );
     }
-    let mut cluster = Cluster::prepare(
-        &std::path::absolute(dir)?,
-        demo.port,
-        demo.ports_file.clone(),
-        demo.plain,
-    )?;
+    let (simulates_stripe, dir) = (demo.simulates_stripe(&dir), std::path::absolute(dir)?);
+    let mut cluster = Cluster::prepare(&dir, demo.port, demo.ports_file.clone(), demo.plain)?;
+    let mut services = None;
+    if simulates_stripe {
+        let started = SimulatedServices::start(&dir, &cluster.urls()).await?;
+        cluster.variables = started.node_variables(&cluster.nodes[0].http);
+        services = Some(Arc::new(started));
+    }
     let result = tokio::select! {
-        result = start_and_run(&demo, &mut cluster, parse_export) => result,
+        result = start_and_run(&demo, &mut cluster, services.clone(), parse_export) => result,
+        Err(error) = keep_saving(services.as_deref()) => Err(error),
         _ = tokio::signal::ctrl_c() => print_unless_quiet(&demo, "\ndraining …\n").map(|()| ExitCode::SUCCESS),
         () = received(SignalKind::terminate()) => print_unless_quiet(&demo, "draining …\n").map(|()| ExitCode::SUCCESS),
         // The terminal has closed, so nothing can be printed.
         () = received(SignalKind::hangup()), if !is_hangup_ignored() => Ok(ExitCode::SUCCESS),
     };
     cluster.stop().await;
-    result
+    let saved = services.as_deref().map_or(Ok(()), SimulatedServices::save);
+    result.and_then(|code| saved.map(|()| code))
+}
+
+/// Returns only an error.
+async fn keep_saving(services: Option<&SimulatedServices>) -> Result<()> {
+    loop {
+        tokio::time::sleep(SAVE_INTERVAL).await;
+        services.map_or(Ok(()), SimulatedServices::save)?;
+    }
 }
 
 /// Whether the demo was started with `nohup`, which a handler for SIGHUP would override.
@@ -147,13 +188,18 @@ fn print_unless_quiet(demo: &DemoArgs, text: &str) -> Result<()> {
     }
 }
 
-async fn start_and_run(demo: &DemoArgs, cluster: &mut Cluster, parse_export: ExportParser) -> Result<ExitCode> {
+async fn start_and_run(
+    demo: &DemoArgs,
+    cluster: &mut Cluster,
+    services: Option<Arc<SimulatedServices>>,
+    parse_export: ExportParser,
+) -> Result<ExitCode> {
     cluster.start().await?;
-    print_unless_quiet(demo, &banner(cluster))?;
+    print_unless_quiet(demo, &banner(cluster, services.is_some()))?;
     let clients = ClientFactory::new(cluster.urls(), demo.seed)?;
     match demo.script {
         Some(Script::Smoke) => run_smoke_test(demo, cluster, &clients, parse_export).await,
-        None => run_scenario(demo, cluster, clients).await,
+        None => run_scenario(demo, cluster, Sellers::new(clients.clone(), services)?, clients).await,
     }
 }
 
@@ -181,10 +227,15 @@ async fn run_smoke_test(
 }
 
 /// Runs the simulated auctions, and restarts any node that exits.
-async fn run_scenario(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) -> Result<ExitCode> {
+async fn run_scenario(
+    demo: &DemoArgs,
+    cluster: &mut Cluster,
+    sellers: Sellers,
+    clients: ClientFactory,
+) -> Result<ExitCode> {
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
-    tokio::spawn(scenario::run(clients, demo.seed, !demo.no_bots, stop.clone()));
+    tokio::spawn(scenario::run(clients, sellers, demo.seed, !demo.no_bots, stop.clone()));
     let deadline = demo
         .seconds
         .map(|s| tokio::time::Instant::now() + Duration::from_secs(s));
@@ -202,7 +253,7 @@ async fn run_scenario(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFac
 }
 
 /// The startup banner with the cluster's URLs.
-fn banner(cluster: &Cluster) -> String {
+fn banner(cluster: &Cluster, simulates_stripe: bool) -> String {
     use std::fmt::Write as _;
     let mut out = String::from("\n  Rushroom is running.\n\n");
     for (node, member) in cluster.nodes.iter().zip(local_cluster::INITIAL_MEMBERS) {
@@ -219,7 +270,10 @@ fn banner(cluster: &Cluster) -> String {
     }
     let _ = write!(
         out,
-        "\n  rooms    {first}/\n  studio   {first}/studio\n  console  {first}/cluster\n\n  Ctrl-C stops and drains all nodes.\n\n"
+        "\n  rooms    {first}/\n  studio   {first}/studio\n  console  {first}/cluster\n\n"
     );
-    out
+    if simulates_stripe {
+        out += "  Payments are simulated, and no money moves. Sign in under any name, save a test card, and win a lot.\n\n";
+    }
+    out + "  Ctrl-C stops and drains all nodes.\n\n"
 }

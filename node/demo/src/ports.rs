@@ -39,6 +39,12 @@ pub(crate) fn load_or_allocate(dir: &Path, nodes: u16, base: Option<u16>) -> Res
     Ok(ports)
 }
 
+/// Loads two ports from `dir`, or allocates and saves them.
+pub(crate) fn load_or_allocate_pair(dir: &Path) -> Result<[u16; 2]> {
+    let ports = load_or_allocate(dir, 1, None)?[0];
+    Ok([ports.http, ports.grpc])
+}
+
 fn parse(text: &str) -> Option<Vec<Ports>> {
     let line = |line: &str| {
         let mut numbers = line.split(' ').map(|n| n.parse().ok());

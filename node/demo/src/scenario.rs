@@ -5,10 +5,11 @@
 use crate::crowd::Crowd;
 use crate::guests::ClientFactory;
 use crate::items::{FILM_CAMERA, FOUNTAIN_PEN, Item};
+use crate::sellers::Sellers;
 use crate::show;
 use anyhow::{Context as _, Result};
+use client::SeededRng;
 use client::wire::{NewAuction, SoftClose};
-use client::{Role, SeededRng};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio_util::sync::CancellationToken;
 
@@ -52,14 +53,23 @@ const FIXED_DEADLINE: AuctionSeries = AuctionSeries {
 };
 
 /// Runs the show and the series until `stop` is cancelled.
-pub(crate) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: CancellationToken) {
-    let (clients, stop) = (&clients, &stop);
+pub(crate) async fn run(clients: ClientFactory, sellers: Sellers, seed: u64, bots: bool, stop: CancellationToken) {
+    let (clients, sellers, stop) = (&clients, &sellers, &stop);
     let rng = |series: u64, round: u64| SeededRng::new(seed).fork(series).fork(round);
     let (soft, fixed) = (&SOFT_CLOSE, &FIXED_DEADLINE);
-    let all = futures_util::future::join3(
-        repeat("show", |n| Box::pin(show::run(clients, rng(0, n), bots, stop))),
-        repeat(soft.slug, |n| Box::pin(sell(clients, soft, rng(1, n), bots, stop))),
-        repeat(fixed.slug, |n| Box::pin(sell(clients, fixed, rng(2, n), bots, stop))),
+    let shippers = [show::SELLER, soft.seller, fixed.seller]
+        .into_iter()
+        .filter(|_| sellers.have_accounts());
+    let shipping = shippers.map(|name| repeat("shipping", move |_| Box::pin(sellers.ship_orders(name))));
+    let all = futures_util::future::join4(
+        futures_util::future::join_all(shipping),
+        repeat("show", |n| Box::pin(show::run(clients, sellers, rng(0, n), bots, stop))),
+        repeat(soft.slug, |n| {
+            Box::pin(sell(clients, sellers, soft, rng(1, n), bots, stop))
+        }),
+        repeat(fixed.slug, |n| {
+            Box::pin(sell(clients, sellers, fixed, rng(2, n), bots, stop))
+        }),
     );
     stop.run_until_cancelled(all).await;
 }
@@ -86,12 +96,13 @@ pub(crate) fn wall_ms() -> u64 {
 /// Runs one auction from creation to close.
 async fn sell(
     clients: &ClientFactory,
+    sellers: &Sellers,
     series: &AuctionSeries,
     rng: SeededRng,
     bots: bool,
     stop: &CancellationToken,
 ) -> Result<()> {
-    let seller = clients.sign_in(series.seller, Role::Seller).await?;
+    let seller = sellers.sign_in(series.seller).await?;
     let api = clients.api().with_token(&seller.token);
     let mut crowd = Crowd::sign_in(clients, if bots { BOTS } else { 0 }, rng).await?;
     // The timestamp keeps ids unique when the demo runs again in the same directory.

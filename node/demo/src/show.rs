@@ -3,10 +3,11 @@
 use crate::crowd::Crowd;
 use crate::guests::ClientFactory;
 use crate::items::{Item, LOTS};
+use crate::sellers::Sellers;
 use crate::video::DemoPublisher;
 use anyhow::{Context as _, Result};
 use client::wire::{NewAuction, Rush};
-use client::{Api, LotStatus, NewShow, Role, SeededRng, Show, ShowPhase};
+use client::{Api, LotStatus, NewShow, SeededRng, Show, ShowPhase};
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +19,7 @@ const CELEBRATION: Duration = Duration::from_secs(5);
 /// Lots after which the show ends and another one starts. A show holds at most 100.
 const LOTS_PER_SHOW: usize = 96;
 const BOTS: usize = 6;
+pub(crate) const SELLER: &str = "Sodam";
 
 fn lot(item: &Item, id: &str) -> NewAuction {
     NewAuction {
@@ -57,8 +59,14 @@ struct Broadcast {
 }
 
 /// Runs one show from its creation to its end.
-pub(crate) async fn run(clients: &ClientFactory, rng: SeededRng, bots: bool, stop: &CancellationToken) -> Result<()> {
-    let seller = clients.sign_in("Sodam", Role::Seller).await?;
+pub(crate) async fn run(
+    clients: &ClientFactory,
+    sellers: &Sellers,
+    rng: SeededRng,
+    bots: bool,
+    stop: &CancellationToken,
+) -> Result<()> {
+    let seller = sellers.sign_in(SELLER).await?;
     let api = clients.api().with_token(&seller.token);
     let mut crowd = Crowd::sign_in(clients, if bots { BOTS } else { 0 }, rng).await?;
     let id = prepare(&api, &seller.token).await?.id;

@@ -69,6 +69,12 @@ fn movement<T>(object: &Object<T>, amount: u64) -> Movement {
 }
 
 impl Platform {
+    pub(crate) fn find_payment(&self, amount: u64) -> Option<String> {
+        let mut charges = self.charges.iter().map(|charge| &charge.fields);
+        let charge = charges.rfind(|charge| charge.paid && charge.amount == amount)?;
+        Some(charge.payment_intent.clone())
+    }
+
     pub(crate) fn booked_charges(&self) -> Vec<BookedCharge> {
         let paid = self.charges.iter().filter(|charge| charge.fields.paid);
         paid.map(|charge| {

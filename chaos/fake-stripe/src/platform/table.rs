@@ -85,7 +85,7 @@ impl<T: Resource> Table<T> {
         Ok(&mut self.rows[row])
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Object<T>> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Object<T>> {
         self.rows.iter()
     }
 

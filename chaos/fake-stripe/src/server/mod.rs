@@ -140,6 +140,11 @@ impl FakeStripe {
             .update(|platform| platform.set_dispute(payment_intent, status))
     }
 
+    /// The PaymentIntent of the latest successful charge of this amount.
+    pub fn find_payment(&self, amount: u64) -> Option<String> {
+        self.shared.lock().platform().find_payment(amount)
+    }
+
     /// Exports the records.
     pub fn books(&self) -> Books {
         self.shared.lock().books()

@@ -38,7 +38,7 @@ pub(crate) async fn read_books(api: &Api, token: &str, auctions: &[String]) -> R
 }
 
 /// Returns at least one page.
-async fn read_pages(client: &OrderClient, token: &str, path: &str) -> Result<Vec<Value>> {
+pub(super) async fn read_pages(client: &OrderClient, token: &str, path: &str) -> Result<Vec<Value>> {
     let (mut pages, mut next) = (Vec::new(), Some(path.to_owned()));
     while let Some(url) = next {
         let page = client.call(&OrderRequest::get(url, token), pages.len()).await?;
@@ -48,11 +48,11 @@ async fn read_pages(client: &OrderClient, token: &str, path: &str) -> Result<Vec
     Ok(pages)
 }
 
-fn items(pages: &[Value]) -> impl Iterator<Item = &Value> {
+pub(super) fn items(pages: &[Value]) -> impl Iterator<Item = &Value> {
     pages.iter().filter_map(|page| page["items"].as_array()).flatten()
 }
 
-fn text(value: &Value) -> String {
+pub(super) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().into()
 }
 
@@ -68,7 +68,7 @@ fn order(row: &Value) -> BookedOrder {
     }
 }
 
-fn postings(list: &Value) -> Postings {
+pub(super) fn postings(list: &Value) -> Postings {
     let posting = |one: &Value| (text(&one["account"]), one["amount"].as_i64().unwrap_or_default());
     list.as_array().into_iter().flatten().map(posting).collect()
 }

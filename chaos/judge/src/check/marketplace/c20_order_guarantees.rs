@@ -144,7 +144,7 @@ fn position(order: &BookedOrder) -> Vec<(&'static str, i64)> {
 }
 
 /// Sums by account, and omits accounts at zero.
-fn total<'a>(postings: impl Iterator<Item = (&'a str, i64)>) -> Postings {
+pub(super) fn total<'a>(postings: impl Iterator<Item = (&'a str, i64)>) -> Postings {
     let mut sums = Postings::new();
     for (account, amount) in postings {
         *sums.entry(account.into()).or_default() += amount;

@@ -1,9 +1,10 @@
-//! Checkers of the features around an auction: backups, proxy bids, shows and orders.
+//! Checkers of the features around an auction: backups, proxy bids, shows, orders and payments.
 
 pub(super) mod c15_backups;
 pub(super) mod c16_proxy_bids;
 pub(super) mod c17_shows;
 pub(super) mod c18_orders;
 pub(super) mod c20_order_guarantees;
+pub(super) mod c21_payments;
 #[cfg(test)]
 mod tests;

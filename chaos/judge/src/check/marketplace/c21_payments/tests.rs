@@ -1,0 +1,112 @@
+//! C21 passes a correct history, fails after each injected bug, and is undecided about a run that did too little.
+#![allow(clippy::unwrap_used)]
+
+use crate::{
+    check::{CheckResult, Status},
+    history::History,
+    index::HistoryIndex,
+};
+use serde_json::{Value, json};
+
+/// The records by name. With 10 % commission and 100 for shipping, `kept` is paid out, `partial` is partly refunded
+/// after its payout and wins a chargeback, `returned` is refunded, `lost` loses a chargeback, and `unpaid` is cancelled.
+fn correct() -> Value {
+    let sale = |a, price: i64, refunds: &[i64], ended| json!({"k": "card_sale", "a": a, "seller": "sue", "price": price, "total": price + 100, "refunds": refunds, "ended": ended});
+    let order = |a, state, total, refunded, paid_out: Option<i64>, chargeback: Option<&str>| json!({"k": "card_order", "a": a, "state": state, "total": total, "refunded": refunded, "paid_out": paid_out, "chargeback": chargeback});
+    let charge = |amount, refunds: &[i64], transfers: &[Value], chargeback: Option<&str>| json!({"k": "charge", "id": "pi", "amount": amount, "refunds": refunds, "transfers": transfers, "chargeback": chargeback});
+    let balances = json!({"sales": -10_000, "shipping": -400, "seller_cash": 2720, "refunds": 7400, "commission": 280});
+    json!({
+        "plan": {"k": "card_plan", "commission_bps": 1000, "sales": 5, "kills": 1, "faults": ["lose_response"]},
+        "kill": {"k": "nem", "ev": "stop", "f": "kill", "eff": "installed"},
+        "kept": sale("kept", 1000, &[], false),
+        "kept_order": order("kept", "delivered", 1100, 0, Some(1000), None),
+        "kept_charge": charge(1100, &[], &[transfer(1000, &[])], None),
+        "partial": sale("partial", 2000, &[100, 100], false),
+        "partial_order": order("partial", "delivered", 2100, 200, Some(1720), Some("won")),
+        "partial_charge": charge(2100, &[100, 100], &[transfer(1900, &[90, 90])], Some("won")),
+        "returned": sale("returned", 3000, &[500], true),
+        "returned_order": order("returned", "refunded", 3100, 500, None, None),
+        "returned_charge": charge(3100, &[500, 2600], &[], None),
+        "lost": sale("lost", 4000, &[300], false),
+        "lost_order": order("lost", "refunded", 4100, 300, None, Some("lost")),
+        "lost_charge": charge(4100, &[], &[transfer(3700, &[270, 3430])], Some("lost")),
+        "unpaid": sale("unpaid", 5000, &[], true),
+        "unpaid_order": order("unpaid", "canceled", 5100, 0, None, None),
+        "ledger": {"k": "card_ledger", "seller": "sue", "entries": [balances], "balances": balances},
+        "faults": {"k": "provider_faults", "counts": {"lose_response": 3}},
+        "extra": null,
+    })
+}
+
+fn transfer(amount: i64, reversals: &[i64]) -> Value {
+    json!({"to": "sue", "amount": amount, "reversals": reversals})
+}
+
+/// Checks the history after one change. A record that is null is left out.
+fn check_with(pointer: &str, value: Value) -> CheckResult {
+    let mut records = correct();
+    *records.pointer_mut(pointer).unwrap() = value;
+    let records = records.as_object().unwrap().values().filter(|record| !record.is_null());
+    let records: Vec<_> = records.map(|it| serde_json::from_value(it.clone()).unwrap()).collect();
+    super::check(&HistoryIndex::of(&History::of(&records)))
+}
+
+#[track_caller]
+fn assert_finding(what: &str, result: &CheckResult, status: Status, finding: &str) {
+    let is_found = result.findings.iter().any(|found| found.message.contains(finding));
+    assert!(result.status() == status && is_found, "{what}: {:?}", result.findings);
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_payment_checker_catches_each_mutant() {
+    let correct = check_with("/extra", Value::Null);
+    assert_eq!((correct.status(), correct.judged), (Status::Pass, 5), "{:?}", correct.findings);
+    let charge = |amount| json!({"k": "charge", "amount": amount});
+    for (what, pointer, value, finding) in [
+        ("a retry charges again", "/extra", charge(1100), "kept: charged 2 times"),
+        ("a second charge is refunded", "/extra", json!({"k": "charge", "amount": 1100, "refunds": [1100]}), "charged 2 times"),
+        ("a page is paid after the cancellation", "/extra", charge(5100), "unpaid: the state of a charged order"),
+        ("a charge has the wrong amount", "/kept_charge/amount", json!(1000), "no sale has this charge"),
+        ("an order is paid without a charge", "/kept_charge", Value::Null, "without a charge"),
+        ("a sale has no order", "/kept_order", Value::Null, "has 0 orders"),
+        ("an order cancels itself", "/unpaid/ended", json!(false), "acknowledged cancellation"),
+        ("an order shows another total", "/kept_order/total", json!(1000), "the order's total"),
+        ("a payout is lost", "/kept_charge/transfers", json!([]), "has received: 0"),
+        ("a payout is repeated and reversed", "/kept_charge/transfers", json!([transfer(1000, &[]), transfer(50, &[50])]), "paid out 2 times"),
+        ("a payout goes to another seller", "/kept_charge/transfers/0/to", json!("eve"), "recipient"),
+        ("no commission is kept", "/kept_charge/transfers/0/amount", json!(1100), "has received: 1100"),
+        ("a payout is never confirmed", "/kept_order/paid_out", Value::Null, "the order's payout"),
+        ("a refund is repeated under an expired key", "/partial_charge/refunds", json!([100, 100, 100]), "made twice"),
+        ("two equal refunds share a key", "/partial_charge/refunds", json!([100]), "were not made: [100]"),
+        ("a repeated request refunds again", "/partial_order/refunded", json!(300), "partial refunds"),
+        ("a reversal is repeated", "/partial_charge/transfers/0/reversals", json!([90, 90, 90]), "has received: 1630"),
+        ("a full refund is lost", "/returned_charge/refunds", json!([500]), "were not made: [2600]"),
+        ("a refunded sale is paid out", "/returned_charge/transfers", json!([transfer(2350, &[])]), "has received: 2350"),
+        ("a refund never finishes", "/returned_order/state", json!("refund_due"), "the state of a charged order"),
+        ("a chargeback is missed", "/kept_charge/chargeback", json!("lost"), "the state of a charged order"),
+        ("a chargeback's decision is missed", "/partial_order/chargeback", json!("open"), "the order's chargeback"),
+        ("the seller keeps a lost chargeback", "/lost_charge/transfers/0/reversals", json!([270]), "has received: 3430"),
+        ("a ledger entry is lost", "/ledger/entries", json!([]), "the entries give"),
+        ("the ledger keeps money in escrow", "/ledger", json!({"k": "card_ledger", "seller": "sue", "entries": [{"escrow": 5, "sales": -5}], "balances": {"escrow": 5, "sales": -5}}), "the provider's records give"),
+    ] {
+        assert_finding(what, &check_with(pointer, value), Status::Fail, finding);
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_payment_run_that_did_too_little_is_undecided() {
+    for (what, pointer, value, finding) in [
+        ("too few sales", "/plan/sales", json!(6), "only 5 of 6 sales"),
+        ("a kill had no effect", "/kill/eff", json!("ineffective"), "only 0 of 1 kills"),
+        ("a pause is no kill", "/kill/f", json!("pause"), "only 0 of 1 kills"),
+        ("a fault never happened", "/faults/counts", json!({"slow": 1}), "`lose_response` never"),
+        ("the books are incomplete", "/faults", Value::Null, "not recorded"),
+        ("a ledger is missing", "/ledger", Value::Null, "sue: the ledger"),
+    ] {
+        assert_finding(what, &check_with(pointer, value), Status::Unknown, finding);
+    }
+    let history = History::of(&["plan", "faults"].map(|name| serde_json::from_value(correct()[name].clone()).unwrap()));
+    assert_finding("no sales", &super::check(&HistoryIndex::of(&history)), Status::Unknown, "the outcome `lost`");
+}

@@ -1,0 +1,98 @@
+//! The accounts of the card workload: sellers with payout accounts, and buyers with an address and a card.
+
+use super::CardServices;
+use crate::run::marketplace::orders::{OrderClient, OrderRequest};
+use anyhow::{Context as _, Result, ensure};
+use client::{Api, Session};
+use fake_stripe::Card;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+pub(super) const SHIPPING_FEE: u64 = 3_000;
+/// One seller in this many has no payout account until the sales are over, so their payouts pile up.
+const LATE_SELLER_INTERVAL: usize = 10;
+
+pub(super) struct People {
+    pub(super) sellers: Vec<Session>,
+    pub(super) buyers: Vec<Session>,
+}
+
+impl People {
+    pub(super) async fn sign_up(services: &CardServices, api: &Api, client: &OrderClient) -> Result<People> {
+        let (mut sellers, mut buyers) = (Vec::new(), Vec::new());
+        for n in 0..services.spec.sellers {
+            let seller = sign_in(services, api, &format!("seller{n}")).await?;
+            let rate = json!({ "currency": "KRW", "fee": SHIPPING_FEE, "additional_fee": 0 });
+            let settings = json!({ "shipping": [rate], "payment_instructions": "" });
+            call(client, &seller, Method::PUT, "me/seller-settings", settings).await?;
+            if n % LATE_SELLER_INTERVAL != 0 {
+                onboard(services, client, &seller).await?;
+            }
+            sellers.push(seller);
+        }
+        for n in 0..services.spec.buyers {
+            let card = match n % 10 {
+                0 => Card::Declined,
+                1 => Card::Authentication,
+                _ => Card::Success,
+            };
+            let name = format!("buyer{n}");
+            fill_wallet(services, client, &sign_in(services, api, &name).await?, card).await?;
+            // Only a new token says that the buyer is ready to pay.
+            buyers.push(sign_in(services, api, &name).await?);
+        }
+        Ok(People { sellers, buyers })
+    }
+
+    pub(super) async fn onboard_late_sellers(&self, services: &CardServices, client: &OrderClient) -> Result<()> {
+        for seller in self.sellers.iter().step_by(LATE_SELLER_INTERVAL) {
+            onboard(services, client, seller).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn sign_in(services: &CardServices, api: &Api, name: &str) -> Result<Session> {
+    let key = services.login.sign_in(&api.nodes()[0], name, name).await?;
+    let session = api.with_refresh_token(&key).await?.session();
+    Ok(session.context("the login gave no session")?.borrow().clone())
+}
+
+async fn call(client: &OrderClient, user: &Session, method: Method, path: &str, body: Value) -> Result<Value> {
+    let request = OrderRequest {
+        method,
+        body: Some(body).filter(|body| !body.is_null()),
+        ..OrderRequest::get(path.into(), &user.token)
+    };
+    client.call(&request, 0).await
+}
+
+async fn onboard(services: &CardServices, client: &OrderClient, seller: &Session) -> Result<()> {
+    let request = json!({ "country": "US", "return_path": "/studio" });
+    let page = call(client, seller, Method::POST, "me/payout-account/onboarding", request).await?;
+    services
+        .stripe
+        .complete_onboarding(page["url"].as_str().unwrap_or_default())?;
+    let account = call(client, seller, Method::GET, "me/payout-account", Value::Null).await?;
+    ensure!(
+        account["status"] == "ready",
+        "after onboarding, the payout account is {account}"
+    );
+    Ok(())
+}
+
+async fn fill_wallet(services: &CardServices, client: &OrderClient, buyer: &Session, card: Card) -> Result<()> {
+    let address = json!({
+        "name": "Kim Minji", "phone": "010-1234-5678", "country": "KR", "postal_code": "04524",
+        "line1": "110 Sejong-daero, Jung-gu, Seoul",
+    });
+    call(client, buyer, Method::PUT, "me/wallet/address", address).await?;
+    let request = json!({ "return_path": "/" });
+    let page = call(client, buyer, Method::POST, "me/wallet/card-setup", request).await?;
+    services
+        .stripe
+        .submit_page(page["url"].as_str().unwrap_or_default(), card)?;
+    let wallet = call(client, buyer, Method::GET, "me/wallet", Value::Null).await?;
+    ensure!(wallet["card"].is_object(), "the card was not saved");
+    Ok(())
+}

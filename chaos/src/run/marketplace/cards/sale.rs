@@ -1,0 +1,258 @@
+//! One sale, from its auction to its delivery or refund, as its buyer, its seller and the buyer's bank act it out.
+//!
+//! No step waits for the provider calls of the step before it, so refunds and chargebacks race with payouts.
+
+use super::{Shop, people::SHIPPING_FEE};
+use crate::run::marketplace::orders::OrderRequest;
+use anyhow::{Context as _, Result, ensure};
+use client::{SeededRng, Session, wire::NewAuction};
+use fake_stripe::{Card, DisputeStatus};
+use judge::history::{CardSale, Record};
+use reqwest::{Method, StatusCode};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// The price of sale 0. Each further sale costs one more, so that its total identifies it.
+const FIRST_PRICE: u64 = 10_000;
+/// A buy-now bid ends the auction long before this.
+const DURATION_MS: u64 = 600_000;
+/// How long an order may take to change, across faults, retries with backoff and lost webhooks.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(240);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// The buyer pays on the page up to this long after a conflicting request was sent.
+const RACE_WINDOW_MS: u64 = 40;
+
+#[derive(Clone, Copy)]
+enum Step {
+    Ship,
+    Deliver,
+    RefundPart,
+    Refund,
+    /// The bank opens a chargeback, and decides it so.
+    Chargeback(DisputeStatus),
+}
+
+/// What happens after the payment. Sales take these in turn.
+const SCRIPTS: &[&[Step]] = {
+    use DisputeStatus::{Lost, Won};
+    use Step::{Chargeback, Deliver, Refund, RefundPart, Ship};
+    const PLAIN: &[Step] = &[Ship, Deliver];
+    &[
+        PLAIN,
+        &[RefundPart, Ship, Deliver],
+        PLAIN,
+        &[Ship, Deliver, RefundPart, RefundPart],
+        PLAIN,
+        &[Refund],
+        PLAIN,
+        &[Ship, Deliver, Refund],
+        PLAIN,
+        &[Ship, RefundPart, Deliver, Refund],
+        PLAIN,
+        &[Ship, Chargeback(Won), Deliver],
+        PLAIN,
+        &[Ship, Deliver, RefundPart, Chargeback(Won)],
+        PLAIN,
+        &[RefundPart, Chargeback(Lost)],
+        &[Ship, Deliver, Chargeback(Lost)],
+    ]
+};
+
+pub(super) struct Sale<'a> {
+    shop: &'a Shop,
+    seller: &'a Session,
+    buyer: &'a Session,
+    script: &'static [Step],
+    record: CardSale,
+    rng: SeededRng,
+}
+
+fn is_unpaid(order: &Value) -> bool {
+    order["state"] == "awaiting_payment"
+}
+
+impl<'a> Sale<'a> {
+    pub(super) fn new(shop: &'a Shop, number: u64, mut rng: SeededRng) -> Sale<'a> {
+        let (sellers, buyers) = (&shop.people.sellers, &shop.people.buyers);
+        let seller = &sellers[rng.below(sellers.len() as u64) as usize];
+        let price = FIRST_PRICE + number;
+        Sale {
+            shop,
+            seller,
+            buyer: &buyers[number as usize % buyers.len()],
+            script: SCRIPTS[number as usize % SCRIPTS.len()],
+            record: CardSale {
+                a: format!("card-{number}"),
+                seller: seller.user.id.clone(),
+                price: price as i64,
+                total: (price + SHIPPING_FEE) as i64,
+                ..CardSale::default()
+            },
+            rng,
+        }
+    }
+
+    pub(super) async fn run(mut self) -> Result<()> {
+        let a = self.record.a.clone();
+        self.auction().await.with_context(|| format!("auctioning {a}"))?;
+        let result = self.pay_and_fulfil().await.with_context(|| format!("sale {a}"));
+        self.shop.recorder.write(&Record::CardSale(self.record));
+        result.inspect_err(|error| tracing::error!("{error:#}"))
+    }
+
+    async fn auction(&mut self) -> Result<()> {
+        let (a, price) = (&self.record.a, self.record.price as u64);
+        let lot = NewAuction {
+            id: Some(a.clone()),
+            title: "A lot paid by card".into(),
+            currency: "KRW".into(),
+            start_price: price,
+            buy_now: Some(price),
+            duration_ms: DURATION_MS,
+            ..NewAuction::default()
+        };
+        let seller = self.shop.api.with_token(&self.seller.token);
+        seller.create(&lot).await?;
+        seller.start(a).await?;
+        let buyer = self.shop.api.with_token(&self.buyer.token);
+        let verdict = buyer.bid(a, price, &self.rng.id("b-")).await?;
+        ensure!(verdict.ok, "the bid was rejected: {verdict:?}");
+        Ok(())
+    }
+
+    async fn pay_and_fulfil(&mut self) -> Result<()> {
+        let needs_nobody = |order: &Value| is_unpaid(order) && order["charge"]["status"] == "pending";
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        while !self.record.ended && is_unpaid(&self.wait_until("charged", |it| !needs_nobody(it)).await?) {
+            ensure!(Instant::now() < deadline, "the buyer cannot pay");
+            self.react_to_decline().await?;
+        }
+        if self.record.ended {
+            return Ok(());
+        }
+        // Two refunds of a sale are equal, so that only their keys tell them apart.
+        let part = self.rng.between(1, FIRST_PRICE / 4) as i64;
+        for step in self.script {
+            self.take(*step, part).await?;
+        }
+        Ok(())
+    }
+
+    /// The buyer tries the saved card again or a payment page, or the seller gives up. Some of these race.
+    async fn react_to_decline(&mut self) -> Result<()> {
+        let saved_card = self.action(self.buyer, json!({ "action": "pay", "method": "saved_card" }));
+        let page = self.action(self.buyer, json!({ "action": "pay", "method": "page" }));
+        let cancel = self.action(self.seller, json!({ "action": "cancel" }));
+        let (choice, delay) = (self.rng.below(8), self.rng.below(RACE_WINDOW_MS));
+        if choice == 0 {
+            return self.send(&saved_card).await.map(drop);
+        }
+        let (_, order) = self.send(&page).await?;
+        let Some(url) = order["charge"]["url"].as_str() else {
+            sleep(POLL_INTERVAL_MAX).await;
+            return Ok(());
+        };
+        let stripe = &self.shop.services.stripe;
+        let submit = async |card| {
+            sleep(Duration::from_millis(delay)).await;
+            stripe.submit_page(url, card).is_ok()
+        };
+        let is_cancelled = |response: Result<(StatusCode, Value)>| response.map(|(status, _)| status.is_success());
+        let (has_paid, is_cancelled) = match choice {
+            1 | 2 => (false, is_cancelled(self.send(&cancel).await)?),
+            3 => {
+                let (has_paid, response) = tokio::join!(submit(Card::Success), self.send(&cancel));
+                (has_paid, is_cancelled(response)?)
+            }
+            4 => {
+                let (has_paid, response) = tokio::join!(submit(Card::Success), self.send(&saved_card));
+                (response.map(|_| has_paid)?, false)
+            }
+            5 => (submit(Card::Declined).await || submit(Card::Success).await, false),
+            _ => (submit(Card::Authentication).await, false),
+        };
+        self.record.ended = is_cancelled;
+        if has_paid {
+            // A buyer who does not return from the page leaves it to the webhook, or to polling.
+            if self.rng.chance(75) {
+                self.send(&self.read(self.buyer)).await?;
+            }
+            self.wait_until("paid on its page", |order| !is_unpaid(order)).await?;
+        }
+        Ok(())
+    }
+
+    async fn take(&mut self, step: Step, part: i64) -> Result<()> {
+        let (actor, body) = match step {
+            Step::Chargeback(decision) => return self.charge_back(decision).await,
+            Step::Deliver => (self.buyer, json!({ "action": "confirm_delivery" })),
+            Step::RefundPart => (self.seller, json!({ "action": "refund_part", "amount": part })),
+            Step::Refund => (self.seller, json!({ "action": "refund" })),
+            Step::Ship => (
+                self.seller,
+                json!({ "action": "ship", "carrier": "CJ", "tracking_number": "1234567890" }),
+            ),
+        };
+        let request = self.action(actor, body);
+        let (status, response) = self.send(&request).await?;
+        ensure!(
+            status.is_success(),
+            "{} was refused: {response}",
+            request.body.unwrap_or_default()
+        );
+        match step {
+            Step::RefundPart => self.record.refunds.push(part),
+            Step::Refund => self.record.ended = true,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Half of the decisions follow at once, so their webhook can overtake that of the opening.
+    async fn charge_back(&mut self, decision: DisputeStatus) -> Result<()> {
+        let stripe = &self.shop.services.stripe;
+        let intent = stripe.find_payment(self.record.total as u64);
+        let intent = intent.context("the order is paid, but the provider has no charge")?;
+        stripe.set_dispute(&intent, DisputeStatus::NeedsResponse)?;
+        if self.rng.chance(50) {
+            self.wait_until("disputed", |order| order["chargeback"] == "open")
+                .await?;
+        }
+        stripe.set_dispute(&intent, decision)?;
+        let decided = self.wait_until("decided", |order| order["chargeback"] == json!(decision));
+        decided.await.map(drop)
+    }
+
+    /// Polls as the seller, because the buyer's read would itself ask the provider.
+    async fn wait_until(&self, what: &str, is_done: impl Fn(&Value) -> bool) -> Result<Value> {
+        let (deadline, mut interval) = (Instant::now() + WAIT_TIMEOUT, Duration::from_millis(150));
+        loop {
+            sleep(interval).await;
+            let (status, order) = self.send(&self.read(self.seller)).await?;
+            if status.is_success() && is_done(&order) {
+                return Ok(order);
+            }
+            ensure!(Instant::now() < deadline, "the order is still not {what}: {order}");
+            interval = POLL_INTERVAL_MAX.min(interval * 2);
+        }
+    }
+
+    fn read(&self, user: &'a Session) -> OrderRequest<'a> {
+        OrderRequest::get(format!("orders/{}", self.record.a), &user.token)
+    }
+
+    fn action(&mut self, user: &'a Session, body: Value) -> OrderRequest<'a> {
+        OrderRequest {
+            method: Method::POST,
+            path: format!("orders/{}/actions", self.record.a),
+            token: &user.token,
+            body: Some(body),
+            key: Some(self.rng.id("k-")),
+        }
+    }
+
+    async fn send(&self, request: &OrderRequest<'_>) -> Result<(StatusCode, Value)> {
+        self.shop.client.send(request, self.record.price as usize).await
+    }
+}

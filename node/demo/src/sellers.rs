@@ -1,0 +1,107 @@
+//! The demo's sellers. With the simulated services they have accounts, receive payouts and ship what is paid.
+
+use crate::guests::ClientFactory;
+use crate::simulated::SimulatedServices;
+use anyhow::{Context as _, Result, ensure};
+use client::{Role, Session};
+use reqwest::Method;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a paid order waits for its parcel, at most.
+const SHIPPING_INTERVAL: Duration = Duration::from_secs(15);
+
+#[derive(Clone)]
+pub(crate) struct Sellers {
+    clients: ClientFactory,
+    services: Option<Arc<SimulatedServices>>,
+    http: reqwest::Client,
+    /// Gives each run of the demo new accounts, without the unfinished shows of the last run.
+    run_id: u64,
+}
+
+impl Sellers {
+    pub(crate) fn new(clients: ClientFactory, services: Option<Arc<SimulatedServices>>) -> Result<Sellers> {
+        Ok(Sellers {
+            clients,
+            services,
+            http: client::tls::http().timeout(TIMEOUT).build()?,
+            run_id: rand::random(),
+        })
+    }
+
+    pub(crate) fn have_accounts(&self) -> bool {
+        self.services.as_ref().is_some_and(|services| services.login.is_some())
+    }
+
+    /// Signs a seller in to their account, which is then ready for payouts, or else as a new guest.
+    pub(crate) async fn sign_in(&self, name: &str) -> Result<Session> {
+        let services = self.services.as_deref();
+        let Some((services, login)) = services.and_then(|all| Some((all, all.login.as_ref()?))) else {
+            return self.clients.sign_in(name, Role::Seller).await;
+        };
+        let subject = format!("seller:{name}:{}", self.run_id);
+        let key = login.sign_in(self.any_node(), &subject, name).await?;
+        let account = self.clients.api().with_refresh_token(&key).await?;
+        let session = account.session().context("the login gave no session")?.borrow().clone();
+        if !self.can_receive_payouts(&session).await? {
+            let rates = json!({
+                "shipping": [{"currency": "KRW", "fee": 3_000, "additional_fee": 500}],
+                "payment_instructions": "",
+            });
+            self.call(&session, Method::PUT, "me/seller-settings", Some(rates))
+                .await?;
+            let request = Some(json!({"country": "US", "return_path": "/studio"}));
+            let page = self.call(&session, Method::POST, "me/payout-account/onboarding", request);
+            let page = page.await?;
+            services
+                .stripe
+                .complete_onboarding(page["url"].as_str().unwrap_or_default())?;
+            ensure!(
+                self.can_receive_payouts(&session).await?,
+                "{name} cannot receive payouts"
+            );
+        }
+        Ok(session)
+    }
+
+    async fn can_receive_payouts(&self, seller: &Session) -> Result<bool> {
+        Ok(self.call(seller, Method::GET, "me/payout-account", None).await?["status"] == "ready")
+    }
+
+    /// Ships the seller's paid orders until a request fails, so that a visitor can confirm the delivery.
+    pub(crate) async fn ship_orders(&self, name: &str) -> Result<()> {
+        // The seller's first round does the onboarding.
+        tokio::time::sleep(SHIPPING_INTERVAL).await;
+        let seller = self.sign_in(name).await?;
+        loop {
+            let sales = self.call(&seller, Method::GET, "me/sales?limit=50", None).await?;
+            let orders = sales["items"].as_array().into_iter().flatten();
+            for order in orders.filter(|order| order["state"] == "paid") {
+                let path = format!("orders/{}/actions", order["auction"].as_str().unwrap_or_default());
+                let ship = json!({"action": "ship", "carrier": "Simulated post", "tracking_number": "0000000000"});
+                self.call(&seller, Method::POST, &path, Some(ship)).await?;
+            }
+            tokio::time::sleep(SHIPPING_INTERVAL).await;
+        }
+    }
+
+    /// A failed round is repeated, and then probably meets a node that is up.
+    fn any_node(&self) -> &str {
+        let urls = self.clients.urls();
+        &urls[rand::random_range(0..urls.len())]
+    }
+
+    async fn call(&self, seller: &Session, method: Method, path: &str, body: Option<Value>) -> Result<Value> {
+        let mut request = self.http.request(method, format!("{}/api/v1/{path}", self.any_node()));
+        if let Some(body) = &body {
+            request = request.json(body);
+        }
+        let response = request.bearer_auth(&seller.token).send().await?;
+        let (status, body) = (response.status(), response.json::<Value>().await?);
+        ensure!(status.is_success(), "/api/v1/{path} returned {status}: {body}");
+        Ok(body)
+    }
+}
