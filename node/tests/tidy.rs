@@ -44,15 +44,24 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("pem-file", &[]),
     ("archive", &["pem-file"]),
     ("commerce", &["api", "auction", "marketplace"]),
+    ("stripe-client", &["auction", "commerce"]),
     ("goods", &[]),
     ("emulator", &[]),
+    ("fake-login", &["client"]),
     ("fake-stripe", &[]),
     ("judge", &[]),
     ("testkit", &[]),
     ("local-cluster", &[]),
     (
         "demo",
-        &["auction", "placement", "client", "fake-stripe", "local-cluster"],
+        &[
+            "auction",
+            "placement",
+            "client",
+            "fake-login",
+            "fake-stripe",
+            "local-cluster",
+        ],
     ),
     ("raft-store", &["auction", "marketplace", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
@@ -77,6 +86,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "placement",
             "proto",
             "client",
+            "fake-login",
             "fake-stripe",
             "judge",
             "local-cluster",
@@ -96,6 +106,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "raft-store",
             "router",
             "sfu",
+            "stripe-client",
             "demo",
             "pem-file",
         ],
@@ -235,7 +246,11 @@ fn crates_depend_only_on_allowed_crates() {
                 && ["client", "emulator", "fake-stripe", "local-cluster", "testkit"].contains(&&*dependency.name);
             // The simulator links `raft-store`, but only as an optional dependency.
             let sim_only = dependency.optional && (package.name.as_str(), &*dependency.name) == ("sim", "raft-store");
-            if !test_only && !sim_only && !allowed[package.name.as_str()].contains(&dependency.name.as_str()) {
+            // The edge's tests run the real payment provider, which only `node` wires in.
+            let edge_test_only = dependency.kind == cargo_metadata::DependencyKind::Development
+                && (package.name.as_str(), &*dependency.name) == ("router", "stripe-client");
+            let is_exception = test_only || sim_only || edge_test_only;
+            if !is_exception && !allowed[package.name.as_str()].contains(&dependency.name.as_str()) {
                 wrong.push(format!("{} -> {}", package.name, dependency.name));
             }
         }

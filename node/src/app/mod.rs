@@ -24,7 +24,7 @@ mod wiring;
 
 pub(crate) use cluster::has_peers;
 pub(crate) use listen::raise_open_file_limit;
-pub(crate) use options::providers;
+pub(crate) use options::{providers, stripe_settings};
 pub(crate) use reload::ConfigSource;
 pub(crate) use signals::survive_hangup;
 
@@ -60,6 +60,7 @@ struct RunningNode {
     media: Option<Media>,
     edge: Edge,
     outbox: Outbox,
+    stripe: Option<Arc<stripe_client::Stripe>>,
     settings: Arc<SettingsMonitor>,
     tls: Option<Tls>,
     grpc_stop: oneshot::Sender<()>,
@@ -98,6 +99,7 @@ pub(crate) async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQu
     let targets = ReloadTargets {
         certificates: certificates.clone(),
         edge: node.edge.clone(),
+        stripe: node.stripe.clone(),
         settings: node.settings.clone(),
     };
     node.tasks.spawn(Reloader::new(configured, source, targets).run(hangup));

@@ -1,6 +1,6 @@
 //! Translates the node's configuration into the options of each component.
 
-use crate::config::{Config, PaymentsProvider, parse_operators, secrets, split_list};
+use crate::config::{Config, parse_operators, secrets, split_list};
 use crate::grpc::GrpcLimits;
 use crate::limits::Limits;
 use anyhow::Result;
@@ -8,7 +8,6 @@ use placement::NodeId;
 use placement::roster::Roles;
 use raft_store::Connector;
 use router::chat::word_filter::{WordFilter, normalize_word};
-use router::payments::Payments;
 use router::{LoginProtocol, ProviderOptions, SecretString};
 use std::sync::Arc;
 use std::time::Duration;
@@ -140,6 +139,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
             address_retention_ms: config.orders_address_days * 86_400_000,
             payment_period_ms: config.orders_payment_hours * 3_600_000,
             commission_bps: config.orders_commission_bps,
+            payout_delay_ms: config.payments_payout_delay_days * 86_400_000,
             ..router::OrderOptions::default()
         },
         sockets_max: limits.sockets as usize,
@@ -230,10 +230,20 @@ pub(super) fn webhooks(config: &Config) -> router::WebhookConfig {
     }
 }
 
-pub(super) fn payments(config: &Config) -> Arc<dyn Payments> {
-    match config.payments_provider {
-        PaymentsProvider::Direct => Arc::new(router::payments::Direct),
-        PaymentsProvider::Fake => Arc::new(router::payments::Fake),
+pub(crate) fn stripe_settings(config: &Config) -> stripe_client::Settings {
+    let list = |text| split_list(text).map(String::from).collect();
+    stripe_client::Settings {
+        url: config.payments_stripe_url.clone(),
+        secrets: stripe_client::Secrets {
+            api_key: config.payments_stripe_secret_key.clone(),
+            webhook_secrets: list(&config.payments_stripe_webhook_secret),
+        },
+        public_url: config.auth_url.clone(),
+        site: match config.payments_stripe_site.as_str() {
+            "" => config.auth_url.clone(),
+            site => site.to_owned(),
+        },
+        currencies: list(&config.payments_stripe_currencies),
     }
 }
 

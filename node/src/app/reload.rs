@@ -3,7 +3,7 @@
 //! The cluster certificates, the HTTPS certificate and the configuration are reloaded independently. Each stays as it
 //! is if its files are invalid. Polling logs an error once, and SIGHUP logs it again.
 
-use super::options::{providers, webhooks};
+use super::options::{providers, stripe_settings, webhooks};
 use crate::config::{Config, Update, secrets};
 use crate::tasks::settings_monitor::SettingsMonitor;
 use crate::tls::Certificates;
@@ -27,6 +27,7 @@ pub(crate) struct ConfigSource {
 pub(super) struct ReloadTargets {
     pub(super) certificates: Certificates,
     pub(super) edge: Edge,
+    pub(super) stripe: Option<Arc<stripe_client::Stripe>>,
     pub(super) settings: Arc<SettingsMonitor>,
 }
 
@@ -127,6 +128,9 @@ impl Reloader {
                 redis_url: &config.redis_url,
             });
             replaced.map_err(anyhow::Error::msg).context("redis.url")?;
+            if let Some(stripe) = &self.targets.stripe {
+                stripe.replace_secrets(stripe_settings(&config).secrets);
+            }
             tracing::info!(
                 settings = services.join(", "),
                 "reloaded the secrets of external services"

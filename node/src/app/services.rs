@@ -1,11 +1,15 @@
 //! Opens the optional services. The node keeps running auctions while they are unavailable.
 
+use super::options::stripe_settings;
 use crate::admin::Forwarder;
-use crate::config::Config;
+use crate::config::{Config, PaymentsProvider};
 use crate::storage::location;
 use anyhow::{Context as _, Result};
 use archive::{Archive, Outbox};
 use router::RedisState;
+use router::payments::{Direct, Fake, Payments};
+use std::sync::Arc;
+use stripe_client::Stripe;
 
 pub(super) struct OptionalServices {
     /// Ephemeral state that nodes share through Redis.
@@ -16,11 +20,24 @@ pub(super) struct OptionalServices {
     pub(super) outbox: Outbox,
     /// The store for item media.
     pub(super) item_media: Option<goods::MediaStore>,
+    /// The payment provider.
+    pub(super) payments: Arc<dyn Payments>,
+    /// The payment provider if it is Stripe, whose secrets can be reloaded.
+    pub(super) stripe: Option<Arc<Stripe>>,
 }
 
 impl OptionalServices {
     /// A stateless node passes its `forwarder`, which takes the place of an embedded archive.
     pub(super) fn open(config: &Config, forwarder: Option<Forwarder>) -> Result<OptionalServices> {
+        let mut stripe = None;
+        let payments: Arc<dyn Payments> = match config.payments_provider {
+            PaymentsProvider::Direct => Arc::new(Direct),
+            PaymentsProvider::Fake => Arc::new(Fake),
+            PaymentsProvider::Stripe => {
+                let provider = Stripe::new(stripe_settings(config)).map_err(anyhow::Error::msg)?;
+                Arc::<Stripe>::clone(stripe.insert(Arc::new(provider)))
+            }
+        };
         let redis = match config.redis_url.as_str() {
             "" => RedisState::default(),
             url => RedisState::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
@@ -40,6 +57,8 @@ impl OptionalServices {
             redis,
             outbox: outbox.with_context(|| notes.display().to_string())?,
             archive,
+            payments,
+            stripe,
         })
     }
 }

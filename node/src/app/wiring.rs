@@ -6,7 +6,7 @@
 use super::RunningNode;
 use super::cluster::open_membership;
 use super::grpc_server::{self, PeerServices};
-use super::options::{banned_words, edge_options, grpc_limits, media_options, payments, webhooks};
+use super::options::{banned_words, edge_options, grpc_limits, media_options, webhooks};
 use super::services::OptionalServices;
 use crate::adapters::{
     ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
@@ -96,7 +96,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
     };
     grpc_server::add_common_services(&mut routes, parts.shards.me, status, peer_media, parts.media.as_ref());
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
-    grpc_server::add_operator_services(&mut routes, parts.activity.clone(), edge.api_tokens());
+    grpc_server::add_operator_services(&mut routes, parts.activity.clone(), &edge);
     if config.node_roles.shard {
         let (me, leaders, edge) = (parts.shards.me, Arc::new(parts.shards.clone()), edge.clone());
         grpc_server::add_commerce_service(&mut routes, CommerceService { me, leaders, edge });
@@ -111,6 +111,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         media: parts.media,
         edge,
         outbox: parts.services.outbox,
+        stripe: parts.services.stripe,
         settings: parts.settings,
         tls: parts.tls,
         grpc_stop,
@@ -199,7 +200,7 @@ impl Parts<'_> {
             archive: Some(self.services.archive.clone()),
             journal: self.services.outbox.clone(),
             media_store: self.services.item_media.clone(),
-            payments: payments(self.config),
+            payments: self.services.payments.clone(),
             webhooks: webhooks(self.config),
             auctions: shards.clone(),
             accounts: shards.clone(),

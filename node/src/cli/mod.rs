@@ -7,6 +7,7 @@ mod cluster;
 mod demo;
 mod doctor;
 mod reset;
+mod stripe_test;
 mod verify;
 mod version;
 mod wal;
@@ -75,6 +76,12 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
+    /// Run the payment flow against your Stripe sandbox. Live keys are refused.
+    ///
+    /// Saves a card, charges it, tries a decline and 3-D Secure, pays a seller, refunds, and reads a chargeback, with the
+    /// code that a node uses. It prints three links to Stripe's pages, and waits until you have completed each. It needs
+    /// only payments.stripe_secret_key, and no running node.
+    StripeTest(stripe_test::StripeTestArgs),
     /// Write the man pages of all commands.
     Man {
         /// The directory to write them to.
@@ -153,6 +160,7 @@ pub(crate) fn run(commit: &str) -> Result<ExitCode> {
         })),
         Command::Cluster(command) => print_stdout(&cluster::run(command)?),
         Command::Doctor { settings, json } => doctor::run(settings, json),
+        Command::StripeTest(args) => stripe_test::run(args),
         Command::Man { out } => write_man_pages(&out),
         Command::Openapi => print_stdout(&(router::openapi() + "\n")),
         Command::Asyncapi => print_stdout(&(router::asyncapi() + "\n")),

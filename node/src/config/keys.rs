@@ -199,7 +199,13 @@ keys! {
     proposer_queue_ms: u64 = "proposer.queue_ms" or "lanes.lane_ms", "40", "ms", "Capacity of a shard's command queues, as the time needed to drain them.";
     chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat. Sellers and their moderators can add more for their own chats.";
     chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
-    payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow) or `fake` (simulated escrow for demos and tests; no money moves).";
+    payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow), `stripe` (by card, with payouts after delivery) or `fake` (simulated escrow for demos and tests; no money moves). It must be identical on all nodes.";
+    payments_stripe_url: String = "payments.stripe_url", "https://api.stripe.com", "", "Base URL of Stripe's API. Another URL, such as a simulator's, works only with a test key.";
+    payments_stripe_secret_key: String = "payments.stripe_secret_key", "", "", "Stripe's secret (sk_) or restricted (rk_) API key. With a test key, pages say that payments are simulated. Sensitive.";
+    payments_stripe_webhook_secret: String = "payments.stripe_webhook_secret", "", "", "Comma-separated signing secrets (whsec_) of the site's webhook endpoints at Stripe. Sensitive.";
+    payments_stripe_currencies: String = "payments.stripe_currencies", "", "", "Comma-separated currencies that lots may use with Stripe, such as USD,EUR. List those in which the Stripe account settles. Empty: every supported currency.";
+    payments_stripe_site: String = "payments.stripe_site", "", "", "Marks this site's objects at Stripe, so that several sites can share an account. It must be identical on all nodes and never change, so set it to the old auth.url when the site moves. Empty: auth.url.";
+    payments_payout_delay_days: u64 = "payments.payout_delay_days", "7", "days", "Time that a payout waits after a delivery that only the seller has confirmed, from 1 to 60. It should be identical on all nodes.";
     orders_address_days: u64 = "orders.address_days", "180", "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
     orders_payment_hours: u64 = "orders.payment_hours", "48", "hours", "Time that a buyer has to pay, from 1 to 720. An unpaid lot is then cancelled. It should be identical on all nodes.";
     orders_commission_bps: u32 = "orders.commission_bps", "0", "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000. A lot keeps the rate at which it started. It should be identical on all nodes.";

@@ -86,6 +86,11 @@ impl Config {
         self.origin(key) != "default"
     }
 
+    /// Whether the Stripe key is a test key or a live one. `None` if it is neither.
+    fn stripe_mode(&self) -> Option<stripe_client::Mode> {
+        stripe_client::Mode::of_key(&self.payments_stripe_secret_key)
+    }
+
     /// This node's entry among the initial members: its zone, region and advertised addresses.
     pub(crate) fn own_member(&self) -> Option<Node> {
         self.initial_members()

@@ -12,7 +12,7 @@ struct ReloadableSecret {
     counterpart: fn(&Config) -> Vec<String>,
 }
 
-const RELOADABLE: [ReloadableSecret; 9] = [
+const RELOADABLE: [ReloadableSecret; 11] = [
     ReloadableSecret {
         field: |config| &mut config.cluster_secret,
         counterpart: cluster_secret_origin,
@@ -49,7 +49,20 @@ const RELOADABLE: [ReloadableSecret; 9] = [
         field: |config| &mut config.redis_url,
         counterpart: |config| split_list(&config.redis_url).map(without_credentials).collect(),
     },
+    ReloadableSecret {
+        field: |config| &mut config.payments_stripe_secret_key,
+        counterpart: stripe_environment,
+    },
+    ReloadableSecret {
+        field: |config| &mut config.payments_stripe_webhook_secret,
+        counterpart: stripe_environment,
+    },
 ];
+
+fn stripe_environment(config: &Config) -> Vec<String> {
+    let (provider, mode) = (config.payments_provider, config.stripe_mode());
+    vec![config.payments_stripe_url.clone(), format!("{provider:?} {mode:?}")]
+}
 
 fn cluster_secret_origin(config: &Config) -> Vec<String> {
     let is_generated = config.cluster_secret.is_empty();
@@ -147,6 +160,21 @@ mod tests {
         assert_eq!(outcome(&running, &moved), ["", "webhooks.endpoints"]);
         assert_eq!(outcome("", &format!("cluster.secret={one}")), ["", "cluster.secret"]);
         assert!(Update::between(&config(&running), config("")).is_err());
+    }
+
+    #[test]
+    fn stripe_secrets_are_reloaded_within_one_mode_and_url() {
+        let [key, secret] = ["payments.stripe_secret_key", "payments.stripe_webhook_secret"];
+        let running = format!("payments.provider=stripe;auth.url=https://a.example;{key}=sk_test_1;{secret}=whsec_1;");
+        let after = |changes: String| outcome(&running, &changes);
+        let both = format!("{key} {secret}");
+        assert_eq!(after(format!("{key}=rk_test_2;{secret}=whsec_2")), [both.as_str(), ""]);
+        assert_eq!(after(format!("{key}=sk_live_2;{secret}=whsec_2")), ["", both.as_str()]);
+        assert_eq!(
+            after(format!("{key}=sk_test_2;payments.stripe_url=http://localhost"))[0],
+            ""
+        );
+        assert_eq!(after(format!("{secret}=;payments.provider=direct"))[0], "");
     }
 
     #[test]

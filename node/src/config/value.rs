@@ -200,15 +200,18 @@ pub(crate) enum PaymentsProvider {
     Direct,
     /// Approves payments without moving money, for demos and tests.
     Fake,
+    /// Charges cards and pays sellers through Stripe Connect.
+    Stripe,
 }
 
 impl Value for PaymentsProvider {
-    const TYPE_NAME: &'static str = "direct or fake";
+    const TYPE_NAME: &'static str = "direct, stripe or fake";
     fn parse(text: &str) -> Result<PaymentsProvider, String> {
         match text {
             "direct" => Ok(PaymentsProvider::Direct),
             "fake" => Ok(PaymentsProvider::Fake),
-            other => Err(format!("`{other}` is neither direct nor fake")),
+            "stripe" => Ok(PaymentsProvider::Stripe),
+            other => Err(format!("`{other}` is not direct, stripe or fake")),
         }
     }
 }

@@ -59,6 +59,13 @@ fn security(config: &Config) -> Vec<Warning> {
             "`fake` marks orders as paid although no money moves, and this node is public; use `direct`",
         ),
         (
+            config.payments_provider == PaymentsProvider::Stripe
+                && config.stripe_mode() == Some(stripe_client::Mode::Test)
+                && config.is_public(),
+            "payments.stripe_secret_key",
+            "is a test key, so test cards pay for orders, and this node is public; use a live key before real sales",
+        ),
+        (
             config.tls_cert.is_empty() && !config.grpc_listen.ip().is_loopback(),
             "grpc.allow_plaintext",
             "anyone who can reach grpc.listen controls the cluster; set tls.ca, tls.cert and tls.key",
@@ -206,6 +213,21 @@ mod tests {
                 &["payments.provider"],
             );
         }
+    }
+
+    #[test]
+    fn a_stripe_test_key_on_a_public_node() {
+        let assert_warns_with = |url, key, keys: &[&str]| {
+            let (provider, secret) = ("payments.provider=stripe", "payments.stripe_webhook_secret=whsec_1");
+            assert_warns(&[provider, secret, "media.ip=192.0.2.1", url, key], keys);
+        };
+        let (test, live) = (
+            "payments.stripe_secret_key=sk_test_1",
+            "payments.stripe_secret_key=sk_live_1",
+        );
+        assert_warns_with("auth.url=http://localhost", test, &[]);
+        assert_warns_with("auth.url=https://a.example", live, &[]);
+        assert_warns_with("auth.url=https://a.example", test, &["payments.stripe_secret_key"]);
     }
 
     #[test]

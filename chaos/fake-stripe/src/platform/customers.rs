@@ -17,6 +17,8 @@ pub enum Card {
     Declined,
     /// Every charge needs 3-D Secure, like `pm_card_authenticationRequired`.
     Authentication,
+    /// Every charge succeeds and is disputed at once, like `pm_card_createDispute`.
+    Disputed,
 }
 
 impl Card {
@@ -25,6 +27,7 @@ impl Card {
             "pm_card_visa" | "pm_card_bypassPending" => Some(Card::Success),
             "pm_card_chargeCustomerFail" => Some(Card::Declined),
             "pm_card_authenticationRequired" => Some(Card::Authentication),
+            "pm_card_createDispute" => Some(Card::Disputed),
             _ => None,
         }
     }
@@ -34,6 +37,7 @@ impl Card {
             Card::Success => "4242",
             Card::Declined => "0341",
             Card::Authentication => "3184",
+            Card::Disputed => "0259",
         }
     }
 }

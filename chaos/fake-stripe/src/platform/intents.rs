@@ -161,7 +161,7 @@ impl Platform {
             payment_intent: id.to_owned(),
             amount: intent.amount,
             currency: intent.currency.clone(),
-            paid: card == Card::Success,
+            paid: card_error(card).is_none(),
             amount_refunded: 0,
             amount_transferred: 0,
             transfer_group: intent.transfer_group.clone(),
@@ -181,7 +181,11 @@ impl Platform {
         intent.fields.payment_method = Some(method);
         intent.fields.amount_received = intent.fields.amount;
         let intent = intent.to_json();
-        Ok(self.emit("payment_intent.succeeded", intent))
+        let intent = self.emit("payment_intent.succeeded", intent);
+        if card == Card::Disputed {
+            self.set_dispute(id, super::DisputeStatus::NeedsResponse)?;
+        }
+        Ok(intent)
     }
 
     pub(super) fn cancel_intent(&mut self, call: &Call) -> ApiResult {
@@ -232,7 +236,7 @@ fn unexpected_state(message: String, intent: Value) -> ApiError {
 
 fn card_error(card: Card) -> Option<ApiError> {
     let (code, decline_code, message) = match card {
-        Card::Success => return None,
+        Card::Success | Card::Disputed => return None,
         Card::Declined => ("card_declined", "generic_decline", "Your card was declined."),
         Card::Authentication => (
             "authentication_required",

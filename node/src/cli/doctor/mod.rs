@@ -5,6 +5,7 @@
 
 mod certificates;
 mod machine;
+mod payments;
 mod peers;
 mod ports;
 mod services;
@@ -130,6 +131,7 @@ async fn check_environment(config: &Config) -> Vec<Finding> {
     findings.extend(peers.findings);
     findings.extend(machine::check_sandbox(config).await);
     findings.extend(Box::pin(services::check(config)).await);
+    findings.extend(Box::pin(payments::check(config)).await);
     findings
 }
 

@@ -1,0 +1,52 @@
+//! Every request that this crate can send. A test has stripe-mock validate each of them.
+
+use reqwest::Method;
+
+macro_rules! endpoints {
+    ($($name:ident = $method:ident $path:literal;)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Endpoint {
+            $($name,)*
+        }
+
+        impl Endpoint {
+            /// The method and the path, in which `{id}` stands for an object's id.
+            pub(crate) fn route(self) -> (Method, &'static str) {
+                match self {
+                    $(Endpoint::$name => (Method::$method, $path),)*
+                }
+            }
+
+            #[cfg(test)]
+            pub(crate) const ALL: &[Endpoint] = &[$(Endpoint::$name,)*];
+        }
+    };
+}
+
+endpoints! {
+    CreateCustomer = POST "/v1/customers";
+    DeleteCustomer = DELETE "/v1/customers/{id}";
+    GetPaymentMethod = GET "/v1/payment_methods/{id}";
+    DetachPaymentMethod = POST "/v1/payment_methods/{id}/detach";
+    CreateSession = POST "/v1/checkout/sessions";
+    GetSession = GET "/v1/checkout/sessions/{id}";
+    ExpireSession = POST "/v1/checkout/sessions/{id}/expire";
+    GetSetupIntent = GET "/v1/setup_intents/{id}";
+    CreateIntent = POST "/v1/payment_intents";
+    ListIntents = GET "/v1/payment_intents";
+    GetIntent = GET "/v1/payment_intents/{id}";
+    ConfirmIntent = POST "/v1/payment_intents/{id}/confirm";
+    CancelIntent = POST "/v1/payment_intents/{id}/cancel";
+    CreateTransfer = POST "/v1/transfers";
+    ListTransfers = GET "/v1/transfers";
+    CreateReversal = POST "/v1/transfers/{id}/reversals";
+    ListReversals = GET "/v1/transfers/{id}/reversals";
+    CreateRefund = POST "/v1/refunds";
+    ListRefunds = GET "/v1/refunds";
+    ListDisputes = GET "/v1/disputes";
+    CreateAccount = POST "/v1/accounts";
+    GetAccount = GET "/v1/accounts/{id}";
+    CreateAccountLink = POST "/v1/account_links";
+    GetBalance = GET "/v1/balance";
+    ListWebhookEndpoints = GET "/v1/webhook_endpoints";
+}

@@ -1,0 +1,191 @@
+//! Stripe's HTTP API: form-encoded requests, JSON responses and cursor pagination. Retries are left to the caller.
+
+mod endpoint;
+mod error;
+pub(crate) mod objects;
+
+pub(crate) use endpoint::Endpoint;
+pub(crate) use error::{Error, ErrorDetails, Result};
+
+use crate::settings::Secrets;
+use arc_swap::ArcSwap;
+use error::ErrorResponse;
+use objects::{List, Listed};
+use reqwest::{Method, Url, header::CONTENT_TYPE, redirect::Policy};
+use serde::{Deserialize, de::DeserializeOwned};
+use std::time::Duration;
+
+/// The base URL of Stripe's API.
+pub const API_URL: &str = "https://api.stripe.com";
+/// The version of the API that every request asks for, whatever the account's default is.
+pub const API_VERSION: &str = "2026-08-26.dahlia";
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+const MAX_RESPONSE_BYTES: usize = 2 << 20;
+const MAX_PAGE_SIZE: usize = 100;
+const MAX_PAGES: usize = 50;
+
+pub(crate) struct Api {
+    http: reqwest::Client,
+    url: Url,
+    pub(crate) secrets: ArcSwap<Secrets>,
+}
+
+impl Api {
+    pub(crate) fn new(url: &str, secrets: Secrets) -> std::result::Result<Api, String> {
+        let url = Url::parse(url).map_err(|error| format!("Stripe's URL is invalid: {error}"))?;
+        // `reqwest` panics without a default provider. An error means that one is already installed.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let mut builder = reqwest::Client::builder()
+            .redirect(Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
+            .user_agent(concat!("Rushroom/", env!("CARGO_PKG_VERSION")));
+        if url.scheme() == "http" {
+            // A stand-in on loopback needs no CA certificates, and a proxy would see the key in plain text.
+            builder = builder.tls_certs_only([]).no_proxy();
+        }
+        let http = builder.build().map_err(|error| {
+            let cause = describe(error);
+            format!("cannot create an HTTPS client for Stripe; install ca-certificates: {cause}")
+        })?;
+        let secrets = ArcSwap::from_pointee(secrets);
+        Ok(Api { http, url, secrets })
+    }
+
+    pub(crate) fn request(&self, endpoint: Endpoint) -> Request<'_> {
+        self.request_on(endpoint, "")
+    }
+
+    /// A request whose path names the object `id`.
+    pub(crate) fn request_on<'a>(&'a self, endpoint: Endpoint, id: &'a str) -> Request<'a> {
+        Request {
+            api: self,
+            endpoint,
+            id,
+            params: Vec::new(),
+            key: None,
+        }
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Request<'a> {
+    api: &'a Api,
+    endpoint: Endpoint,
+    id: &'a str,
+    params: Vec<(String, String)>,
+    key: Option<String>,
+}
+
+impl Request<'_> {
+    pub(crate) fn param(mut self, name: &str, value: impl ToString) -> Self {
+        self.params.push((name.to_owned(), value.to_string()));
+        self
+    }
+
+    /// Adds the parameters `name[key]=value`.
+    pub(crate) fn map(self, name: &str, entries: &[(&str, String)]) -> Self {
+        let add = |request: Self, (key, value): &(&str, String)| request.param(&format!("{name}[{key}]"), value);
+        entries.iter().fold(self, add)
+    }
+
+    /// Sets the idempotency key to a hash of the endpoint and `parts`, because Stripe allows only 255 characters.
+    pub(crate) fn idempotent(mut self, parts: [&str; 2]) -> Self {
+        let input = serde_json::json!([self.endpoint.route().1, parts]).to_string();
+        self.key = Some(format!("rushroom-{}", commerce::ids::short_hash(&input, 32)));
+        self
+    }
+
+    pub(crate) async fn send<T: DeserializeOwned>(&self) -> Result<T> {
+        let (method, path) = self.endpoint.route();
+        let request = format!("{method} {}", path.replace("{id}", self.id));
+        let failed = |error| Error::Transport(format!("{request} failed: {}", describe(error)));
+        let mut response = self.build()?.send().await.map_err(failed)?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(failed)? {
+            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+                let cause = format!("{request} returned more than {MAX_RESPONSE_BYTES} bytes");
+                return Err(Error::Unexpected(cause));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        if response.status().is_success() {
+            let malformed = |error| Error::Unexpected(format!("{request} returned an unexpected body: {error}"));
+            return serde_json::from_slice(&body).map_err(malformed);
+        }
+        let request_id = response.headers().get("request-id").and_then(|id| id.to_str().ok());
+        Err(Error::Response(Box::new(ErrorResponse {
+            request,
+            status: response.status().as_u16(),
+            request_id: request_id.map(String::from),
+            details: serde_json::from_slice::<ErrorBody>(&body).unwrap_or_default().error,
+        })))
+    }
+
+    /// Reads every page of a list. It fails rather than return a part, in which a caller could miss a transfer.
+    pub(crate) async fn list<T: Listed>(self) -> Result<Vec<T>> {
+        let (first, mut all) = (self.param("limit", MAX_PAGE_SIZE), Vec::<T>::new());
+        for _ in 0..MAX_PAGES {
+            let request = match all.last() {
+                Some(last) => first.clone().param("starting_after", last.id()),
+                None => first.clone(),
+            };
+            let page: List<T> = request.send().await?;
+            all.extend(page.data);
+            if !page.has_more {
+                return Ok(all);
+            }
+        }
+        let path = first.endpoint.route().1;
+        Err(Error::Unexpected(format!("{path} has more than {MAX_PAGES} pages")))
+    }
+
+    fn build(&self) -> Result<reqwest::RequestBuilder> {
+        let (method, path) = self.endpoint.route();
+        if path.contains("{id}") && !is_object_id(self.id) {
+            return Err(Error::Invalid(format!(
+                "{:?} is not the id of a Stripe object",
+                self.id
+            )));
+        }
+        let mut url = self.api.url.clone();
+        url.set_path(&path.replace("{id}", self.id));
+        if !self.params.is_empty() {
+            url.query_pairs_mut().extend_pairs(&self.params);
+        }
+        let mut request = if method == Method::POST {
+            // A form body has the same encoding as a query.
+            let form = url.query().unwrap_or_default().to_owned();
+            url.set_query(None);
+            let request = self.api.http.post(url).body(form);
+            request.header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+        } else {
+            self.api.http.request(method, url)
+        };
+        if let Some(key) = &self.key {
+            request = request.header("Idempotency-Key", key);
+        }
+        let request = request.header("Stripe-Version", API_VERSION);
+        Ok(request.bearer_auth(&self.api.secrets.load().api_key))
+    }
+}
+
+#[derive(Default, Deserialize)]
+struct ErrorBody {
+    error: ErrorDetails,
+}
+
+/// Whether `id` can be put into a path without changing its meaning.
+pub(crate) fn is_object_id(id: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    (1..=255).contains(&id.len()) && id.bytes().all(is_plain)
+}
+
+/// The error with its causes, since `reqwest`'s own message says little.
+fn describe(error: reqwest::Error) -> String {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

@@ -1,0 +1,156 @@
+//! Charges: a PaymentIntent for a saved card, or a Checkout Session as a payment page.
+//!
+//! A declined PaymentIntent can be confirmed again, so it is reported as failed only once it is cancelled. Whenever
+//! Stripe refuses a transition, another node or the buyer may have been first, and the object is read again.
+
+use crate::api::objects::{PaymentIntent, Session};
+use crate::api::{Endpoint, Error, ErrorDetails, Request, Result};
+use crate::client::Client;
+use crate::currency;
+use commerce::ports::cards::{ChargeOutcome, ChargeRequest, ChargeSource, DeclineReason, PreparedCharge};
+use serde::de::DeserializeOwned;
+
+pub(crate) async fn prepare(client: &Client, charge: &ChargeRequest<'_>) -> Result<PreparedCharge> {
+    currency::check(&client.currencies, charge.currency, charge.amount).map_err(Error::Invalid)?;
+    let amount = currency::to_stripe(charge.currency, charge.amount).map_err(Error::Invalid)?;
+    let (code, tags) = (
+        currency::stripe_code(charge.currency),
+        client.payment_tags(&charge.payment),
+    );
+    let description = format!("Order {}", charge.order_number);
+    let start = |endpoint| {
+        let request = client.api.request(endpoint).map("metadata", &tags);
+        request.param("payment_method_types[0]", "card")
+    };
+    match charge.source {
+        ChargeSource::SavedCard { customer, card } => {
+            let request = start(Endpoint::CreateIntent)
+                .param("amount", amount)
+                .param("currency", code)
+                .param("customer", customer)
+                .param("payment_method", card)
+                .param("description", description);
+            let PaymentIntent { id, .. } = create(client, request, charge.key).await?;
+            Ok(PreparedCharge { id, url: None })
+        }
+        ChargeSource::PaymentPage => {
+            let request = start(Endpoint::CreateSession)
+                .param("mode", "payment")
+                .param("line_items[0][quantity]", 1)
+                .param("line_items[0][price_data][unit_amount]", amount)
+                .param("line_items[0][price_data][currency]", code)
+                .param("line_items[0][price_data][product_data][name]", &description)
+                .param("payment_intent_data[description]", description)
+                .map("payment_intent_data[metadata]", &tags)
+                .param("success_url", client.site_url(charge.return_path))
+                .param("cancel_url", client.site_url(charge.return_path));
+            let Session { id, url, .. } = create(client, request, charge.key).await?;
+            let url = url.ok_or_else(|| Error::Unexpected(format!("the new Checkout Session {id} has no URL")))?;
+            Ok(PreparedCharge { id, url: Some(url) })
+        }
+    }
+}
+
+/// Creates an object that moves no money. The key only avoids unused duplicates, so a key that is stuck is dropped.
+async fn create<T: DeserializeOwned>(client: &Client, request: Request<'_>, key: &str) -> Result<T> {
+    match request.clone().idempotent([&client.site, key]).send().await {
+        Err(error) if error.blocks_key() => {}
+        created => return created,
+    }
+    request.send().await
+}
+
+pub(crate) async fn collect(client: &Client, charge: &PreparedCharge) -> Result<ChargeOutcome> {
+    if is_page(charge) {
+        return page_outcome(client, session(client, &charge.id).await?).await;
+    }
+    let (mut current, mut refusal) = (intent(client, &charge.id).await?, None);
+    if current.status == "requires_confirmation" {
+        // A decline removes the card from the intent. Because this request names none, a repeat cannot try it again.
+        let confirm = client.api.request_on(Endpoint::ConfirmIntent, &charge.id);
+        current = match confirm.param("off_session", true).send().await {
+            Err(error) if error.is_refusal() => {
+                tracing::info!(intent = charge.id, %error, "Stripe did not charge a saved card");
+                refusal = Some(error);
+                intent(client, &charge.id).await?
+            }
+            confirmed => confirmed?,
+        };
+    }
+    let errors = [
+        current.last_payment_error.as_ref(),
+        refusal.as_ref().and_then(Error::details),
+    ];
+    let reason = if current.status == "requires_action" || errors.into_iter().flatten().any(needs_authentication) {
+        DeclineReason::AuthenticationRequired
+    } else {
+        DeclineReason::Declined
+    };
+    cancel_unless_paid(client, current, reason).await
+}
+
+pub(crate) async fn close(client: &Client, charge: &PreparedCharge) -> Result<ChargeOutcome> {
+    if !is_page(charge) {
+        return cancel_unless_paid(client, intent(client, &charge.id).await?, DeclineReason::Abandoned).await;
+    }
+    let mut current = session(client, &charge.id).await?;
+    if current.status.as_deref() == Some("open") {
+        current = match client.api.request_on(Endpoint::ExpireSession, &charge.id).send().await {
+            Err(error) if error.is_refusal() => session(client, &charge.id).await?,
+            expired => expired?,
+        };
+    }
+    page_outcome(client, current).await
+}
+
+fn is_page(charge: &PreparedCharge) -> bool {
+    charge.id.starts_with("cs_")
+}
+
+fn needs_authentication(error: &ErrorDetails) -> bool {
+    [&error.code, &error.decline_code]
+        .iter()
+        .any(|code| code.as_deref() == Some("authentication_required"))
+}
+
+async fn cancel_unless_paid(
+    client: &Client,
+    mut current: PaymentIntent,
+    reason: DeclineReason,
+) -> Result<ChargeOutcome> {
+    if current.status.starts_with("requires_") {
+        let cancelled = client.api.request_on(Endpoint::CancelIntent, &current.id).send().await;
+        current = match cancelled {
+            Err(error) if error.is_refusal() => intent(client, &current.id).await?,
+            cancelled => cancelled?,
+        };
+    }
+    Ok(match current.status.as_str() {
+        "succeeded" => ChargeOutcome::Paid(current.id),
+        "canceled" => ChargeOutcome::Failed(reason),
+        _ => ChargeOutcome::Pending,
+    })
+}
+
+async fn page_outcome(client: &Client, session: Session) -> Result<ChargeOutcome> {
+    const ABANDONED: ChargeOutcome = ChargeOutcome::Failed(DeclineReason::Abandoned);
+    Ok(match (session.status.as_deref(), session.payment_intent) {
+        (Some("complete"), Some(id)) if session.payment_status == "paid" => ChargeOutcome::Paid(id),
+        (Some("expired"), None) => ABANDONED,
+        // The buyer has tried to pay, and that attempt may have crossed with the expiry.
+        (Some("expired"), Some(id)) => match intent(client, &id).await?.status.as_str() {
+            "succeeded" => ChargeOutcome::Paid(id),
+            "canceled" | "requires_payment_method" => ABANDONED,
+            _ => ChargeOutcome::Pending,
+        },
+        _ => ChargeOutcome::Pending,
+    })
+}
+
+pub(crate) async fn intent(client: &Client, id: &str) -> Result<PaymentIntent> {
+    client.api.request_on(Endpoint::GetIntent, id).send().await
+}
+
+async fn session(client: &Client, id: &str) -> Result<Session> {
+    client.api.request_on(Endpoint::GetSession, id).send().await
+}

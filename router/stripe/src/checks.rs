@@ -1,0 +1,202 @@
+//! Read-only checks of the Stripe account, for `rushroom doctor`: the key, the currencies and the webhook endpoints.
+
+use crate::api::objects::{Balance, WebhookEndpoint};
+use crate::api::{Endpoint, Error, Result};
+use crate::client::Client;
+use crate::settings::{Mode, Settings};
+
+const WEBHOOK_PATH: &str = "/api/v1/payments/stripe/webhook";
+/// The events that the endpoint for the platform's own account must send.
+const PLATFORM_EVENTS: [&str; 5] = [
+    "checkout.session.completed",
+    "checkout.session.expired",
+    "payment_intent.succeeded",
+    "charge.dispute.created",
+    "charge.dispute.closed",
+];
+/// The event that the endpoint for connected accounts must send.
+const CONNECT_EVENT: &str = "account.updated";
+
+/// The result of one check.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Check {
+    /// What was found.
+    Passed(String),
+    /// A risk.
+    Warning(Problem),
+    /// Payments will not work.
+    Failed(Problem),
+}
+
+/// What is wrong, and what to do about it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// What is wrong. It contains no secret.
+    pub message: String,
+    /// What to do.
+    pub fix: String,
+}
+
+fn problem(message: impl Into<String>, fix: impl Into<String>) -> Problem {
+    Problem {
+        message: message.into(),
+        fix: fix.into(),
+    }
+}
+
+/// Runs all checks. Stripe does not reveal an endpoint's signing secret, so no check can confirm those.
+pub async fn run(settings: Settings) -> Vec<Check> {
+    let secrets = settings.secrets.webhook_secrets.len();
+    let client = match Client::new(settings) {
+        Ok(client) => client,
+        Err(cause) => return vec![Check::Failed(problem(cause, "check the payments.stripe_* settings"))],
+    };
+    let mode = if client.mode == Mode::Live {
+        "live key"
+    } else {
+        "test key, which moves no real money"
+    };
+    let currencies = match settlement_currencies(&client).await {
+        Ok(settled) => check_currencies(&client.currencies, &settled),
+        Err(error) if error.status() == Some(403) => unreadable("the balance", &error),
+        Err(error) if error.status() == Some(401) => {
+            let fix = "set payments.stripe_secret_key to a current key from Stripe's Dashboard";
+            return vec![Check::Failed(problem(format!("Stripe rejects the key: {error}"), fix))];
+        }
+        Err(error) => {
+            let fix = "check payments.stripe_url, and that this machine can reach it";
+            return vec![Check::Failed(problem(error.explain(), fix))];
+        }
+    };
+    let mut checks = vec![Check::Passed(format!("Stripe accepts the {mode}")), currencies];
+    match client.api.request(Endpoint::ListWebhookEndpoints).list().await {
+        Ok(endpoints) => checks.extend(check_webhooks(&endpoints, &client.site_url(WEBHOOK_PATH), secrets)),
+        Err(error) => checks.push(unreadable("the webhook endpoints", &error)),
+    }
+    checks
+}
+
+/// The upper-case codes of the currencies in which the account has a balance.
+pub(crate) async fn settlement_currencies(client: &Client) -> Result<Vec<String>> {
+    let balance: Balance = client.api.request(Endpoint::GetBalance).send().await?;
+    Ok(balance
+        .available
+        .iter()
+        .map(|funds| funds.currency.to_ascii_uppercase())
+        .collect())
+}
+
+fn unreadable(what: &str, error: &Error) -> Check {
+    let fix = "if the key is restricted, give it read access, or check this in Stripe's Dashboard";
+    Check::Warning(problem(format!("cannot read {what}: {error}"), fix))
+}
+
+/// Stripe converts a charge in another currency, and then refuses a transfer from it in the original currency.
+fn check_currencies(allowed: &[String], settled: &[String]) -> Check {
+    let list = settled.join(", ");
+    let unsettled = allowed.iter().filter(|code| !settled.contains(code));
+    let unsettled = unsettled.map(String::as_str).collect::<Vec<_>>().join(", ");
+    if allowed.is_empty() {
+        let message = format!("lots may use any currency, but the account has balances only in {list}");
+        Check::Warning(problem(
+            message,
+            "set payments.stripe_currencies, or payouts in other currencies will fail",
+        ))
+    } else if unsettled.is_empty() {
+        Check::Passed(format!("the account has balances in {list}"))
+    } else {
+        let message = format!("the account has no balance in {unsettled}, so sellers' payouts in it may fail");
+        let fix = "add it as a settlement currency at Stripe, or remove it from payments.stripe_currencies";
+        Check::Warning(problem(message, fix))
+    }
+}
+
+fn check_webhooks(endpoints: &[WebhookEndpoint], url: &str, secrets: usize) -> Vec<Check> {
+    let ours = || {
+        endpoints
+            .iter()
+            .filter(|endpoint| endpoint.url == url && endpoint.status == "enabled")
+    };
+    let is_sent = |event: &str, is_connect: bool| {
+        let matching = ours().filter(|endpoint| endpoint.application.is_some() == is_connect);
+        matching
+            .flat_map(|endpoint| &endpoint.enabled_events)
+            .any(|enabled| enabled == event || enabled == "*")
+    };
+    let missing: Vec<&str> = PLATFORM_EVENTS
+        .into_iter()
+        .filter(|event| !is_sent(event, false))
+        .collect();
+    let mut checks = vec![if missing.is_empty() {
+        Check::Passed(format!("Stripe sends payment events to {url}"))
+    } else {
+        let message = format!("no enabled webhook endpoint sends {} to {url}", missing.join(", "));
+        Check::Failed(problem(
+            message,
+            "add an endpoint for your account with this URL and these events",
+        ))
+    }];
+    if !is_sent(CONNECT_EVENT, true) {
+        let message = format!("no enabled webhook endpoint sends {CONNECT_EVENT} of connected accounts to {url}");
+        checks.push(Check::Warning(problem(
+            message,
+            "add one, or payouts to newly verified sellers will be late",
+        )));
+    }
+    if ours().count() > secrets {
+        let message = format!(
+            "{} endpoints have this URL, each with its own signing secret",
+            ours().count()
+        );
+        checks.push(Check::Failed(problem(
+            message,
+            "list every one in payments.stripe_webhook_secret",
+        )));
+    }
+    checks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn letter(check: &Check) -> char {
+        match check {
+            Check::Passed(_) => '.',
+            Check::Warning(_) => 'w',
+            Check::Failed(_) => 'X',
+        }
+    }
+
+    #[test]
+    fn both_endpoints_need_our_url_their_events_and_a_secret() {
+        let endpoint = |url: &str, status: &str, events: &[&str], application: Option<&str>| WebhookEndpoint {
+            id: "we_1".into(),
+            url: url.into(),
+            status: status.into(),
+            enabled_events: events.iter().map(ToString::to_string).collect(),
+            application: application.map(String::from),
+        };
+        let platform = |events: &[&str]| endpoint("ours", "enabled", events, None);
+        let connect = |events: &[&str]| endpoint("ours", "enabled", events, Some("ca_1"));
+        for (endpoints, secrets, expected) in [
+            (vec![platform(&PLATFORM_EVENTS), connect(&[CONNECT_EVENT])], 2, "."),
+            (vec![platform(&PLATFORM_EVENTS), connect(&[CONNECT_EVENT])], 1, ".X"),
+            (vec![platform(&["*"])], 1, ".w"),
+            (vec![connect(&["*"])], 1, "X"),
+            (vec![platform(&PLATFORM_EVENTS[1..]), connect(&["*"])], 2, "X"),
+            (vec![endpoint("ours", "disabled", &["*"], None)], 1, "Xw"),
+            (vec![endpoint("theirs", "enabled", &["*"], None)], 1, "Xw"),
+        ] {
+            let checks = check_webhooks(&endpoints, "ours", secrets);
+            assert_eq!(checks.iter().map(letter).collect::<String>(), expected, "{checks:?}");
+        }
+    }
+
+    #[test]
+    fn a_currency_without_a_balance_is_a_warning() {
+        let codes = |list: &str| list.split_whitespace().map(String::from).collect::<Vec<_>>();
+        let outcome = |allowed| letter(&check_currencies(&codes(allowed), &codes("USD EUR")));
+        assert_eq!(["EUR", "USD KRW", ""].map(outcome), ['.', 'w', 'w']);
+    }
+}

@@ -1,0 +1,79 @@
+//! The operator's tools: the checks of `rushroom doctor`, and the sandbox test.
+
+use super::*;
+use crate::checks::{self, Check};
+use serde_json::json;
+
+#[tokio::test]
+async fn the_sandbox_test_runs_every_step() {
+    let fake = start_fake().await;
+    let (result, passed) = run_sandbox(settings(fake.url()), &fake, Card::Success).await;
+    assert_eq!((result, passed.len()), (Ok(()), 15));
+    let charges = fake.books().charges;
+    let summary = charges
+        .iter()
+        .map(|it| (it.refunds.len(), it.transfers.len(), it.dispute.is_some()));
+    assert_eq!(
+        summary.collect::<Vec<_>>(),
+        [(2, 1, false), (0, 0, false), (0, 0, true)]
+    );
+}
+
+#[tokio::test]
+async fn the_sandbox_test_names_the_step_that_fails() {
+    let fake = start_fake().await;
+    let (result, passed) = run_sandbox(settings(fake.url()), &fake, Card::Declined).await;
+    assert!(
+        result
+            .unwrap_err()
+            .starts_with("charge the saved card once: expected Paid")
+    );
+    assert_eq!(passed.last().unwrap(), "save a card");
+}
+
+#[tokio::test]
+async fn the_sandbox_test_sends_nothing_with_a_live_key() {
+    let fake = start_fake().await;
+    for key in ["sk_live_hidden", "rk_live_hidden", "sk_live_test_hidden", ""] {
+        let mut settings = settings(fake.url());
+        settings.secrets.api_key = key.into();
+        let error = run_sandbox(settings, &fake, Card::Success).await.0.unwrap_err();
+        assert!(
+            error.contains("never runs with a live key") && !error.contains("hidden"),
+            "{error}"
+        );
+    }
+    // The stand-in would have refused these keys, and counted that.
+    assert!(fake.books().errors.is_empty());
+}
+
+#[tokio::test]
+async fn the_checks_find_a_missing_webhook_endpoint() {
+    let fake = start_fake().await;
+    let failures = async || {
+        let checks = checks::run(settings(fake.url())).await;
+        assert!(matches!(&checks[0], Check::Passed(message) if message.contains("test key")));
+        checks.iter().filter(|check| matches!(check, Check::Failed(_))).count()
+    };
+    assert_eq!(failures().await, 1);
+    // The stand-in has no event to send there.
+    fake.set_webhook_urls(vec![format!("{SITE_URL}/api/v1/payments/stripe/webhook")]);
+    assert_eq!(failures().await, 0);
+}
+
+#[tokio::test]
+async fn a_rejected_key_is_reported_but_not_quoted() {
+    let error =
+        json!({"error": {"type": "invalid_request_error", "message": format!("Invalid API Key: {SECRET_KEY}")}});
+    for (status, expected) in [
+        (401, "Stripe rejects the key"),
+        (403, "cannot read the balance"),
+        (500, "HTTP 500"),
+    ] {
+        let report = format!(
+            "{:?}",
+            checks::run(settings(&canned(status, error.clone()).await)).await
+        );
+        assert!(report.contains(expected) && !report.contains(SECRET_KEY), "{report}");
+    }
+}

@@ -1,0 +1,148 @@
+//! Stripe's stripe-mock validates every request against Stripe's OpenAPI description.
+//!
+//! stripe-mock keeps no state, so its responses cannot lead a client through a flow. A proxy therefore sends each request
+//! to both servers, records stripe-mock's response, and returns the stand-in's.
+
+use super::service::Service;
+use super::*;
+use crate::api::Endpoint;
+use crate::api::objects::{
+    Account, AccountLink, Balance, Dispute, List, Movement, Object, PaymentIntent, PaymentMethod, Session, SetupIntent,
+    WebhookEndpoint,
+};
+use crate::client::Client;
+use axum::body::Bytes;
+use axum::http::{StatusCode, request::Parts};
+use commerce::ports::payments::{Payments as _, TransferRequest};
+use std::sync::Arc;
+
+pub(super) async fn forward(base: &str, request: &Parts, body: Bytes) -> (StatusCode, String) {
+    let http = reqwest::Client::builder()
+        .tls_certs_only([])
+        .no_proxy()
+        .build()
+        .unwrap();
+    let copy = http.request(request.method.clone(), format!("{base}{}", request.uri));
+    let response = copy.headers(request.headers.clone()).body(body).send().await.unwrap();
+    (response.status(), response.text().await.unwrap())
+}
+
+/// A request, and stripe-mock's response.
+struct Exchange {
+    request: Parts,
+    status: StatusCode,
+    response: String,
+}
+
+impl Exchange {
+    fn is_for(&self, endpoint: Endpoint) -> bool {
+        let (method, template) = endpoint.route();
+        let (expected, actual) = (template.split('/'), self.request.uri.path().split('/'));
+        method == self.request.method
+            && expected.clone().count() == actual.clone().count()
+            && expected
+                .zip(actual)
+                .all(|(expected, actual)| expected == "{id}" || expected == actual)
+    }
+}
+
+async fn start_proxy(mock: &str, fake: &str) -> (String, Arc<Mutex<Vec<Exchange>>>) {
+    let exchanges = Arc::new(Mutex::new(Vec::new()));
+    let state = (mock.to_owned(), fake.to_owned(), exchanges.clone());
+    let proxy = axum::Router::new().fallback(move |request: Parts, body: Bytes| {
+        let (mock, fake, exchanges) = state.clone();
+        async move {
+            let (status, response) = forward(&mock, &request, body.clone()).await;
+            let stateful = forward(&fake, &request, body).await;
+            exchanges.lock().push(Exchange {
+                request,
+                status,
+                response,
+            });
+            stateful
+        }
+    });
+    (serve(proxy).await, exchanges)
+}
+
+/// Decodes Stripe's example response with the type that the client uses for this endpoint.
+fn decode(endpoint: Endpoint, json: &str) -> serde_json::Result<()> {
+    use Endpoint::*;
+    use serde_json::from_str;
+    match endpoint {
+        CreateCustomer | DeleteCustomer | DetachPaymentMethod | CreateAccount => from_str::<Object>(json).map(drop),
+        GetPaymentMethod => from_str::<PaymentMethod>(json).map(drop),
+        CreateSession | GetSession | ExpireSession => from_str::<Session>(json).map(drop),
+        GetSetupIntent => from_str::<SetupIntent>(json).map(drop),
+        CreateIntent | GetIntent | ConfirmIntent | CancelIntent => from_str::<PaymentIntent>(json).map(drop),
+        ListIntents => from_str::<List<PaymentIntent>>(json).map(drop),
+        CreateTransfer | CreateReversal | CreateRefund => from_str::<Movement>(json).map(drop),
+        ListTransfers | ListReversals | ListRefunds => from_str::<List<Movement>>(json).map(drop),
+        ListDisputes => from_str::<List<Dispute>>(json).map(drop),
+        GetAccount => from_str::<Account>(json).map(drop),
+        CreateAccountLink => from_str::<AccountLink>(json).map(drop),
+        GetBalance => from_str::<Balance>(json).map(drop),
+        ListWebhookEndpoints => from_str::<List<WebhookEndpoint>>(json).map(drop),
+    }
+}
+
+/// Sends the requests that the sandbox test does not: those of `rushroom doctor`, and those for a list's next page.
+async fn send_other_requests(site: &Site, proxy: &str) {
+    crate::checks::run(settings(proxy)).await;
+    let (hold, proxied) = (site.sell().await, Stripe::new(settings(proxy)).unwrap());
+    proxied.charges(0, Some(&hold)).await.unwrap();
+    for key in 0..101 {
+        let key = key.to_string();
+        let refund = TransferRequest {
+            amount: 1,
+            ..transfers::transfer(&hold, &key, "")
+        };
+        site.stripe.refund(&refund).await.unwrap();
+    }
+    assert_eq!(proxied.charge(&hold).await.unwrap().unwrap().refunded, 101);
+}
+
+#[tokio::test]
+async fn stripe_mock_accepts_every_request_and_we_decode_its_responses() {
+    let dir = tempfile::tempdir().unwrap();
+    let (service, site) = (Service::start("stripe-mock", dir.path(), &[]), Site::start().await);
+    let mock = service.variable("STRIPE_MOCK");
+    let (proxy, exchanges) = start_proxy(mock, site.fake.url()).await;
+    run_sandbox(settings(&proxy), &site.fake, Card::Success)
+        .await
+        .0
+        .unwrap();
+    send_other_requests(&site, &proxy).await;
+
+    let exchanges = std::mem::take(&mut *exchanges.lock());
+    for Exchange {
+        request,
+        status,
+        response,
+    } in &exchanges
+    {
+        assert_eq!(*status, 200, "{} {}: {response}", request.method, request.uri);
+        assert_eq!(request.headers["stripe-version"], crate::API_VERSION);
+    }
+    for &endpoint in Endpoint::ALL {
+        let example = exchanges.iter().find(|exchange| exchange.is_for(endpoint));
+        let example = example.unwrap_or_else(|| panic!("no {endpoint:?} request was validated"));
+        decode(endpoint, &example.response).unwrap_or_else(|error| panic!("{endpoint:?}: {error}"));
+    }
+
+    // A mock that accepted anything would prove nothing.
+    let client = Client::new(settings(mock)).unwrap();
+    for (endpoint, name) in [
+        (Endpoint::CreateRefund, "amuont"),
+        (Endpoint::ListRefunds, "intent"),
+        (Endpoint::CreateTransfer, "amount"),
+    ] {
+        let response = client
+            .api
+            .request(endpoint)
+            .param(name, 1)
+            .send::<serde_json::Value>()
+            .await;
+        assert_eq!(response.unwrap_err().status(), Some(400), "{endpoint:?}");
+    }
+}
