@@ -15,7 +15,7 @@ import { useLooks } from '../state/looks';
 import { query } from '../state/navigation';
 import { Back, Check, Close, Truck } from '../ui/icons';
 import { Avatar } from '../ui/kit/avatar';
-import { userName } from '../ui/kit/names';
+import { userName, withGuestLabel } from '../ui/kit/names';
 import { SkeletonRows } from '../ui/kit/states';
 import { CopyButton, OrderActions } from '../ui/orders/actions';
 import { addressText, AddressView } from '../ui/orders/address';
@@ -24,6 +24,7 @@ import { AddressCorrection } from '../ui/orders/correction';
 import { SellerFollowUp } from '../ui/orders/followup';
 import { OrderHistory } from '../ui/orders/history';
 import { GuestWarning, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
+import { headlineAmount, statusText } from '../ui/orders/wording';
 import { SimulatedNotice } from '../ui/payments/parts';
 import { Settlement } from '../ui/payments/settlement';
 import { ReportDialog } from '../ui/report';
@@ -114,14 +115,13 @@ function Status({ order }: { order: OrderPage }): VNode {
     return <div class="banner bad" role="alert" data-testid="do-not-pay"><h2>{t('order.doNotPay.title')}</h2><p>{t('order.doNotPay')}</p></div>;
   }
   const side = role === 'buyer' ? 'buyer' : 'seller';
-  const amount = money(isUnpaid(state) ? order.amount_due : order.total, order.currency);
-  const isOthersRefund = state === 'refund_due' && side === 'seller' && !order.available_actions.includes('confirm_refund');
-  const text = isOthersRefund ? 'order.seller.refund_pending' : state === 'disputed' && role === 'operator' ? 'order.operator.disputed' : (`order.${side}.${state}` as const);
+  const amount = money(headlineAmount(order), order.currency);
+  const isCharging = order.charge?.status === 'pending';
   return (
     <div class="order-headline" role="status">
-      <h2>{t(order.charge?.status === 'pending' ? 'charge.title' : `order.${side}.${state}.title`, { amount })}</h2>
-      <p class="muted">{cancelReason && <span data-testid="cancel-reason">{t(`order.reason.${cancelReason}`)} </span>}{t(text)}</p>
-      {dueMs != null && isUnpaid(state) && state !== 'payment_reported' && <p class="banner warn" data-testid="deadline">{t('order.due', { when: when(dueMs) })} {t('order.dueText')}</p>}
+      <h2>{t(isCharging ? 'charge.title' : `order.${side}.${state}.title`, { amount })}</h2>
+      <p class="muted">{cancelReason && <span data-testid="cancel-reason">{t(`order.reason.${cancelReason}`)} </span>}{t(statusText(order))}</p>
+      {dueMs != null && isUnpaid(state) && state !== 'payment_reported' && !isCharging && <p class="banner warn" data-testid="deadline">{t('order.due', { when: when(dueMs) })} {t('order.dueText')}</p>}
       {!order.seller_active && <p class="banner bad" data-testid="seller-inactive">{t(role === 'buyer' ? 'order.sellerInactive.buyer' : 'order.sellerInactive')}</p>}
     </div>
   );
@@ -184,7 +184,7 @@ function Party({ role, user }: { role: 'buyer' | 'seller'; user: OrderPage['buye
   return (
     <div class="panel party">
       <Avatar id={user.id} name={name} size={40} />
-      <p><span class="hint">{t(`order.party.${role}`)}</span>{isMember(user.id) ? <a href={href({ page: 'seller', id: user.id })}>{name}</a> : <strong>{name}</strong>}</p>
+      <p><span class="hint">{t(`order.party.${role}`)}</span>{isMember(user.id) ? <a href={href({ page: 'seller', id: user.id })}>{name}</a> : <strong>{withGuestLabel(user.id, name)}</strong>}</p>
       <button type="button" class="button ghost small" onClick={() => setReporting(true)}>{t('report.action')}</button>
       {isReporting && <ReportDialog target={{ kind: 'user', id: user.id }} name={name} onClose={() => setReporting(false)} />}
     </div>

@@ -31,6 +31,8 @@ export const payments = {
   'wallet.ask.card': 'Remove your card?',
   'wallet.removeText': 'Your bids and orders still stand. Some sellers will ask for it again before you can bid.',
 
+  'room.pay.card': 'If you win, your saved card is charged at the close. The seller is paid after delivery.',
+  'room.pay.direct': 'If you win, you pay the seller directly.',
   'win.charging': 'Charging your card {amount}…',
   'win.paid': 'Paid {amount}, including shipping.',
   'win.failed': 'Your card was declined.',
@@ -58,6 +60,9 @@ export const payments = {
   'chargeback.seller.won': 'The bank has rejected the buyer’s chargeback. The payment stands.',
   'chargeback.seller.lost': 'The bank has returned this payment to the buyer, so it won’t be paid out.',
 
+  'order.buyer.canceled_provider': 'There’s nothing to pay.',
+  'order.buyer.delivery_claimed': 'The seller marked it as delivered. Confirm that it arrived, or report a problem.',
+  'order.warn.claim_delivery': 'You’re paid when the buyer confirms it, or after a waiting period.',
   'order.action.accept_delivery': 'Confirm it arrived',
   'order.ask.accept_delivery': 'Did it arrive as described?',
   'order.warn.accept_delivery': 'The seller will be paid now.',

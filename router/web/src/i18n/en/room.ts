@@ -81,7 +81,7 @@ export const room = {
   'room.rule.increment': 'The bid increment is {amount}.',
   'room.rule.buyNow': 'Buy it instantly for {amount}.',
   'room.rule.approval': 'The seller approves each bidder.',
-  'room.shipping': 'Shipping',
+  'room.shipping': 'Shipping and payment',
   'room.shipping.fee': '{amount} shipping',
   'room.shipping.free': 'Free shipping',
   'room.shipping.combined': '{amount} instead if it ships with another lot that you win in this show.',

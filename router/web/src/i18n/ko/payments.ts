@@ -33,6 +33,8 @@ export const payments: Record<keyof typeof english, string> = {
   'wallet.ask.card': '카드를 삭제할까요?',
   'wallet.removeText': '이미 한 입찰과 주문은 그대로 유지돼요. 판매자에 따라 입찰 전에 다시 등록해야 할 수 있어요.',
 
+  'room.pay.card': '낙찰되면 등록한 카드로 바로 결제되고, 판매자에게는 배송 완료 후 정산돼요.',
+  'room.pay.direct': '낙찰되면 판매자에게 직접 입금해요.',
   'win.charging': '{amount} 결제 중…',
   'win.paid': '배송비 포함 {amount} 결제 완료',
   'win.failed': '카드 결제가 거절됐어요.',
@@ -60,6 +62,9 @@ export const payments: Record<keyof typeof english, string> = {
   'chargeback.seller.won': '카드사가 구매자의 이의 제기를 받아들이지 않아 결제가 유지돼요.',
   'chargeback.seller.lost': '카드사가 결제 금액을 구매자에게 돌려줘서 정산되지 않아요.',
 
+  'order.buyer.canceled_provider': '결제할 금액이 없어요.',
+  'order.buyer.delivery_claimed': '판매자가 배송 완료로 처리했어요. 상품을 받았다면 구매를 확정하고, 아니라면 문제를 신고해 주세요.',
+  'order.warn.claim_delivery': '구매자가 구매를 확정하거나 대기 기간이 지나면 정산돼요.',
   'order.action.accept_delivery': '구매 확정',
   'order.ask.accept_delivery': '상품을 문제없이 받으셨나요?',
   'order.warn.accept_delivery': '판매자에게 바로 정산돼요.',

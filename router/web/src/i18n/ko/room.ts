@@ -83,7 +83,7 @@ export const room: Record<keyof typeof english, string> = {
   'room.rule.increment': '입찰 단위는 {amount}{이에요/예요}.',
   'room.rule.buyNow': '{amount}에 즉시 구매할 수 있어요.',
   'room.rule.approval': '판매자의 승인을 받아야 입찰할 수 있어요.',
-  'room.shipping': '배송',
+  'room.shipping': '배송·결제',
   'room.shipping.fee': '배송비 {amount}',
   'room.shipping.free': '무료 배송',
   'room.shipping.combined': '이 라이브에서 낙찰받은 다른 상품과 합배송하면 {amount}{이에요/예요}.',

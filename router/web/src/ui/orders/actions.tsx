@@ -6,7 +6,7 @@ import { canSplitParcel, type OrderActionRequest, type OrderPage } from '../../c
 import { availableSteps, isPaymentStep, type Step, stepRequest } from '../../core/ordersteps';
 import { refundable } from '../../core/payments';
 import { href } from '../../core/routes';
-import { type Key, money, t } from '../../i18n';
+import { money, t } from '../../i18n';
 import { problemOf } from '../../net/api';
 import { actOnOrder, getOrderPage, markPaid } from '../../net/orders';
 import type { Hat } from '../../net/session';
@@ -22,6 +22,7 @@ import { toast } from '../kit/toast';
 import { CardPayment } from '../payments/charge';
 import { PartialRefund } from '../payments/refund';
 import { ProblemButton } from './aftersale/problem';
+import { stepWarning } from './wording';
 
 /** A step with the order as it was on screen, which later polls do not change. `staleAmount`: the amount that the server refused. */
 interface Attempt<S = Step> { step: S; seen: OrderPage; note?: string; staleAmount?: number }
@@ -100,19 +101,11 @@ export function OrderActions({ order, hat, onChange, reload }: { order: OrderPag
   );
 }
 
-function warningOf({ step, seen }: Question): Key {
-  if (step === 'refund' || (step === 'cancel' && seen.role !== 'buyer')) {
-    if (seen.state === 'awaiting_checkout' || seen.state === 'awaiting_payment') return 'order.warn.end';
-    return seen.payment_mode === 'provider' ? 'order.warn.refund_provider' : 'order.warn.refund';
-  }
-  return `order.warn.${step}`;
-}
-
 function Confirmation({ attempt, onYes, onNo }: { attempt: Question; onYes: () => void; onNo: () => void }): VNode {
   const { step, seen, staleAmount } = attempt;
   const values = { amount: money(isPaymentStep(step) ? seen.amount_due : refundable(seen), seen.currency), title: seen.title };
   return (
-    <Confirm title={t(`order.ask.${step}`, values)} text={t(warningOf(attempt), values)} yes={t(`order.action.${step}`, values)} no={t('order.back')} danger={step === 'cancel' || step === 'refund'} onYes={onYes} onNo={onNo}>
+    <Confirm title={t(`order.ask.${step}`, values)} text={t(stepWarning(step, seen), values)} yes={t(`order.action.${step}`, values)} no={t('order.back')} danger={step === 'cancel' || step === 'refund'} onYes={onYes} onNo={onNo}>
       {staleAmount !== undefined && <p class="banner warn" role="alert" data-testid="amount-changed">{t('order.amountChanged', { before: money(staleAmount, seen.currency), amount: values.amount })}</p>}
     </Confirm>
   );

@@ -1,11 +1,13 @@
-/** What a lot costs beyond its price: shipping for the buyer, and commission for the seller. */
+/** What a lot costs beyond its price: shipping for the buyer, and commission for the seller. Also how the winner pays. */
 import type { VNode } from 'preact';
 import type { SaleTerms } from '../../core/order';
 import { money, t } from '../../i18n';
+import { usePaymentSetup } from '../../state/payments';
 
 export const shippingLabel = ({ shipping_fee: fee, currency }: SaleTerms): string => (fee === 0 ? t('room.shipping.free') : t('room.shipping.fee', { amount: money(fee, currency) }));
 
 export function SaleTermsSection({ terms, isInShow, isSeller }: { terms: SaleTerms | undefined; isInShow: boolean; isSeller: boolean }): VNode | null {
+  const site = usePaymentSetup();
   if (!terms) return null;
   const { shipping_fee: fee, additional_shipping_fee: additional, commission_bps: commission } = terms;
   return (
@@ -15,6 +17,8 @@ export function SaleTermsSection({ terms, isInShow, isSeller }: { terms: SaleTer
         <li>{shippingLabel(terms)}</li>
         {isInShow && fee + additional > 0 && <li>{t('room.shipping.combined', { amount: money(additional, terms.currency) })}</li>}
         {!terms.frozen && <li>{t('room.shipping.mayChange')}</li>}
+        {site?.takes_cards && <li>{t('room.pay.card')}{site.simulated && ` (${t('pay.simulated')})`}</li>}
+        {site?.provider === 'direct' && <li>{t('room.pay.direct')}</li>}
         {isSeller && commission > 0 && <li>{t('room.commission', { percent: commission / 100 })}</li>}
       </ul>
     </section>

@@ -1,0 +1,33 @@
+/** Chooses what the order page says about a state or a step, which depends on the reader and on who has the money. */
+import { isUnpaid, type OrderPage } from '../../core/order';
+import type { Step } from '../../core/ordersteps';
+import { refundable } from '../../core/payments';
+import type { Key } from '../../i18n';
+
+type Situation = Pick<OrderPage, 'state' | 'role' | 'payment_mode'>;
+
+/** The amount in the headline. A refund that is due excludes what was refunded earlier. */
+export function headlineAmount(order: Pick<OrderPage, 'state' | 'amount_due' | 'total' | 'refunded'>): number {
+  if (isUnpaid(order.state)) return order.amount_due;
+  return order.state === 'refund_due' ? refundable(order) : order.total;
+}
+
+export function statusText({ state, role, payment_mode: mode, available_actions: actions }: Situation & Pick<OrderPage, 'available_actions'>): Key {
+  if (role === 'buyer') {
+    if (state === 'canceled' && mode === 'provider') return 'order.buyer.canceled_provider';
+    return state === 'delivered' && actions.includes('confirm_delivery') ? 'order.buyer.delivery_claimed' : `order.buyer.${state}`;
+  }
+  if (state === 'refund_due' && !actions.includes('confirm_refund')) return 'order.seller.refund_pending';
+  return state === 'disputed' && role === 'operator' ? 'order.operator.disputed' : `order.seller.${state}`;
+}
+
+/** The consequence that a step's confirmation names. */
+export function stepWarning(step: Exclude<Step, 'reject_payment'>, { state, role, payment_mode: mode }: Situation): Key {
+  if (step === 'refund' || (step === 'cancel' && role !== 'buyer')) {
+    if (state === 'awaiting_checkout' || state === 'awaiting_payment') return 'order.warn.end';
+    return mode === 'provider' ? 'order.warn.refund_provider' : 'order.warn.refund';
+  }
+  if (mode === 'provider' && step === 'refund_dispute') return 'order.warn.refund_provider';
+  if (mode === 'provider' && step === 'confirm_delivery') return role === 'seller' ? 'order.warn.claim_delivery' : 'order.warn.accept_delivery';
+  return `order.warn.${step}`;
+}
