@@ -9,7 +9,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { CARD_RETURN, href, parseRoute, type Route } from './core/routes';
 import { lang, loadClusterStrings, t } from './i18n';
 import { arrived, reloadWhenBack } from './net/reload';
-import { isImmersive, useImmersive } from './state/chrome';
+import { isImmersive, useImmersive, walletRequest } from './state/chrome';
 import { go, navigate, path } from './state/navigation';
 import { lazy } from './ui/kit/lazy';
 import { Toasts } from './ui/kit/toast';
@@ -71,7 +71,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   seller: () => import('./pages/profile'),
 
   studio: () => import('./pages/studio'),
-  studioShow: () => import('./pages/studio'),
+  studioShow: () => import('./pages/studioshow'),
 
   cluster: async () => (await Promise.all([import('./pages/cluster'), loadClusterStrings()]))[0],
 
@@ -155,6 +155,8 @@ function Later() {
 }
 
 const CardReturn = lazy(async () => (await import('./ui/payments/cardreturn')).CardReturn);
+const WalletSheet = lazy(async () => (await import('./ui/payments/walletsheet')).WalletSheet);
+const closeWallet = (): void => void (walletRequest.value = undefined);
 const isCardReturn = new URLSearchParams(location.search).has(CARD_RETURN);
 
 export function App() {
@@ -174,6 +176,7 @@ export function App() {
       </main>
       {!isImmersive.value && <Footer />}
       <SignInDialog />
+      {walletRequest.value && <WalletSheet needs={walletRequest.value} onDone={closeWallet} onClose={closeWallet} />}
       <Toasts />
       <Announcer />
       <Later />

@@ -1,23 +1,22 @@
-/** The seller's pages: the studio's home, the form for a new listing, and the live studios of shows and stand-alone auctions. */
+/** The seller's pages: the studio's home, the form for a new listing, and the live studio of a stand-alone auction. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Body, formOf } from '../core/draft';
-import { href, parseRoute } from '../core/routes';
+import { href } from '../core/routes';
 import { t } from '../i18n';
 import { createAuction } from '../net/api';
 import { users } from '../net/session';
 import { again } from '../state/again';
 import { useTitle } from '../state/chrome';
 import { useListingDraft } from '../state/listing';
-import { navigate, path, query } from '../state/navigation';
+import { navigate, query } from '../state/navigation';
 import { startUploads } from '../state/uploads';
 import { Back } from '../ui/icons';
-import { SignIn } from '../ui/signin';
 import { AuctionStudio } from '../ui/studio/auction';
 import { StudioHome } from '../ui/studio/home';
 import { ListingForm } from '../ui/studio/listingform';
 import { MediaPicker } from '../ui/studio/media';
-import { ShowStudio } from '../ui/studio/show';
+import { StudioWelcome } from '../ui/studio/welcome';
 import '../styles/studio.css';
 import '../styles/studio-live.css';
 
@@ -27,17 +26,9 @@ export default function Studio({ id }: { id?: string }): VNode {
   const seller = users.seller.value?.id;
   const isNewListing = new URLSearchParams(query.value).get('new') === 'listing';
   useTitle(t(isNewListing ? 'studio.new' : 'studio.title'));
-  if (seller === undefined) {
-    return (
-      <div class="studio-welcome">
-        <h1 tabIndex={-1}>{t('studio.welcome')}</h1>
-        <p class="muted">{t('studio.intro')}</p>
-        <div class="panel"><SignIn hat="seller" label={t('studio.signin')} /></div>
-      </div>
-    );
-  }
+  if (seller === undefined) return <StudioWelcome />;
   if (id === undefined) return isNewListing ? <NewListing key={seller} /> : <StudioHome seller={seller} />;
-  return parseRoute(path.peek()).page === 'studioShow' ? <ShowStudio key={seller} id={id} /> : <AuctionStudio key={seller} id={id} />;
+  return <AuctionStudio key={seller} id={id} />;
 }
 
 function NewListing(): VNode {
