@@ -165,8 +165,10 @@ function Tracking({ carrier, number }: { carrier: string; number: string | null 
     <div class="pay-box tracking" data-testid="tracking">
       <Truck />
       <p><span class="muted small">{carrier}</span><strong class="digits">{number}</strong></p>
-      {url && <a class="button soft small" href={url} target="_blank" rel="noopener noreferrer">{t('order.track')}</a>}
-      {number && <CopyButton text={number} label={t('order.tracking')} />}
+      <div class="tracking-actions">
+        {url && <a class="button soft small" href={url} target="_blank" rel="noopener noreferrer">{t('order.track')}</a>}
+        {number && <CopyButton text={number} label={t('order.tracking')} />}
+      </div>
     </div>
   );
 }

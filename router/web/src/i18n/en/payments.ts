@@ -1,7 +1,7 @@
 /** English strings for wallets, charges, refunds, payouts and the seller's checklist. */
 export const payments = {
   'pay.simulated': 'Simulated',
-  'pay.simulatedText': 'No real money moves on this site. Don’t enter a real card.',
+  'pay.simulatedText': 'No real money moves on this site. Don’t enter real card or bank details.',
 
   'wallet.title': 'Get ready to bid',
   'wallet.step.address': 'Step 1 of 2: shipping address',
@@ -62,6 +62,7 @@ export const payments = {
 
   'order.buyer.canceled_provider': 'There’s nothing to pay.',
   'order.buyer.delivery_claimed': 'The seller marked it as delivered. Confirm that it arrived, or report a problem.',
+  'order.seller.delivery_claimed': 'The buyer hasn’t confirmed the delivery yet.',
   'order.warn.claim_delivery': 'You’re paid when the buyer confirms it, or after a waiting period.',
   'order.action.accept_delivery': 'Confirm it arrived',
   'order.ask.accept_delivery': 'Did it arrive as described?',
@@ -78,7 +79,7 @@ export const payments = {
   'refund.warn.direct': 'This only records the refund. Send the money first.',
   'refund.confirm': 'Refund {amount}',
   'refund.done': '{amount} refunded.',
-  'refund.sum': '{amount} of this item’s total has been refunded.',
+  'refund.sum': '{amount} has been refunded for “{title}”.',
   'order.event.partly_refunded': 'Partly refunded',
   'order.event.refund_sent': 'Refund sent',
   'order.event.payment_abandoned': 'Payment page closed',
@@ -88,6 +89,7 @@ export const payments = {
   'order.event.chargeback_closed': 'Chargeback closed',
 
   'payout.title': 'Payout',
+  'payout.lot': 'For “{title}”. Each item has its own payout.',
   'payout.status.awaiting_delivery': 'After delivery',
   'payout.status.scheduled': 'Scheduled',
   'payout.status.needs_account': 'Account needed',
@@ -107,11 +109,13 @@ export const payments = {
   'payouts.text.none': 'Buyers pay by card, and you’re paid after delivery. Our payment processor will ask for your identity and bank details.',
   'payouts.text.incomplete': 'Our payment processor needs more details, or is still checking them. Your money is held until then.',
   'payouts.text.ready': 'You’re paid for each order after its delivery, less commission.',
-  'payouts.country': 'Country of your bank account (can’t be changed later)',
+  'payouts.country': 'Country of your bank account',
+  'payouts.countryHint': 'You can’t change it later.',
   'payouts.setUp': 'Set up payouts',
   'payouts.continue': 'Continue setup',
   'payouts.needsAccount': 'Sign in with an account to receive payouts.',
   'ledger.paidOut': 'Paid out to you',
+  'ledger.commissionDeducted': 'Commission to be deducted',
   'ledger.commissionOwed': 'You owe this site’s operator {amount} in commission, because buyers paid you directly.',
 
   'setup.title': 'Before you go live',

@@ -3,7 +3,7 @@ import type { payments as english } from '../en/payments';
 
 export const payments: Record<keyof typeof english, string> = {
   'pay.simulated': '모의 결제',
-  'pay.simulatedText': '이 사이트에서는 실제 돈이 오가지 않아요. 실제 카드를 입력하지 마세요.',
+  'pay.simulatedText': '이 사이트에서는 실제 돈이 오가지 않아요. 실제 카드나 계좌 정보를 입력하지 마세요.',
 
   'wallet.title': '입찰 준비하기',
   'wallet.step.address': '1/2단계: 배송지',
@@ -64,6 +64,7 @@ export const payments: Record<keyof typeof english, string> = {
 
   'order.buyer.canceled_provider': '결제할 금액이 없어요.',
   'order.buyer.delivery_claimed': '판매자가 배송 완료로 처리했어요. 상품을 받았다면 구매를 확정하고, 아니라면 문제를 신고해 주세요.',
+  'order.seller.delivery_claimed': '구매자가 아직 구매를 확정하지 않았어요.',
   'order.warn.claim_delivery': '구매자가 구매를 확정하거나 대기 기간이 지나면 정산돼요.',
   'order.action.accept_delivery': '구매 확정',
   'order.ask.accept_delivery': '상품을 문제없이 받으셨나요?',
@@ -80,7 +81,7 @@ export const payments: Record<keyof typeof english, string> = {
   'refund.warn.direct': '실제 송금은 일어나지 않아요. 먼저 구매자에게 송금해 주세요.',
   'refund.confirm': '{amount} 환불',
   'refund.done': '{amount} 환불했어요.',
-  'refund.sum': '이 상품의 결제 금액 중 {amount}{이/가} 환불됐어요.',
+  'refund.sum': '‘{title}’ 결제 금액 중 {amount}{이/가} 환불됐어요.',
   'order.event.partly_refunded': '부분 환불',
   'order.event.refund_sent': '환불금 송금',
   'order.event.payment_abandoned': '결제 중단',
@@ -90,6 +91,7 @@ export const payments: Record<keyof typeof english, string> = {
   'order.event.chargeback_closed': '카드사 이의 제기 종료',
 
   'payout.title': '정산',
+  'payout.lot': '‘{title}’ 정산 금액이에요. 상품마다 따로 정산돼요.',
   'payout.status.awaiting_delivery': '배송 완료 후',
   'payout.status.scheduled': '예정',
   'payout.status.needs_account': '계좌 등록 필요',
@@ -109,11 +111,13 @@ export const payments: Record<keyof typeof english, string> = {
   'payouts.text.none': '구매자가 카드로 결제하면 배송 완료 후 정산돼요. 결제 대행사에서 본인 확인과 계좌 등록을 진행해 주세요.',
   'payouts.text.incomplete': '결제 대행사에서 추가 정보를 요청했거나 심사 중이에요. 끝날 때까지 판매 대금을 보관해요.',
   'payouts.text.ready': '주문마다 배송이 완료되면 수수료를 빼고 정산돼요.',
-  'payouts.country': '계좌를 개설한 국가 (변경 불가)',
+  'payouts.country': '계좌를 개설한 국가',
+  'payouts.countryHint': '나중에 바꿀 수 없어요.',
   'payouts.setUp': '정산 계좌 등록',
   'payouts.continue': '이어서 등록',
   'payouts.needsAccount': '정산을 받으려면 계정으로 로그인해 주세요.',
   'ledger.paidOut': '정산 완료 금액',
+  'ledger.commissionDeducted': '정산 때 차감될 수수료',
   'ledger.commissionOwed': '구매자에게 직접 입금받은 주문의 수수료 {amount}{을/를} 운영자에게 납부해야 해요.',
 
   'setup.title': '라이브 시작 전 준비',

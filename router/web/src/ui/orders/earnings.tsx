@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Figure, figures, type LedgerEntry, type LedgerPage, netSales } from '../../core/ledger';
 import { href } from '../../core/routes';
-import { money, t, when } from '../../i18n';
+import { type Key, money, t, when } from '../../i18n';
 import { getLedger } from '../../net/orders';
 import { listRecentSales } from '../../net/studio';
 import { useLooks } from '../../state/looks';
@@ -14,6 +14,8 @@ import { EmptyState, PageEnd } from '../kit/states';
 import { eventName } from './history';
 
 const TITLES_POLL_MS = 60_000;
+/** With a card processor, the seller neither receives a buyer's money nor pays the commission. */
+const CARD_LABELS: Partial<Record<Figure['account'], Key>> = { seller_cash: 'ledger.paidOut', commission_owed: 'ledger.commissionDeducted' };
 
 export function Earnings(): VNode {
   const isDirect = usePaymentSetup()?.provider === 'direct';
@@ -56,7 +58,7 @@ export function Earnings(): VNode {
 function Figures({ rows, currency, isChange = false }: { rows: Figure[]; currency: string; isChange?: boolean }): VNode {
   const takesCards = usePaymentSetup()?.takes_cards;
   const signOf = (amount: number) => (amount < 0 ? '−' : isChange ? '+' : '');
-  return <>{rows.map(({ account, amount }) => <div key={account} data-account={account}><dt>{t(takesCards && account === 'seller_cash' ? 'ledger.paidOut' : `ledger.account.${account}`)}</dt><dd>{signOf(amount) + money(Math.abs(amount), currency)}</dd></div>)}</>;
+  return <>{rows.map(({ account, amount }) => <div key={account} data-account={account}><dt>{t((takesCards ? CARD_LABELS[account] : undefined) ?? `ledger.account.${account}`)}</dt><dd>{signOf(amount) + money(Math.abs(amount), currency)}</dd></div>)}</>;
 }
 
 function Entry({ entry: { event, lots, currency, at_ms: atMs, postings }, titleOf }: { entry: LedgerEntry; titleOf: (lot: string) => string }): VNode {

@@ -12,12 +12,13 @@ export function headlineAmount(order: Pick<OrderPage, 'state' | 'amount_due' | '
   return order.state === 'refund_due' ? refundable(order) : order.total;
 }
 
-export function statusText({ state, role, payment_mode: mode, available_actions: actions }: Situation & Pick<OrderPage, 'available_actions'>): Key {
+export function statusText({ state, role, payment_mode: mode, available_actions: actions, payout }: Situation & Pick<OrderPage, 'available_actions' | 'payout'>): Key {
   if (role === 'buyer') {
     if (state === 'canceled' && mode === 'provider') return 'order.buyer.canceled_provider';
     return state === 'delivered' && actions.includes('confirm_delivery') ? 'order.buyer.delivery_claimed' : `order.buyer.${state}`;
   }
   if (state === 'refund_due' && !actions.includes('confirm_refund')) return 'order.seller.refund_pending';
+  if (state === 'delivered' && payout?.status === 'scheduled') return 'order.seller.delivery_claimed';
   return state === 'disputed' && role === 'operator' ? 'order.operator.disputed' : `order.seller.${state}`;
 }
 

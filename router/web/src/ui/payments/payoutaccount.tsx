@@ -41,7 +41,7 @@ export function Onboarding({ status, keepsPage = false }: { status: PayoutStatus
   return (
     <>
       <p class="muted">{t(`payouts.text.${status}`)}</p>
-      {status === 'none' && <label class="field">{t('payouts.country')}<CountrySelect id="payout-country" value={country} onChange={setCountry} /></label>}
+      {status === 'none' && <label class="field">{t('payouts.country')}<CountrySelect id="payout-country" value={country} onChange={setCountry} /><span class="hint">{t('payouts.countryHint')}</span></label>}
       <SimulatedNotice />
       <ErrorLine problem={problem} />
       {status !== 'ready' && <div class="order-buttons"><button type="button" class="button" data-testid="onboard" aria-disabled={isBusy} onClick={start}>{t(status === 'none' ? 'payouts.setUp' : 'payouts.continue')}</button></div>}

@@ -41,7 +41,7 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
   if (!lot) return null;
   return (
     <section key={lot.auction} class="celebration" aria-label={t('room.won')} data-theme="dark" data-testid="celebration">
-      <div class="confetti" aria-hidden="true">
+      <div class="confetti" aria-hidden="true" hidden={progressOf(lot) === 'failed'}>
         {/* Multiples of irrational numbers scatter the pieces evenly without randomness. */}
         {Array.from({ length: CONFETTI }, (_, n) => <i key={n} style={{ '--x': (n * 0.618) % 1, '--lag': (n * 0.414) % 1, '--hue': n * 47 }} />)}
       </div>

@@ -3,7 +3,9 @@ import type { VNode } from 'preact';
 import { orderHref, orderKey } from '../../core/order';
 import { money, t } from '../../i18n';
 import { listDisputes } from '../../net/aftersale';
+import { listNames } from '../../net/api';
 import { isOperator } from '../../net/session';
+import { findNames } from '../../state/names';
 import { usePaged } from '../../state/paged';
 import { Shield } from '../icons';
 import { userName } from '../kit/names';
@@ -11,7 +13,11 @@ import { EmptyState, PageEnd } from '../kit/states';
 import { DisputeLine } from '../orders/aftersale/dispute';
 
 export function Disputes(): VNode {
-  const list = usePaged(listDisputes);
+  const list = usePaged(async (cursor, signal) => {
+    const page = await listDisputes(cursor, signal);
+    void findNames(page.items.map(({ seller }) => seller), listNames);
+    return page;
+  });
   return (
     <section class="stack" data-testid="disputes">
       <h2 class="quiet">{t('staff.tab.disputes')}</h2>
