@@ -10,6 +10,7 @@ use crate::{
         dependency_probe::{self, DependencyProbe},
         tokens::ApiTokens,
     },
+    aftersale::{AfterSaleState, ratings},
     auctions::{
         AuctionsState,
         dispatch::BidDispatcher,
@@ -22,6 +23,7 @@ use crate::{
         login::{self, ProviderEntry},
         signer::Signer,
     },
+    bidders_api::{BiddersState, guest_bans},
     chat::service::ChatService,
     commerce_ports::RoutedCluster,
     history::HistoryState,
@@ -34,6 +36,7 @@ use crate::{
         OrdersState,
         legacy::{self, service::OrderService, settlement},
     },
+    payments_api::{self, PaymentsState},
     ports::{
         Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, Records, ShardClocks,
         Streams,
@@ -231,13 +234,16 @@ pub(crate) struct Features {
     pub(crate) ws: Arc<SocketState>,
     accounts: Arc<AccountsState>,
     pub(crate) admin: Arc<AdminState>,
+    after_sale: Arc<AfterSaleState>,
     auctions: Arc<AuctionsState>,
+    bidders: Arc<BiddersState>,
     export: Arc<ExportState>,
     extractors: ExtractorConfig,
     history: Arc<HistoryState>,
     link_previews: Arc<LinkPreviews>,
     my_auctions: Arc<MyAuctionsState>,
     orders: Arc<OrdersState>,
+    payments: Arc<PaymentsState>,
     public_pages: Arc<PublicPagesState>,
     recordings: Arc<RecordingsState>,
     redis_sync: Arc<RedisSync>,
@@ -254,6 +260,16 @@ fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
         searches: Default::default(), active_cache: Default::default(),
         scan_permits: Semaphore::new(1),
         closed_bodies: Cache::new(CacheCapacity::of(options.cache_bytes).summaries))
+}
+
+fn after_sale_state(services: &Services) -> Arc<AfterSaleState> {
+    let (limits, audit, accounts, commerce) = (
+        &services.limits,
+        &services.audit,
+        &services.accounts,
+        &services.commerce,
+    );
+    wire!(AfterSaleState: limits, audit, accounts, commerce; reputations: SharedCache::new(ratings::CACHE_CAPACITY))
 }
 
 /// The axum router's state. Cheap to clone.
@@ -294,7 +310,9 @@ impl AppState {
             admin: wire!(AdminState:
                 options, admin, authorizer; restore_permits: Semaphore::new(1),
                 api_tokens: wire!(ApiTokens: records, audit)),
-            export: wire!(ExportState: routes, accounts, orders, auction_lists, search, history, social),
+            after_sale: after_sale_state(&services),
+            bidders: wire!(BiddersState: auctions, tokens),
+            export: wire!(ExportState: options, routes, accounts, orders, auction_lists, search, history, social),
             extractors: ExtractorConfig {
                 proxies: options.proxies.clone(),
                 body_max: options.body_max,
@@ -302,6 +320,7 @@ impl AppState {
             link_previews: wire!(LinkPreviews:
                 social, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
+            payments: wire!(PaymentsState: limits, commerce),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
             public_pages: wire!(PublicPagesState:
                 options, routes, accounts, rooms, item_media, search, show_directory;
@@ -337,7 +356,10 @@ impl AppState {
             tokio::spawn(async move { store.presign("none", 0).await });
             tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
         }
+        let bans_interval = Duration::from_millis(services.options.intervals.guest_bans_poll_ms);
+        tokio::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
+        tokio::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
         let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);
         tokio::spawn(legacy::sweep_addresses(
@@ -398,7 +420,9 @@ macro_rules! substates {
 substates! {
     AccountsState => accounts,
     AdminState => admin,
+    AfterSaleState => after_sale,
     AuctionsState => auctions,
+    BiddersState => bidders,
     ChatService => services.chat,
     ExportState => export,
     HistoryState => history,
@@ -406,6 +430,7 @@ substates! {
     LinkPreviews => link_previews,
     MyAuctionsState => my_auctions,
     OrdersState => orders,
+    PaymentsState => payments,
     PublicPagesState => public_pages,
     PushService => services.push,
     RecordingsState => recordings,

@@ -4,7 +4,7 @@
 
 use crate::{ports::ChatMessage, util::renamed_fields::with_standard_names};
 use auction::{
-    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict,
+    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Terms, Verdict,
     event_log::chain,
     money::{MONEY_MAX, Money},
 };
@@ -69,6 +69,16 @@ with_standard_names! {
     }
 }
 
+/// The level of a vetted lot.
+pub(crate) fn bidder_level(terms: &Terms) -> Option<api::BidderLevel> {
+    Some(match terms.vetting? {
+        vetting if vetting.needs_card => api::BidderLevel::Card,
+        vetting if vetting.needs_address => api::BidderLevel::Address,
+        _ if terms.guests => api::BidderLevel::Anyone,
+        _ => api::BidderLevel::Account,
+    })
+}
+
 impl AuctionBody {
     /// `now` is this edge's estimate of the shard's clock.
     pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<ShardTime>) -> AuctionBody {
@@ -100,6 +110,8 @@ impl AuctionBody {
                 extensions_max: s.extensions_max,
             }),
             guests: terms.guests,
+            bidder_level: bidder_level(terms),
+            new_bidder_limit: terms.vetting.and_then(|vetting| vetting.new_bidder_limit),
             pause_without_stream: terms.pause_without_stream,
             buy_now: terms.buy_now,
             approval: terms.approval,

@@ -7,6 +7,7 @@ use crate::{
     auth::Tokens,
     options::{IceServers, Options, ProviderOptions, Secret},
     orders::legacy::settlement,
+    payments_api::reconciliation::{self, ReconciliationError, ReconciliationPage},
     room::RoomStats,
     server,
     webhooks::WebhookEndpoint,
@@ -87,6 +88,17 @@ impl Edge {
         self.state.spawn_background_tasks();
     }
 
+    /// The first refresh token of a login session, for a caller that has created the session in the account itself.
+    #[must_use]
+    pub fn first_refresh_token(&self, account: auction::Id, session: auction::Id) -> String {
+        let token = crate::auth::refresh_token::RefreshToken {
+            account,
+            session,
+            rotation: 0,
+        };
+        token.encode(&self.state.services.signer)
+    }
+
     /// The token signer and verifier.
     #[must_use]
     pub fn tokens(&self) -> &Tokens {
@@ -160,7 +172,7 @@ impl Edge {
     fn job_warnings(&self) -> Vec<String> {
         let services = &self.state.services;
         let mut failing = services.commerce.failing_jobs();
-        let payments = failing.remove("payments").unwrap_or(0) + settlement::waiting(&services.legacy_orders);
+        let payments = failing.remove("transfers").unwrap_or(0) + settlement::waiting(&services.legacy_orders);
         let payments =
             (payments > 0).then(|| format!("payouts and refunds waiting for the payment provider: {payments}"));
         let others = failing
@@ -172,6 +184,15 @@ impl Edge {
     /// Runs a commerce operation that another node has forwarded, and returns its encoded result.
     pub async fn run_operation(&self, operation: &[u8]) -> bytes::Bytes {
         self.state.services.commerce.serve(operation).await
+    }
+
+    /// Reads one page of the comparison of the orders with the card processor. `cursor` is the previous page's `next`.
+    pub async fn reconcile_payments(
+        &self,
+        since_ms: u64,
+        cursor: Option<&str>,
+    ) -> Result<ReconciliationPage, ReconciliationError> {
+        Ok(reconciliation::page(&self.state.services.commerce, since_ms, cursor).await?)
     }
 
     /// Statistics of the open rooms.

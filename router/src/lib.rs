@@ -19,17 +19,20 @@
 //! 2. `routing`, `commerce_ports`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`,
 //!    `fulfillment`, `webhooks`
 //! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
-//!    `search`, `history`, `orders`, `live_updates`, `shows`, `ws`, `public_pages`, `accounts`, `admin`, `redis_sync`
+//!    `search`, `history`, `orders`, `aftersale`, `payments_api`, `live_updates`, `shows`, `ws`, `public_pages`,
+//!    `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
 mod account_store;
 mod accounts;
 mod admin;
+mod aftersale;
 mod api;
 mod app_state;
 mod auctions;
 pub mod auth;
 mod bid_stats;
+mod bidders_api;
 pub mod chat;
 mod commerce_ports;
 mod dto;
@@ -44,6 +47,7 @@ mod live_updates;
 pub mod metrics;
 mod options;
 mod orders;
+mod payments_api;
 pub mod ports;
 pub mod presence;
 mod public_pages;
@@ -61,11 +65,13 @@ mod server;
 mod shows;
 mod social;
 mod util;
+mod vetting;
 mod video;
 mod webhooks;
 mod ws;
 
 pub use self::api::{asyncapi, openapi};
+pub use ::api::BidderLevel;
 pub use admin::tokens::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
 pub use app_state::Ports;
 pub use auth::api_token::API_SCOPES;
@@ -74,8 +80,10 @@ pub use commerce::{Options as OrderOptions, ids::RoomId, ports::payments};
 pub use edge::{Edge, ServiceSecrets};
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
 pub use options::{
-    ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString, TaskIntervals,
+    BidderPolicy, ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString,
+    TaskIntervals,
 };
+pub use payments_api::reconciliation::{ReconciliationError, ReconciliationFinding, ReconciliationPage};
 pub use redis_state::RedisState;
 pub use room::RoomStats;
 pub use webhooks::{WebhookConfig, WebhookEndpoint};

@@ -4,7 +4,8 @@
 //! configuration. Nothing in this crate reads the environment.
 
 use crate::http::trusted_proxies::Proxies;
-use auction::Id;
+use api::BidderLevel;
+use auction::{Currency, Id, Money};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
 
@@ -73,6 +74,8 @@ pub struct Options {
     pub intervals: TaskIntervals,
     /// Deadlines, commission and retention of orders.
     pub orders: commerce::Options,
+    /// Who may bid, and how much.
+    pub bidders: BidderPolicy,
     /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
     pub push_contact: String,
     /// Lifetime of a registered user's access token.
@@ -217,6 +220,7 @@ impl Default for Options {
             push_services: Vec::new(),
             intervals: TaskIntervals::default(),
             orders: commerce::Options::default(),
+            bidders: BidderPolicy::default(),
             push_contact: String::new(),
             access_token_ttl_ms: 10 * 60_000,
             session_ttl_ms: 30 * 86_400_000,
@@ -283,6 +287,8 @@ pub struct TaskIntervals {
     pub settlement_retry_ms: u64,
     /// Interval between searches for expired addresses.
     pub address_sweep_ms: u64,
+    /// Polling interval for the bans of guests that other edges have imposed.
+    pub guest_bans_poll_ms: u64,
 }
 
 impl Default for TaskIntervals {
@@ -291,6 +297,31 @@ impl Default for TaskIntervals {
             push_poll_ms: 3_000,
             settlement_retry_ms: 30_000,
             address_sweep_ms: 600_000,
+            guest_bans_poll_ms: 10_000,
+        }
+    }
+}
+
+/// The operator's rules for bidders. They apply to the lots that have a bidder level.
+#[derive(Clone, Debug)]
+pub struct BidderPolicy {
+    /// The weakest level that a seller may choose. Above `Anyone`, every new lot has a level.
+    pub min_level: BidderLevel,
+    /// The highest bid of a new bidder, in minor units. Other currencies have no limit.
+    pub new_bidder_limits: Vec<(Currency, Money)>,
+    /// The paid orders after which an account without strikes is exempt from that limit.
+    pub paid_orders: usize,
+    /// The strikes that suspend a bidder. 0 disables suspensions.
+    pub suspension_strikes: usize,
+}
+
+impl Default for BidderPolicy {
+    fn default() -> BidderPolicy {
+        BidderPolicy {
+            min_level: BidderLevel::Anyone,
+            new_bidder_limits: Vec::new(),
+            paid_orders: 2,
+            suspension_strikes: 3,
         }
     }
 }

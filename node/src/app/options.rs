@@ -139,8 +139,15 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
             address_retention_ms: config.orders_address_days * 86_400_000,
             payment_period_ms: config.orders_payment_hours * 3_600_000,
             commission_bps: config.orders_commission_bps,
+            strike_lifetime_ms: config.bidders_strike_days * 86_400_000,
             payout_delay_ms: config.payments_payout_delay_days * 86_400_000,
             ..router::OrderOptions::default()
+        },
+        bidders: router::BidderPolicy {
+            min_level: config.bidders_min_level,
+            new_bidder_limits: config.bidders_new_limits.0.clone(),
+            paid_orders: config.bidders_paid_orders as usize,
+            suspension_strikes: config.bidders_suspension_strikes as usize,
         },
         sockets_max: limits.sockets as usize,
         connections_max: limits.connections as usize,

@@ -3,10 +3,10 @@
 
 use super::announce::AnnouncedHosts;
 use super::resolve::{Origins, Resolver};
-use super::value::{IceServers, InitialMembers, LogFormat, PaymentsProvider, TomlType, Value};
+use super::value::{CurrencyAmounts, IceServers, InitialMembers, LogFormat, PaymentsProvider, TomlType, Value};
 use super::{ConfigError, Source};
 use placement::roster::Roles;
-use router::Proxies;
+use router::{BidderLevel, Proxies};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -209,6 +209,11 @@ keys! {
     orders_address_days: u64 = "orders.address_days", "180", "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
     orders_payment_hours: u64 = "orders.payment_hours", "48", "hours", "Time that a buyer has to pay, from 1 to 720. An unpaid lot is then cancelled. It should be identical on all nodes.";
     orders_commission_bps: u32 = "orders.commission_bps", "0", "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000. A lot keeps the rate at which it started. It should be identical on all nodes.";
+    bidders_min_level: BidderLevel = "bidders.min_level", "anyone", "", "The weakest bidder level that a seller may choose: `anyone`, `account`, `address` (accounts with a saved address) or `card` (also a saved card). Above `anyone`, it also applies to new lots that name no level. It should be identical on all nodes.";
+    bidders_new_limits: CurrencyAmounts = "bidders.new_limits", "KRW=1000000,USD=100000,EUR=100000,GBP=100000,JPY=150000", "minor units", "The highest bid of a guest or a new account on a lot with a bidder level, as comma-separated CURRENCY=AMOUNT. A lot's limit is fixed when it is listed, and is at least twice its start price. Other currencies have no limit.";
+    bidders_paid_orders: u32 = "bidders.paid_orders", "2", "orders", "Paid orders after which an account without strikes is exempt from bidders.new_limits, at most 50.";
+    bidders_suspension_strikes: u32 = "bidders.suspension_strikes", "3", "strikes", "Strikes for unpaid wins at which a bidder is suspended from lots with a bidder level, at most 50. 0: never.";
+    bidders_strike_days: u64 = "bidders.strike_days", "90", "days", "Time after which a strike for an unpaid win expires, from 1 to 3650.";
     webhooks_endpoints: String = "webhooks.endpoints", "", "", "Comma-separated receivers of auction and order events, each a URL followed by one or more space-separated whsec_ secrets. It must be identical on all nodes. Sensitive.";
     admin_http: bool = "admin.http", "false", "", "Enables /api/v1/admin/* for operator tokens.";
     limits_sockets: u32 = "limits.sockets", "0", "sockets", "Maximum WebSockets on this node, capped at about 93% of the open-file limit. Further ones get 503. 0: 20,000 per core, at most one per 64 KiB of memory.";

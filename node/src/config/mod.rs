@@ -237,6 +237,25 @@ mod tests {
     }
 
     #[test]
+    fn the_bidder_policy_is_validated() {
+        check(
+            "",
+            &["bidders.new_limits= KRW=5_000, USD=1", "bidders.min_level=address"],
+            &[],
+        );
+        for limits in ["KRW", "won=5", "KRW=0", "KRW=1,KRW=2"] {
+            check(
+                "",
+                &[&format!("bidders.new_limits={limits}")],
+                &["bidders.new_limits (--set)"],
+            );
+        }
+        check("", &["bidders.min_level=members"], &["bidders.min_level (--set)"]);
+        let needs_cards = "bidders.min_level (bidders.min_level: --set, payments.provider: default)";
+        check("", &["bidders.min_level=card"], &[needs_cards]);
+    }
+
+    #[test]
     fn an_unparsable_value_hides_no_other_error() {
         check(
             "[node]\nid = 'x'\n[clock]\ntick_ms = 300\nstep_ms = 'y'",

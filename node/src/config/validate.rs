@@ -220,6 +220,29 @@ const RULES: &[Rule] = &[
         message: "must be at most 5000",
     },
     Rule {
+        keys: &["bidders.min_level", "payments.provider"],
+        is_valid: |c| {
+            c.bidders_min_level != router::BidderLevel::Card
+                || c.payments_provider == super::value::PaymentsProvider::Stripe
+        },
+        message: "can be card only if payments.provider is stripe",
+    },
+    Rule {
+        keys: &["bidders.paid_orders"],
+        is_valid: |c| c.bidders_paid_orders <= 50,
+        message: "must be at most 50",
+    },
+    Rule {
+        keys: &["bidders.suspension_strikes"],
+        is_valid: |c| c.bidders_suspension_strikes <= 50,
+        message: "must be at most 50",
+    },
+    Rule {
+        keys: &["bidders.strike_days"],
+        is_valid: |c| (1..=3_650).contains(&c.bidders_strike_days),
+        message: "must be between 1 and 3650",
+    },
+    Rule {
         keys: &["log.erase_within_hours"],
         is_valid: |c| c.log_erase_within_hours <= 8_760,
         message: "must be at most 8760",

@@ -1,6 +1,8 @@
 //! Parsers for the value types of settings.
 
+use auction::{Currency, Money, money::MONEY_MAX};
 use placement::{Node, NodeId, roster::Roles};
+use router::BidderLevel;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
@@ -213,6 +215,37 @@ impl Value for PaymentsProvider {
             "stripe" => Ok(PaymentsProvider::Stripe),
             other => Err(format!("`{other}` is not direct, stripe or fake")),
         }
+    }
+}
+
+impl Value for BidderLevel {
+    const TYPE_NAME: &'static str = "anyone, account, address or card";
+    fn parse(text: &str) -> Result<BidderLevel, String> {
+        serde_json::from_value(text.into()).map_err(|_| format!("`{text}` is not {}", Self::TYPE_NAME))
+    }
+}
+
+/// One amount in minor units for each of several currencies.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct CurrencyAmounts(pub(crate) Vec<(Currency, Money)>);
+
+impl Value for CurrencyAmounts {
+    const TYPE_NAME: &'static str = "CURRENCY=AMOUNT list";
+    fn parse(text: &str) -> Result<CurrencyAmounts, String> {
+        let mut amounts: Vec<(Currency, Money)> = Vec::new();
+        for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
+            let malformed = || format!("`{item}` is not a currency and an amount of 1 to 10^15, such as KRW=1000000");
+            let (code, amount) = item.split_once('=').ok_or_else(malformed)?;
+            let currency = Currency::parse(code.trim()).ok_or_else(malformed)?;
+            let amount = u64::parse(amount.trim())
+                .ok()
+                .filter(|amount| (1..=MONEY_MAX).contains(amount));
+            if amounts.iter().any(|(known, _)| *known == currency) {
+                return Err(format!("{} is listed twice", currency.as_str()));
+            }
+            amounts.push((currency, amount.ok_or_else(malformed)?));
+        }
+        Ok(CurrencyAmounts(amounts))
     }
 }
 

@@ -83,6 +83,7 @@ fn definition(bytes: &mut Bytes<'_>) -> Definition {
         pause_without_stream: bytes.below(2) == 0,
         buy_now: (bytes.below(6) == 0).then(|| 100 + bytes.number() % 2_000),
         approval: bytes.below(12) == 0,
+        vetting: None,
     };
     Definition {
         seller: bytes.name(&["seller", "ann"]),

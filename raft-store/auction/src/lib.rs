@@ -57,6 +57,7 @@ pub use rules::bidders::ApprovalStatus;
 pub use rules::phase::{Outcome, Phase};
 pub use rules::reserve::Reserve;
 pub use rules::terms::{Definition, Terms, TimeRule};
+pub use rules::vetting::{Vetting, standing};
 pub use shard::finalized::{ColdSummary, FinalizedAuction};
 pub use shard::snapshot::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};
 pub use shard::{ApplyOutput, ApplyResult, DedupResult, RejectionLimits, Sale, Shard, Standing};

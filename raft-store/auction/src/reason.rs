@@ -57,4 +57,8 @@ reasons! {
     Limit = 19, "limit", "This is more than the seller has agreed with you.", "판매자가 허용한 한도를 넘는 금액입니다.", "The amount exceeds the limit that the seller approved for this bidder.";
     Barred = 20, "barred", "You can't take part in this auction.", "이 경매에 참여할 수 없습니다.", "The seller, a moderator or an operator has banned this bidder.";
     Frozen = 21, "frozen", "Our staff has stopped this auction for now.", "운영자가 경매를 잠시 멈췄습니다.", "Paused by an operator: only operators resume it.";
+    NeedsAddress = 22, "needs_address", "Add a shipping address to bid.", "입찰하려면 배송지를 등록해 주세요.", "The lot requires a saved address, and the bidder's token has none. Save one, then refresh the token.";
+    NeedsCard = 23, "needs_card", "Add a card to bid.", "입찰하려면 카드를 등록해 주세요.", "The lot requires a saved card, and the bidder's token has none. Save one, then refresh the token.";
+    NewBidderLimit = 24, "new_bidder_limit", "This is over the limit for new bidders.", "신규 입찰자 한도를 넘는 금액입니다.", "The amount exceeds the lot's `new_bidder_limit`, and the bidder is neither established nor approved by the seller.";
+    Suspended = 25, "suspended", "Your bidding is suspended because of unpaid orders.", "미결제 주문 때문에 입찰이 제한되었습니다.", "The bidder has too many strikes for unpaid wins. They expire, and staff can clear them.";
 }

@@ -3,7 +3,7 @@
 use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_id, required, splice};
 use auction::{
     Action, Actor, ApprovalStatus, Command, Currency, Definition, Id, ProxyBid, Reserve, Rights, ShardTime, Terms,
-    TimeRule,
+    TimeRule, Vetting,
     rules::terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
@@ -251,6 +251,11 @@ impl ProtoCodec for Terms {
             pause_without_stream: self.pause_without_stream,
             buy_now: self.buy_now,
             approval: self.approval,
+            vetting: self.vetting.map(|vetting| pb::Vetting {
+                needs_address: vetting.needs_address,
+                needs_card: vetting.needs_card,
+                new_bidder_limit: vetting.new_bidder_limit,
+            }),
         }
     }
 
@@ -280,6 +285,11 @@ impl ProtoCodec for Terms {
             pause_without_stream: proto.pause_without_stream,
             buy_now: proto.buy_now,
             approval: proto.approval,
+            vetting: proto.vetting.map(|vetting| Vetting {
+                needs_address: vetting.needs_address,
+                needs_card: vetting.needs_card,
+                new_bidder_limit: vetting.new_bidder_limit,
+            }),
         })
     }
 }

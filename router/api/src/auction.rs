@@ -32,6 +32,12 @@ pub struct Auction {
     pub soft_close: Option<SoftClose>,
     /// Whether guests may bid.
     pub guests: bool,
+    /// Who may bid. If absent, only `guests` decides, and neither limits nor strikes apply.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bidder_level: Option<BidderLevel>,
+    /// The highest amount that a new bidder may bid without the seller's approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub new_bidder_limit: Option<u64>,
     /// Whether the countdown pauses while the live stream is down.
     pub pause_without_stream: bool,
     /// A bid of at least this amount wins immediately, at this price.
@@ -95,6 +101,21 @@ pub struct Auction {
     /// Shard time when the edge responded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub now: Option<u64>,
+}
+
+/// Who may bid, weakest first. Each level includes the requirements of those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum BidderLevel {
+    /// Guests too.
+    Anyone,
+    /// Signed-in users.
+    Account,
+    /// Accounts with a saved shipping address.
+    Address,
+    /// Accounts with a saved address and a saved card.
+    Card,
 }
 
 /// The rush rule: a raise cuts the time left.

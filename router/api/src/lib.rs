@@ -15,7 +15,7 @@ mod order;
 mod show;
 
 pub use account::{Session, User};
-pub use auction::{Auction, Reserve, Rush, SoftClose, StreamLocation};
+pub use auction::{Auction, BidderLevel, Reserve, Rush, SoftClose, StreamLocation};
 pub use event::{Event, Verdict};
 pub use moderation::{ModerationAction, MutedUser};
 pub use order::{Order, OrderAction};

@@ -1,6 +1,6 @@
 //! A show: one stream, one chat and one audience for a queue of lots.
 
-use crate::StreamLocation;
+use crate::{BidderLevel, StreamLocation};
 use serde::{Deserialize, Serialize};
 
 /// A show's lifecycle phase.
@@ -50,6 +50,9 @@ pub struct Show {
     pub title: String,
     /// Free-text description.
     pub description: String,
+    /// The weakest bidder level of a lot that can be added.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bidder_level: Option<BidderLevel>,
     /// The lifecycle phase.
     pub phase: ShowPhase,
     /// The announced start in Unix milliseconds. Nothing starts automatically.

@@ -21,7 +21,7 @@ use crate::{
     rng::SeededRng,
     wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
-pub use api::{Lot, LotStatus, Show, ShowPhase};
+pub use api::{BidderLevel, Lot, LotStatus, Show, ShowPhase};
 pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
 pub use lists::{MyAuction, Search, SearchResult};
 pub use moderation::ChatSettings;

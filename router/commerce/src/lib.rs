@@ -5,7 +5,11 @@
 //! ```text
 //!   service                                      dispatches forwarded operations, and starts the job runner
 //!   lifecycle, accounts                          pass what happens to auctions and accounts on to the features
+//!   reconcile                                    compares the orders with the card processor
+//!   processor                                    card setups, seller onboarding and events of a card processor
 //!   orders, shows, announcements, webhooks       the features
+//!   wallet, payout_accounts                      what orders need to charge a buyer and to pay a seller
+//!   bidders                                      paid orders, strikes for unpaid wins, and bans of guests
 //!   follows, seller_status                       records that several features read
 //!   registry                                     the table of operations, jobs and record kinds
 //!   jobs                                         the `Job` trait and the runner
@@ -17,6 +21,7 @@
 pub mod accounts;
 pub mod address;
 pub mod announcements;
+pub mod bidders;
 pub mod context;
 pub mod error;
 pub mod follows;
@@ -28,6 +33,8 @@ pub mod options;
 pub mod orders;
 pub mod payout_accounts;
 pub mod ports;
+pub mod processor;
+pub mod reconcile;
 pub mod records;
 pub mod registry;
 mod seller_status;

@@ -9,6 +9,10 @@ pub struct Options {
     pub payment_period_ms: u64,
     /// The operator's share of each price, in hundredths of a percent.
     pub commission_bps: u32,
+    /// How long a payout waits after a delivery that only the seller has confirmed.
+    pub payout_delay_ms: u64,
+    /// How long a strike for an unpaid win counts.
+    pub strike_lifetime_ms: u64,
     /// How long an address is kept after checkout.
     pub address_retention_ms: u64,
     /// The delay before the first retry of a webhook. Later ones are multiples of it.
@@ -20,6 +24,8 @@ impl Default for Options {
         Options {
             payment_period_ms: 48 * HOUR_MS,
             commission_bps: 0,
+            payout_delay_ms: 7 * 24 * HOUR_MS,
+            strike_lifetime_ms: 90 * 24 * HOUR_MS,
             address_retention_ms: 180 * 24 * HOUR_MS,
             webhook_retry_ms: 5_000,
         }

@@ -1,7 +1,7 @@
 //! One node's commerce service: all features, put together.
 
 use crate::{
-    accounts, announcements,
+    accounts, announcements, bidders,
     context::{Context, ForwardedOperation, PartitionHead, unreadable, upgrade_pending},
     error::Result,
     follows,
@@ -10,6 +10,7 @@ use crate::{
     options::Options,
     orders, payout_accounts,
     ports::Ports,
+    processor, reconcile,
     records::Erasure,
     registry::Registry,
     seller_status, shows, wallet, webhooks,
@@ -23,12 +24,15 @@ fn registry() -> Registry {
     registry.kind::<PartitionHead>();
     lifecycle::register(&mut registry);
     seller_status::register(&mut registry);
+    bidders::register(&mut registry);
     wallet::register(&mut registry);
     payout_accounts::register(&mut registry);
     follows::register(&mut registry);
     announcements::register(&mut registry);
     shows::register(&mut registry);
     orders::register(&mut registry);
+    processor::register(&mut registry);
+    reconcile::register(&mut registry);
     accounts::register(&mut registry);
     webhooks::register(&mut registry);
     registry

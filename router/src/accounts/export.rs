@@ -9,8 +9,10 @@ use crate::{
     aftersale::dto::{OrderMessage, OrderRating},
     auctions::lists::AuctionLists,
     auth::TokenUser,
+    bidders_api::standing::BidderRecord,
     history::{self, HistoryState},
     http::problem::Problem,
+    options::Options,
     orders::{OrdersState, privacy::CheckoutExport, settings::SellerSettings},
     payments_api::{payout_account::PayoutAccountBody, wallet::WalletBody},
     ports::Freshness,
@@ -42,6 +44,7 @@ const EVENT_BATCH: usize = 500;
 
 /// State of the export endpoint.
 pub(crate) struct ExportState {
+    pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) orders: Arc<OrdersState>,
@@ -73,6 +76,7 @@ pub(crate) struct ExportBody {
     ratings: Vec<OrderRating>,
     wallet: WalletBody,
     payout_account: PayoutAccountBody,
+    bidding: BidderRecord,
     /// Grouped by auction, oldest first within each.
     bids: Vec<BidBody>,
     /// The user's chat messages, newest first.
@@ -328,8 +332,10 @@ impl ExportWriter {
         let cx = &self.state.orders.commerce;
         let wallet = serde_json::json!(WalletBody::from(Wallet::of(cx, who).await?));
         let account = serde_json::json!(PayoutAccountBody::from(PayoutAccount::of(cx, who).await?));
-        self.text
-            .push_str(&format!(",\"wallet\":{wallet},\"payout_account\":{account}"));
+        let bidding = serde_json::json!(BidderRecord::read(&self.state.options.bidders, cx, who).await?);
+        self.text.push_str(&format!(
+            ",\"wallet\":{wallet},\"payout_account\":{account},\"bidding\":{bidding}"
+        ));
         Ok(())
     }
 

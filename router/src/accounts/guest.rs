@@ -9,6 +9,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     util::ids::{base32, is_guest},
+    vetting::standing,
 };
 use auction::{Id, Reason, Rights};
 use axum::extract::State;
@@ -55,7 +56,8 @@ pub(crate) async fn guest(
     state.limits.check_guest(peer)?;
     // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
     if let Some(User { id, name, rights, .. }) = caller.filter(|caller| is_guest(&caller.id)) {
-        return token(&state, &id, &name, rights);
+        let standing = Box::pin(standing::for_token(&state.options, &state.commerce, &id)).await;
+        return token(&state, &id, &name, rights, standing);
     }
     let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
     let mut rights = Rights::BIDDER;
@@ -70,11 +72,19 @@ pub(crate) async fn guest(
         None => random_name(),
     };
     let id = guest_id(&name).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
-    token(&state, &id, &name, rights)
+    token(&state, &id, &name, rights, 0)
 }
 
-fn token(state: &AccountsState, id: &Id, name: &str, rights: Rights) -> Result<axum::Json<TokenBody>, Problem> {
-    let minted = state.tokens.mint(id, name, rights);
+fn token(
+    state: &AccountsState,
+    id: &Id,
+    name: &str,
+    rights: Rights,
+    standing: u16,
+) -> Result<axum::Json<TokenBody>, Problem> {
+    let minted = state
+        .tokens
+        .mint_for(id, name, rights, standing, state.options.token_ttl_ms);
     let (token, user) = minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     Ok(axum::Json(TokenBody {
         token,

@@ -22,6 +22,7 @@ use crate::{
     },
     social::user_directory,
     util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
+    vetting::standing,
 };
 use auction::Id;
 use axum::{
@@ -335,7 +336,7 @@ pub(crate) async fn refresh(
         .get(&refresh_token.session)
         .ok_or_else(ended)?
         .generation;
-    let (token, user) = token(&state, &account)?;
+    let (token, user) = token(&state, &account).await?;
     let key = RefreshToken {
         rotation,
         ..refresh_token
@@ -349,12 +350,15 @@ pub(crate) async fn refresh(
     })))
 }
 
-fn token(state: &AccountsState, account: &Account) -> Result<(String, VerifiedToken), Problem> {
+async fn token(state: &AccountsState, account: &Account) -> Result<(String, VerifiedToken), Problem> {
     let (rights, lasts_ms) = (
         granted_rights(&state.options, account),
         state.options.access_token_ttl_ms,
     );
-    let minted = state.tokens.mint_for(&account.id, &account.name, rights, lasts_ms);
+    let standing = Box::pin(standing::for_token(&state.options, &state.commerce, &account.id)).await;
+    let minted = state
+        .tokens
+        .mint_for(&account.id, &account.name, rights, standing, lasts_ms);
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
 }
 

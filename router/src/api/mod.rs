@@ -12,8 +12,10 @@ mod problem_catalog;
 use crate::{
     accounts::{export, guest, handles, identities, login, my_auctions, profile},
     admin::{self, backup, cluster},
+    aftersale,
     app_state::AppState,
     auctions::{bidders, commands, queries, standing},
+    bidders_api,
     chat::moderation,
     history,
     http::{
@@ -21,7 +23,7 @@ use crate::{
         static_files,
     },
     item_media::{self, jobs, tus},
-    link_previews, orders,
+    link_previews, orders, payments_api,
     public_pages::{home, snapshot},
     push,
     rate_limits::rate_limit_headers,
@@ -199,6 +201,9 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
         .merge(public_page_routes())
         .merge(show_routes())
         .merge(order_routes())
+        .merge(after_sale_routes())
+        .merge(payment_routes())
+        .merge(bidder_routes())
         .merge(video_routes())
         .merge(account_routes())
         .merge(social_routes())
@@ -236,6 +241,57 @@ fn order_routes() -> Router<AppState> {
         .route("/api/v1/users/{id}/shipping", get(settings::shipping_rates))
         .route("/api/v1/admin/orders", get(lists::all_orders))
         .route("/api/v1/admin/orders/{id}/mark-paid", post(actions::mark_paid))
+}
+
+/// Routes for saved cards, payout accounts and the card processor.
+fn payment_routes() -> Router<AppState> {
+    use payments_api::{payout_account, reconciliation, site, wallet, webhook};
+    Router::new()
+        .route("/api/v1/payments", get(site::get))
+        .route("/api/v1/payments/stripe/webhook", post(webhook::receive))
+        .route("/api/v1/admin/payments/reconciliation", get(reconciliation::get))
+        .route("/api/v1/me/wallet", get(wallet::get))
+        .route(
+            "/api/v1/me/wallet/address",
+            put(wallet::put_address).delete(wallet::delete_address),
+        )
+        .route("/api/v1/me/wallet/card", delete(wallet::delete_card))
+        .route("/api/v1/me/wallet/card-setup", post(wallet::start_card_setup))
+        .route("/api/v1/me/payout-account", get(payout_account::get))
+        .route(
+            "/api/v1/me/payout-account/onboarding",
+            post(payout_account::start_onboarding),
+        )
+}
+
+/// Routes for bidder levels, strikes and bans of guests.
+fn bidder_routes() -> Router<AppState> {
+    use bidders_api::{guest_bans, standing};
+    Router::new()
+        .route("/api/v1/bidding", get(standing::rules))
+        .route("/api/v1/me/bidding", get(standing::own_record))
+        .route("/api/v1/admin/bidders/{id}", get(standing::any_record))
+        .route("/api/v1/admin/bidders/{id}/strikes", delete(standing::clear_strikes))
+        .route(
+            "/api/v1/admin/guests/{id}/ban",
+            put(guest_bans::ban).delete(guest_bans::unban),
+        )
+}
+
+/// Routes for an order's messages, problems and rating.
+fn after_sale_routes() -> Router<AppState> {
+    use aftersale::{disputes, messages, ratings, summary};
+    Router::new()
+        .route("/api/v1/orders/{id}/after-sale", get(summary::get))
+        .route("/api/v1/orders/{id}/messages", get(messages::list).post(messages::send))
+        .route("/api/v1/orders/{id}/messages/read", put(messages::mark_read))
+        .route("/api/v1/orders/{id}/problems", post(messages::report_problem))
+        .route("/api/v1/orders/{id}/rating", put(ratings::rate))
+        .route("/api/v1/me/unread-orders", get(messages::list_unread))
+        .route("/api/v1/sellers/{id}/reputation", get(ratings::reputation))
+        .route("/api/v1/sellers/{id}/ratings", get(ratings::recent))
+        .route("/api/v1/admin/disputes", get(disputes::list))
+        .route("/api/v1/admin/orders/{id}/rating", delete(ratings::remove))
 }
 
 /// Routes whose responses a CDN may share.

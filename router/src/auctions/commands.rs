@@ -2,7 +2,7 @@
 
 use super::{AuctionsState, show_rules, submit::max_bid};
 use crate::{
-    auth::{AuthUser, TokenUser, User},
+    auth::{AuthUser, Bidder, User},
     dto::{Amount, AuctionBody, VerdictBody},
     http::{
         AuctionPath, IdempotencyKey, Json,
@@ -12,6 +12,7 @@ use crate::{
     },
     ports::Freshness,
     util::{currency::is_iso_4217, ids::base32},
+    vetting::levels,
 };
 use auction::{
     Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
@@ -62,6 +63,9 @@ pub(crate) struct AuctionInput {
     soft_close: Option<api::SoftClose>,
     #[serde(default)]
     guests: bool,
+    /// Who may bid: one of the site's `bidder_levels`. It takes the place of `guests`, and turns on the limit for new
+    /// bidders and suspensions. If absent, the operator's minimum applies.
+    bidder_level: Option<api::BidderLevel>,
     #[serde(default)]
     pause_without_stream: bool,
     /// A bid of at least this amount wins immediately, at this price. Must not be below the start price or the reserve.
@@ -143,6 +147,7 @@ impl AuctionInput {
                 pause_without_stream: self.pause_without_stream,
                 buy_now: self.buy_now.map(money).transpose()?,
                 approval: self.approval,
+                vetting: None,
             },
             relist_of: relisted(self.again_of)?.or(relisted(self.relist_of)?),
         })
@@ -182,8 +187,14 @@ async fn to_definition(
     user: &User,
     edited: Option<&AuctionId>,
 ) -> Result<Box<Definition>, Problem> {
-    let definition = input.definition(user)?;
+    let level = input.bidder_level;
+    if input.guests && level > Some(api::BidderLevel::Anyone) {
+        return Err(Problem::reason(Reason::Invalid).with_detail("guests: must be false unless bidder_level is anyone"));
+    }
+    let mut definition = input.definition(user)?;
+    levels::apply(&state.options, &state.commerce, level, &mut definition.terms)?;
     check_currency(state, definition.terms.currency, edited).await?;
+    commerce::processor::listing::check_terms(&state.commerce, &definition.terms)?;
     if let Some(earlier) = &definition.relist_of
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
         && view.definition.seller != user.id
@@ -561,7 +572,7 @@ pub(crate) struct BidInput {
 pub(crate) async fn bid(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
-    TokenUser(user): TokenUser,
+    Bidder(actor): Bidder,
     IdempotencyKey(key): IdempotencyKey,
     headers: HeaderMap,
     Json(input): Json<BidInput>,
@@ -570,10 +581,10 @@ pub(crate) async fn bid(
     let id = Some(key.ok_or_else(missing)?);
     let amount = money(input.amount)?;
     debug_assert!(amount <= MONEY_MAX);
-    state.limits.check_bid(&user.id)?;
+    state.limits.check_bid(&actor.id)?;
     let command = Command {
         auction,
-        actor: user.actor(),
+        actor,
         id,
         first_sent: input.sent.map(ShardTime),
         action: if input.max {

@@ -338,7 +338,16 @@ fn head(state: &AuctionsState, view: &AuctionView) -> serde_json::Value {
     // Verifiers reject unknown fields, so the export has only the names of release 0.1.0.
     let mut auction = serde_json::json!(auction_body(&state.routes, view).0);
     if let Some(fields) = auction.as_object_mut() {
-        for field in ["shard", "now", "stream", "frozen", "cancel_reason", "again_of"] {
+        for field in [
+            "shard",
+            "now",
+            "stream",
+            "frozen",
+            "cancel_reason",
+            "again_of",
+            "bidder_level",
+            "new_bidder_limit",
+        ] {
             fields.remove(field);
         }
     }

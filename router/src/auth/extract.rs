@@ -4,6 +4,7 @@
 //! |---|---|---|---|
 //! | [`AuthUser`] | required | always | refused |
 //! | [`TokenUser`] | required | never, and grants bidding at most | accepted |
+//! | [`Bidder`] | required | never, and adds the token's standing | accepted |
 //! | [`Caller`] | optional | for staff, and grants others bidding at most | unprivileged |
 //! | [`ConfirmedCaller`] | optional | always | unprivileged |
 //!
@@ -12,6 +13,7 @@
 
 use super::{Authorizer, User, VerifiedToken, api_token, invalid_token};
 use crate::http::{Peer, extract::ExtractorConfig, problem::Problem};
+use auction::Actor;
 use axum::{
     extract::{FromRequestParts, MatchedPath},
     http::{HeaderMap, header, request::Parts},
@@ -72,20 +74,34 @@ impl<S: AsRef<Authorizer> + AsRef<ExtractorConfig> + Send + Sync> FromRequestPar
     }
 }
 
-/// The holder of an access token. For bids, which must not cost a read, and for what a banned user may still do.
+/// The holder of an access token. For what a banned user may still do.
 pub(crate) struct TokenUser(pub(crate) User);
 
 impl<S: AsRef<Authorizer> + Send + Sync> FromRequestParts<S> for TokenUser {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<TokenUser, Problem> {
-        let token = bearer(&parts.headers)?.ok_or_else(missing_token)?;
-        if api_token::is_api_token(token) {
-            return Err(api_token::wrong_route());
-        }
-        let token = state.as_ref().tokens.verify(token).map_err(invalid_token)?;
-        Ok(TokenUser(User::unprivileged(token)))
+        Ok(TokenUser(User::unprivileged(access_token(parts, state.as_ref())?)))
     }
+}
+
+/// The author of a bid, which must not cost a read.
+pub(crate) struct Bidder(pub(crate) Actor);
+
+impl<S: AsRef<Authorizer> + Send + Sync> FromRequestParts<S> for Bidder {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Bidder, Problem> {
+        Ok(Bidder(access_token(parts, state.as_ref())?.bidder()))
+    }
+}
+
+fn access_token(parts: &Parts, authorizer: &Authorizer) -> Result<VerifiedToken, Problem> {
+    let token = bearer(&parts.headers)?.ok_or_else(missing_token)?;
+    if api_token::is_api_token(token) {
+        return Err(api_token::wrong_route());
+    }
+    authorizer.tokens.verify(token).map_err(invalid_token)
 }
 
 /// The caller, if authenticated. An account has the seller role here only if it is staff too.

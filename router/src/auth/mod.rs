@@ -10,6 +10,7 @@
 //!   authenticate until they expire.
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - An `api_token` is not a JWT. It is looked up on each use, and is valid only in the admin API.
+//! - The `bidding` claim carries the holder's standing as a bidder. Releases without it ignore it.
 //! - No token can carry the `SYSTEM` right.
 
 pub(crate) mod api_token;
@@ -31,9 +32,9 @@ use crate::{
     util::{cache_capacity::CacheCapacity, time::wall_ms},
 };
 use arc_swap::ArcSwap;
-use auction::{Actor, AuctionId, Id, Rights};
+use auction::{Actor, AuctionId, Id, Rights, standing};
 pub(crate) use authorizer::{Authorizer, User, granted_rights};
-pub(crate) use extract::{AuthUser, Caller, ConfirmedCaller, TokenUser};
+pub(crate) use extract::{AuthUser, Bidder, Caller, ConfirmedCaller, TokenUser};
 use jsonwebtoken::Algorithm;
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,8 @@ pub struct VerifiedToken {
     pub name: String,
     /// The holder's rights when the token was issued.
     claimed: Rights,
+    /// The holder's `auction::standing` bits when the token was issued.
+    standing: u16,
     /// The token's expiry in Unix time.
     pub expires_at_ms: u64,
 }
@@ -68,7 +71,7 @@ impl VerifiedToken {
     pub(crate) fn bidder(&self) -> Actor {
         Actor {
             id: self.id.clone(),
-            rights: self.bidding_rights(),
+            rights: self.bidding_rights().and(Rights(self.standing)),
         }
     }
 
@@ -100,6 +103,14 @@ pub(crate) const ROLES: [(&str, Rights); 6] = [
     ("moderator", Rights::MODERATOR),
     ("operator", Rights::OPERATOR),
     ("auditor", Rights::AUDITOR),
+];
+
+/// The values of the `bidding` claim.
+const STANDINGS: [(&str, u16); 4] = [
+    ("address", standing::HAS_ADDRESS),
+    ("card", standing::HAS_CARD),
+    ("established", standing::ESTABLISHED),
+    ("suspended", standing::SUSPENDED),
 ];
 
 /// Why a token was rejected. The error code is `auth` in every case.
@@ -143,6 +154,8 @@ struct Claims {
     sub: String,
     name: String,
     roles: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    bidding: Vec<String>,
     iat: u64,
     exp: u64,
     /// The milliseconds of `exp`. Revocation needs them to tell whether a token was issued before or after a logout.
@@ -164,7 +177,11 @@ impl Claims {
             .iter()
             .filter(|(name, _)| self.roles.iter().any(|r| r == name))
             .fold(Rights::default(), |all, (_, right)| all.and(*right));
+        let held = STANDINGS
+            .iter()
+            .filter(|(name, _)| self.bidding.iter().any(|claim| claim == name));
         Ok(VerifiedToken {
+            standing: held.fold(0, |all, (_, bit)| all | bit),
             expires_at_ms: self.end_ms(),
             id,
             name: self.name,
@@ -211,15 +228,23 @@ impl Tokens {
     /// Issues an access token with the default lifetime. `None` only if signing fails.
     #[must_use]
     pub fn mint(&self, id: &Id, name: &str, rights: Rights) -> Option<(String, VerifiedToken)> {
-        self.mint_for(id, name, rights, self.ttl_ms)
+        self.mint_for(id, name, rights, 0, self.ttl_ms)
     }
 
-    /// Issues an access token with a given lifetime.
-    pub(crate) fn mint_for(&self, id: &Id, name: &str, rights: Rights, ttl_ms: u64) -> Option<(String, VerifiedToken)> {
+    /// Issues an access token with `auction::standing` bits and a given lifetime.
+    pub(crate) fn mint_for(
+        &self,
+        id: &Id,
+        name: &str,
+        rights: Rights,
+        standing: u16,
+        ttl_ms: u64,
+    ) -> Option<(String, VerifiedToken)> {
         let user = VerifiedToken {
             id: id.clone(),
             name: name.to_owned(),
             claimed: rights,
+            standing,
             expires_at_ms: wall_ms() + ttl_ms,
         };
         let token = self.sign(&user, AUDIENCE, None)?;
@@ -227,12 +252,14 @@ impl Tokens {
     }
 
     fn sign(&self, user: &VerifiedToken, audience: &str, auction: Option<&AuctionId>) -> Option<String> {
+        let held = STANDINGS.iter().filter(|(_, bit)| user.standing & bit != 0);
         let claims = Claims {
             iss: AUDIENCE.into(),
             aud: audience.into(),
             sub: user.id.as_str().into(),
             name: user.name.clone(),
             roles: user.roles().into_iter().map(Into::into).collect(),
+            bidding: held.map(|(name, _)| (*name).into()).collect(),
             iat: wall_ms() / 1000,
             exp: user.expires_at_ms / 1000,
             ms: user.expires_at_ms % 1000,
@@ -252,6 +279,11 @@ impl Tokens {
     /// Revokes a user's tokens that expire at or before `until_ms`.
     pub(crate) fn revoke(&self, person: &Id, until_ms: u64) {
         self.revocations.add(person, until_ms);
+    }
+
+    /// Replaces the guests whose tokens are all rejected.
+    pub(crate) fn set_banned_guests(&self, guests: Vec<Id>) {
+        self.revocations.set_banned(guests);
     }
 
     /// The active revocations.
@@ -477,6 +509,20 @@ mod tests {
             ours.verify(&forged(b"ours", head, claims())).is_ok(),
             "the valid control token is accepted"
         );
+    }
+
+    #[test]
+    fn the_standing_is_an_optional_claim_that_grants_no_role() {
+        let ours = tokens(b"ours");
+        let head = serde_json::json!({"alg": "EdDSA", "kid": ours.ring.load().keys[0].kid});
+        let verify = |claims| ours.verify(&forged(b"ours", head.clone(), claims)).unwrap();
+        assert_eq!(verify(claims()).bidder().rights, Rights::BIDDER);
+        let user = verify(with(
+            "bidding",
+            serde_json::json!(["card", "operator", "of a later release"]),
+        ));
+        assert_eq!(user.bidder().rights, Rights::BIDDER.and(Rights(standing::HAS_CARD)));
+        assert_eq!(User::unprivileged(user).rights, Rights::BIDDER);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::util::time::wall_ms;
 use auction::Id;
 use parking_lot::RwLock;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::atomic::{AtomicBool, Ordering},
 };
 
@@ -19,6 +19,8 @@ pub(super) struct RevocationList {
     /// Lets every request skip the lock in the common case that nothing was ever revoked.
     any: AtomicBool,
     until_ms: RwLock<HashMap<Id, u64>>,
+    /// Banned guests. Unlike a revocation, a ban can be lifted.
+    banned: RwLock<HashSet<Id>>,
 }
 
 impl RevocationList {
@@ -39,6 +41,11 @@ impl RevocationList {
         self.any.store(true, Ordering::Relaxed);
     }
 
+    pub(super) fn set_banned(&self, guests: Vec<Id>) {
+        self.any.fetch_or(!guests.is_empty(), Ordering::Relaxed);
+        *self.banned.write() = guests.into_iter().collect();
+    }
+
     /// The entries that have not expired.
     pub(super) fn all(&self) -> Vec<(Id, u64)> {
         let (list, now_ms) = (self.until_ms.read(), wall_ms());
@@ -48,7 +55,8 @@ impl RevocationList {
 
     pub(super) fn contains(&self, user_id: &Id, expires_at_ms: u64) -> bool {
         let until = || self.until_ms.read().get(user_id).copied();
-        self.any.load(Ordering::Relaxed) && until().is_some_and(|until| expires_at_ms <= until)
+        let is_revoked = || until().is_some_and(|until| expires_at_ms <= until);
+        self.any.load(Ordering::Relaxed) && (is_revoked() || self.banned.read().contains(user_id))
     }
 }
 

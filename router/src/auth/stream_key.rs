@@ -18,6 +18,7 @@ impl Tokens {
             id: seller.id.clone(),
             name: seller.name.clone(),
             claimed: Rights::SELLER,
+            standing: 0,
             expires_at_ms: wall_ms() + self.ttl_ms.min(MAX_LIFETIME_MS),
         };
         let token = self.sign(&publisher, AUDIENCE, Some(auction))?;

@@ -214,7 +214,7 @@ impl Room {
     }
 
     /// The seller, once the room is open.
-    fn seller(&self) -> Option<Id> {
+    pub(crate) fn seller(&self) -> Option<Id> {
         let cached = self.cached_view.lock();
         cached.as_ref().map(|cached| cached.view.definition.seller.clone())
     }

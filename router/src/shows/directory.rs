@@ -87,6 +87,7 @@ impl Lookups {
             seller_name: self.names.get(show.seller.as_str()).cloned(),
             title: show.details.title.clone(),
             description: show.details.description.clone(),
+            bidder_level: show.details.bidder_level,
             phase: show.phase(),
             start_at_ms: show.details.start_at_ms,
             created_at_ms: show.created_at_ms,

@@ -10,6 +10,7 @@ use crate::{
         query,
     },
     util::time::wall_ms,
+    vetting::levels,
 };
 use auction::{Id, Reason, Rights, rules::terms::TITLE_MAX};
 use axum::{
@@ -45,10 +46,12 @@ pub(crate) struct ShowInput {
     /// The announced start in Unix milliseconds, which lists the show as upcoming. Nothing starts automatically.
     #[schema(maximum = 253402300799999_u64)]
     start_at_ms: Option<u64>,
+    /// The weakest bidder level of the lots that are added from now on. Not stored below cluster version 6.
+    bidder_level: Option<api::BidderLevel>,
 }
 
 impl ShowInput {
-    fn details(self) -> Result<ShowDetails, Problem> {
+    fn details(self, state: &ShowsState) -> Result<ShowDetails, Problem> {
         let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
         let (title, description) = (self.title, self.description);
         if title.trim().is_empty() || title.chars().count() > TITLE_MAX || title.contains(char::is_control) {
@@ -59,7 +62,11 @@ impl ShowInput {
             return invalid("description: at most 1,000 characters, without control characters");
         }
         self.start_at_ms.map(check_start_time).transpose()?;
+        if let Some(level) = self.bidder_level {
+            levels::check(&state.auctions.options, &state.commerce, level)?;
+        }
         Ok(ShowDetails {
+            bidder_level: self.bidder_level.filter(|_| state.commerce.has_outbox()),
             title,
             description,
             start_at_ms: self.start_at_ms,
@@ -82,7 +89,7 @@ pub(crate) async fn create(
         return Err(Problem::reason(Reason::Auth).with_detail("only sellers create shows"));
     }
     state.auctions.limits.check_command(&user)?;
-    let details = input.details()?;
+    let details = input.details(&state)?;
     let id = ShowId::from_name(&new_id("show", &user.id, &key)).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     let new = Show::new(id, user.id.clone(), details, wall_ms());
     let show = Box::pin(shows::create(&state.commerce, new)).await?;
@@ -148,7 +155,7 @@ pub(crate) async fn list(
     Ok(axum::Json(ShowList { items }))
 }
 
-/// Replace a show's title, description and announced start.
+/// Replace a show's title, description, announced start and bidder level.
 #[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
     responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -158,7 +165,7 @@ pub(crate) async fn edit(
     AuthUser(user): AuthUser,
     Json(input): Json<ShowInput>,
 ) -> Result<axum::Json<api::Show>, Problem> {
-    let details = input.details()?;
+    let details = input.details(&state)?;
     let edit = |show: &mut Show| show.edit(details.clone(), shows::limits(&state.commerce));
     state.change(&id, &user, "edit", edit).await
 }

@@ -11,6 +11,7 @@ use crate::{
     ports::Freshness,
     routing::RouteError,
     util::time::wall_ms,
+    vetting::levels,
 };
 use api::LotStatus;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Phase, Reason, Rights};
@@ -84,6 +85,11 @@ pub(crate) async fn add(
     let draft = draft?;
     if draft.view.definition.seller != stored.value.seller {
         return Err(Problem::reason(Reason::Auth).with_detail("auction: must belong to the show's seller"));
+    }
+    let is_new = stored.value.lot(&auction).is_none();
+    if is_new && Some(levels::effective(&draft.view.definition.terms)) < stored.value.details.bidder_level {
+        let detail = "auction: its bidder_level is below the show's; edit the draft first";
+        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
     }
     let (lot, before) = (Lot::queued(auction, &draft.view.definition), stored.value.clone());
     let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from), shows::limits(cx));
@@ -192,7 +198,14 @@ pub(crate) async fn relist(
     require_seller(&user)?;
     let mut show = state.authorize(&id, &user, "relist a lot of").await?.value;
     let media_of = show.lot_mut(&lot)?.media_of.clone();
-    let definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
+    let mut definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
+    // The show's level and the operator's policy may have changed since the lot was listed.
+    levels::raise(
+        &state.auctions.options,
+        &state.commerce,
+        show.details.bidder_level,
+        &mut definition.terms,
+    )?;
     let copy = new_id("relisting", &show.seller, &IdempotencyKey(Some(lot.clone())));
     let copy = Id::parse(&copy).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     let add = |show: &mut Show| {
@@ -204,6 +217,7 @@ pub(crate) async fn relist(
         show.add(queued, input.position.map(usize::from), shows::limits(&state.commerce))
     };
     if show.lot(&copy).is_none() {
+        commerce::processor::listing::check_terms(&state.commerce, &definition.terms)?;
         // A dry run, so that a full or ended show leaves no draft behind.
         add(&mut show)?;
         Box::pin(create_draft(&state, &copy, definition.clone())).await?;

@@ -18,6 +18,8 @@ use crate::{
     ports::{ChatMessage, Freshness},
     presence,
     room::{Mode, RoomGuard, StartPoint, audience::Viewer},
+    util::ids::is_guest,
+    vetting::names,
 };
 use auction::{Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Reason, Verdict};
 use axum::extract::ws::Utf8Bytes;
@@ -329,10 +331,25 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
 /// Only a user who may join a room may post in it. A show and an open public room need no request to the shard.
 async fn authorize_chat(state: &SocketState, a: &AuctionId, sender: VerifiedToken) -> Result<(), Problem> {
     let is_public = state.rooms.get(a).is_some_and(|room| room.is_public());
-    if is_public || matches!(RoomId::of(a), RoomId::Show(_)) {
-        return Ok(());
+    if !is_public && !matches!(RoomId::of(a), RoomId::Show(_)) {
+        Box::pin(visible_room(state, a, Some(sender.clone()))).await?;
     }
-    Box::pin(visible_room(state, a, Some(sender))).await.map(drop)
+    if is_guest(&sender.id) {
+        Box::pin(check_guest_name(state, a, &sender)).await?;
+    }
+    Ok(())
+}
+
+/// Refuses a guest who has the seller's name.
+async fn check_guest_name(state: &SocketState, a: &AuctionId, guest: &VerifiedToken) -> Result<(), Problem> {
+    let seller = match state.rooms.get(a).and_then(|room| room.seller()) {
+        Some(seller) => Some(seller),
+        None => state.rooms.enter(a).await?.room().seller(),
+    };
+    match seller {
+        Some(seller) => names::check(&state.options, &state.submitter.accounts, guest, &seller).await,
+        None => Ok(()),
+    }
 }
 
 /// Authorizes the viewer and returns the room and the starting point.

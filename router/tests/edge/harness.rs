@@ -32,6 +32,11 @@ pub(crate) fn options() -> Options {
         bids_per_s: 1_000_000,
         commands_per_s: 1_000_000,
         chats_per_10s: 1_000_000,
+        // Tests count the edge's requests.
+        intervals: router::TaskIntervals {
+            guest_bans_poll_ms: 3_600_000,
+            ..router::TaskIntervals::default()
+        },
         ..Options::default()
     }
 }

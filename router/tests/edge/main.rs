@@ -4,9 +4,11 @@
 
 mod access;
 mod admin;
+mod aftersale;
 mod anonymous;
 mod auctions;
 mod bad_input;
+mod bidders;
 mod capacity;
 mod deprecated_names;
 mod fake;
@@ -17,6 +19,7 @@ mod http_semantics;
 mod media;
 mod moderation;
 mod overload;
+mod payments;
 mod proxies;
 mod rooms;
 mod users;

@@ -276,6 +276,7 @@ fn head(auction: Auction, maxima: Vec<MaximumJson>) -> Result<ExportHeader, Veri
         pause_without_stream: auction.pause_without_stream,
         buy_now: auction.buy_now,
         approval: auction.approval.unwrap_or_default(),
+        vetting: None,
     };
     let opened = |text: MaximumJson| ProxyBid {
         seq: text.seq,

@@ -81,6 +81,12 @@ pub(crate) fn definition_hash(definition: &Definition) -> u64 {
     if terms.min_rules_version() >= RULES_V3 {
         hasher = hasher.optional(terms.buy_now).number(u64::from(terms.approval));
     }
+    if let Some(vetting) = terms.vetting {
+        hasher = hasher
+            .number(u64::from(vetting.needs_address))
+            .number(u64::from(vetting.needs_card))
+            .optional(vetting.new_bidder_limit);
+    }
     if let Some(original) = &definition.relist_of {
         hasher = hasher.bytes(original.as_str().as_bytes());
     }

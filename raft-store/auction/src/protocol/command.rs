@@ -43,7 +43,7 @@ pub struct Actor {
     pub rights: Rights,
 }
 
-/// A set of rights, as bits.
+/// A set of rights, as bits. The author of a bid also has the bits of `rules::vetting::standing`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Rights(pub u16);
 

@@ -93,11 +93,11 @@ impl BidderApprovals {
         }
     }
 
-    /// The highest amount that `bidder` may bid.
-    pub(crate) fn limit(&self, bidder: &Id) -> Money {
+    /// The highest amount that `bidder` may bid, if they are approved.
+    pub(crate) fn approved_limit(&self, bidder: &Id) -> Option<Money> {
         match self.get(bidder) {
-            Some(ApprovalStatus::Approved { up_to }) => up_to,
-            _ => MONEY_MAX,
+            Some(ApprovalStatus::Approved { up_to }) => Some(up_to),
+            _ => None,
         }
     }
 
@@ -195,6 +195,10 @@ mod tests {
                 (bidders.effective_statuses(), bidders.staff_bans.clone())
             );
         }
-        assert_eq!(bidders.limit(&id("bob")), 5, "the seller's approval applies again");
+        assert_eq!(
+            bidders.approved_limit(&id("bob")),
+            Some(5),
+            "the seller's approval applies again"
+        );
     }
 }

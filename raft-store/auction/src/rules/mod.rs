@@ -5,6 +5,7 @@ pub mod deadline;
 pub mod phase;
 pub(crate) mod reserve;
 pub mod terms;
+pub mod vetting;
 
 /// The rules version that introduced finalization.
 pub(crate) const RULES_V2: u32 = 2;

@@ -3,7 +3,7 @@
 //! `validate` holds the bounds of every field and reports the first invalid one. The edge calls it before sending a
 //! command, and `apply` calls it again because it cannot assume that log entries are valid.
 
-use super::{RULES_V3, reserve::Reserve};
+use super::{RULES_V3, reserve::Reserve, vetting::Vetting};
 use crate::money::{Currency, MONEY_MAX, Money};
 use alloc::{string::String, vec, vec::Vec};
 
@@ -45,6 +45,8 @@ pub struct Terms {
     pub buy_now: Option<Money>,
     /// Only bidders approved by the seller may bid.
     pub approval: bool,
+    /// What bidders need besides the right to bid. `None`: nothing, and neither limits nor strikes apply.
+    pub vetting: Option<Vetting>,
 }
 
 /// How a bid moves the deadline. The rush applies first, then the soft close applies to its result.
@@ -161,6 +163,7 @@ impl Terms {
             pause_without_stream: false,
             buy_now: None,
             approval: false,
+            vetting: None,
         }
     }
 
@@ -298,7 +301,7 @@ impl Terms {
     /// The lowest rules version that supports these terms.
     #[must_use]
     pub fn min_rules_version(&self) -> u32 {
-        if self.buy_now.is_some() || self.approval {
+        if self.buy_now.is_some() || self.approval || self.vetting.is_some() {
             RULES_V3
         } else {
             1

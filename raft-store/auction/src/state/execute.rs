@@ -183,7 +183,8 @@ impl Auction {
             CommandKind::Create => true,
             CommandKind::Bid | CommandKind::MaxBid | CommandKind::RequestApproval if seller => return Err(Reason::Own),
             CommandKind::Bid | CommandKind::MaxBid if bidder => {
-                return self.bidders.check_may_bid(&actor.id, terms.approval);
+                self.bidders.check_may_bid(&actor.id, terms.approval)?;
+                return terms.vetting.map_or(Ok(()), |vetting| vetting.check_bidder(rights.0));
             }
             CommandKind::Bid | CommandKind::MaxBid | CommandKind::RequestApproval => bidder,
             CommandKind::SetApproval => seller || privileged || rights.has(Rights::MODERATOR),
@@ -199,6 +200,15 @@ impl Auction {
             | CommandKind::Delete => seller || privileged,
         };
         if allowed { Ok(()) } else { Err(Reason::Auth) }
+    }
+
+    /// Checks the most that a bid can cost its bidder. The seller's approval replaces the limit for new bidders.
+    fn check_limits(&self, actor: &Actor, amount: Money) -> Result<(), Reason> {
+        match (self.bidders.approved_limit(&actor.id), self.definition.terms.vetting) {
+            (Some(up_to), _) if amount > up_to => Err(Reason::Limit),
+            (None, Some(vetting)) if !vetting.allows_amount(actor.rights.0, amount) => Err(Reason::NewBidderLimit),
+            _ => Ok(()),
+        }
     }
 
     fn edit(&mut self, version: u32, definition: &Definition, out: &mut Effects) -> Result<(), Reason> {
@@ -274,9 +284,7 @@ impl Auction {
             return Err(Reason::TooBig);
         }
         let buy_now_price = self.definition.terms.buy_now.filter(|now| requested >= *now);
-        if buy_now_price.unwrap_or(requested) > self.bidders.limit(&actor.id) {
-            return Err(Reason::Limit);
-        }
+        self.check_limits(actor, buy_now_price.unwrap_or(requested))?;
         if let Some(price) = buy_now_price {
             self.buy_now(cause, actor, price, out);
             return Ok(());

@@ -61,12 +61,16 @@ prop_compose! {
         time in time_rules(),
         guests in any::<bool>(),
         pause_without_stream in any::<bool>(),
-        (buy_now, approval) in any::<(Option<u64>, bool)>(),
+        (buy_now, approval, vetting) in any::<(Option<u64>, bool, Option<(bool, bool, Option<u64>)>)>(),
     ) -> Definition {
         let currency = Currency::parse(&currency).unwrap();
         let reserve = reserve.map(|(amount, salt)| Reserve { amount, salt });
+        let vetting = vetting.map(|(needs_address, needs_card, new_bidder_limit)| {
+            auction::Vetting { needs_address, needs_card, new_bidder_limit }
+        });
         let terms = Terms {
             currency, start_price, increments, reserve, duration_ms, time, guests, pause_without_stream, buy_now, approval,
+            vetting,
         };
         Definition { seller, title, description, terms, relist_of: again_of }
     }

@@ -1,14 +1,22 @@
 //! The only code that writes an order. The new state, its history, its ledger entry and its effects share one commit.
 
 use super::{
-    effects::{CallProvider, ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
-    model::{self, Action, Actor, Effect, EventKind, Order, PaymentMode, Request, Transition, ledger::Balances},
+    aftersale,
+    effects::{ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
+    model::{
+        self, Action, Actor, CancelReason, Effect, EventKind, Order, PaymentMode, Request, Role, Transition,
+        ledger::Balances,
+    },
+    provider::{CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts},
     records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
     webhook_events::order_webhooks,
 };
 use crate::{
+    bidders::history::{OrderKey, RecordOutcome},
     context::{Context, Transaction},
     error::{Error, Result},
+    jobs::Job,
+    payout_accounts::PayoutAccount,
     ports::Notification,
     records::Page,
     webhooks,
@@ -30,20 +38,50 @@ pub(super) async fn load(tx: &mut Transaction<'_>, id: u64) -> Result<Order> {
 
 /// Applies an action of a job, and saves the result.
 pub(super) async fn apply_as_system(tx: &mut Transaction<'_>, at: LineRef, action: Action) -> Result<Order> {
-    let request = Request {
+    let order = load(tx, at.order).await?;
+    let transition = model::apply(&order, &system_request(tx, at.line, action))?;
+    save(tx, transition).await
+}
+
+fn system_request(tx: &Transaction<'_>, line: usize, action: Action) -> Request {
+    Request {
         actor: Actor::system(),
-        line: at.line,
+        line,
         action,
         id: None,
         mode: payment_mode(tx.context()),
         now_ms: tx.now_ms(),
-    };
-    let transition = model::apply(&load(tx, at.order).await?, &request)?;
-    save(tx, transition).await
+    }
+}
+
+/// Where the seller's payouts go. `None` while they have no account at the card processor.
+async fn payout_destination(tx: &mut Transaction<'_>) -> Result<Option<String>> {
+    let provider = &tx.context().ports.payments;
+    if provider.cards().is_some() {
+        return PayoutAccount::ready_id(tx).await;
+    }
+    // Without a provider, a payout that is left over from one waits until that is back.
+    Ok((!provider.is_direct()).then(String::new))
+}
+
+/// Requests an order's due payouts if the seller can receive them.
+pub(super) async fn release_due_payouts(tx: &mut Transaction<'_>, order: Order) -> Result<Order> {
+    if order.next_payout_ms().is_some_and(|due_ms| due_ms <= tx.now_ms())
+        && let Some(destination) = payout_destination(tx).await?
+    {
+        let request = system_request(tx, 0, Action::ReleasePayouts { destination });
+        return write(tx, model::apply(&order, &request)?).await;
+    }
+    Ok(order)
 }
 
 /// Buffers all of a transition, and returns the new order.
 pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
+    let order = write(tx, transition).await?;
+    release_due_payouts(tx, order).await
+}
+
+async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
     let Transition {
         order,
         events,
@@ -51,6 +89,7 @@ pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Re
         effects,
     } = transition;
     let name = sortable(order.id);
+    aftersale::before_save(tx, &order, &events).await?;
     tx.put(&name, &order).await?;
     if order.is_open() {
         tx.put(&name, &OpenOrder { order: order.id }).await?;
@@ -70,14 +109,31 @@ pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Re
             Effect::IndexLine(line) => index_line(tx, &order, line, &events).await?,
             Effect::SetDeadline(Some(due_ms)) => tx.schedule_at(&ExpireOrder { order: order.id }, due_ms)?,
             Effect::SetDeadline(None) => tx.unschedule(&ExpireOrder { order: order.id }),
-            Effect::CallProvider => {
-                let due_ms = tx.now_ms() + CallProvider::REQUEST_HEAD_START_MS;
-                tx.schedule_at(&CallProvider { order: order.id }, due_ms)?;
+            Effect::SetPayoutTime(due_ms) => {
+                let (seller, order) = (order.seller.clone(), order.id);
+                match due_ms {
+                    Some(due_ms) => tx.schedule_at(&ReleasePayouts { seller, order }, due_ms)?,
+                    None => tx.unschedule(&ReleasePayouts { seller, order }),
+                }
+            }
+            Effect::Collect => {
+                let is_by_request = events.iter().any(|event| event.actor.role != Role::System);
+                schedule_call(tx, &CollectPayments { order: order.id }, is_by_request)?;
+            }
+            Effect::Transfer => {
+                let is_by_request = tx.context().ports.payments.cards().is_none();
+                schedule_call(tx, &MakeTransfers { order: order.id }, is_by_request)?;
             }
             Effect::MoveRetention { from_ms, to_ms } => move_retention(tx, order.id, from_ms, to_ms).await?,
         }
     }
     Ok(order)
+}
+
+/// A call that a request makes itself gets a head start over its job.
+fn schedule_call(tx: &mut Transaction<'_>, job: &impl Job, is_by_request: bool) -> Result<()> {
+    let delay_ms = if is_by_request { REQUEST_HEAD_START_MS } else { 0 };
+    tx.schedule_at(job, tx.now_ms() + delay_ms)
 }
 
 async fn post(tx: &mut Transaction<'_>, order: &Order, cause: Option<&model::Event>, postings: Balances) -> Result<()> {
@@ -101,6 +157,21 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
     for webhook in order_webhooks(order, event, sequence) {
         webhooks::publish(tx, &webhook)?;
     }
+    record_outcome(tx, order, event)?;
+    let is_card_declined = event.kind == EventKind::PaymentDeclined && tx.context().ports.payments.cards().is_some();
+    if let Some(line) = event
+        .lines
+        .last()
+        .filter(|_| is_card_declined)
+        .map(|at| &order.lines[*at])
+    {
+        let (auction, amount) = (line.auction.clone(), event.amount);
+        tx.schedule(&NotifyBuyer {
+            line: line.key(),
+            buyer: line.buyer.clone(),
+            notification: Notification::PaymentDeclined { auction, amount },
+        })?;
+    }
     let created = event.lines.iter().filter(|_| event.kind == EventKind::Created);
     for line in created.map(|at| &order.lines[*at]).filter(|line| line.offer > 1) {
         tx.schedule(&NotifyBuyer {
@@ -116,11 +187,39 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
     Ok(())
 }
 
+/// Counts a paid order in its buyer's favour, and an abandoned win against them. A declined offer is no strike.
+fn record_outcome(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> Result<()> {
+    for line in event.lines.iter().map(|at| &order.lines[*at]) {
+        let is_buyers_fault = matches!(line.cancel_reason, Some(CancelReason::Buyer | CancelReason::Expired));
+        let unpaid = match event.kind {
+            EventKind::Paid => None,
+            EventKind::Canceled if is_buyers_fault && line.offer == 1 => Some(line.auction.clone()),
+            _ => continue,
+        };
+        tx.schedule(&RecordOutcome {
+            bidder: line.buyer.clone(),
+            order: OrderKey {
+                seller: order.seller.clone(),
+                order: order.id,
+            },
+            unpaid,
+            at_ms: event.at_ms,
+        })?;
+    }
+    Ok(())
+}
+
 async fn index_line(tx: &mut Transaction<'_>, order: &Order, line: usize, events: &[model::Event]) -> Result<()> {
     let is_migrated = events.iter().any(|event| event.kind == EventKind::Migrated);
     let added_ms = if is_migrated { 0 } else { tx.now_ms() };
     let (at, own) = (LineRef { order: order.id, line }, &order.lines[line]);
     tx.put(&list_name(own), &at).await?;
+    index_purchase(tx, order, line, added_ms)
+}
+
+/// Lists a line among its buyer's purchases. An erasure of the account after `added_ms` covers the order.
+pub(super) fn index_purchase(tx: &mut Transaction<'_>, order: &Order, line: usize, added_ms: u64) -> Result<()> {
+    let (at, own) = (LineRef { order: order.id, line }, &order.lines[line]);
     tx.schedule(&IndexPurchase {
         buyer: own.buyer.clone(),
         name: list_name(own),

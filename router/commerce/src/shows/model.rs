@@ -13,7 +13,7 @@ use crate::{
     ids::ShowId,
     records::MAX_LARGE_VALUE_BYTES,
 };
-use api::{LotStatus, ShowPhase, StreamLocation};
+use api::{BidderLevel, LotStatus, ShowPhase, StreamLocation};
 use auction::{AuctionId, AuctionView, Definition, Id, Outcome, Phase};
 use marketplace::{outbox::OUTBOX_VERSION, record::MAX_VALUE_BYTES};
 use serde::{Deserialize, Serialize};
@@ -59,6 +59,9 @@ pub struct ShowDetails {
     pub description: String,
     /// The announced start. Nothing starts automatically.
     pub start_at_ms: Option<u64>,
+    /// The weakest bidder level of a lot that can be added. Only set from cluster version 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bidder_level: Option<BidderLevel>,
 }
 
 /// A seller's queue of lots, with their results.

@@ -47,6 +47,7 @@ codes! {
     MessageNotFound = NOT_FOUND, "no_line", "That message no longer exists.", "이미 사라진 메시지입니다.", "The message was deleted, or is older than the leader's chat history.", Stop;
     Declined = PAYMENT_REQUIRED, "declined", "The payment was declined. Please try another way to pay.", "결제가 거절되었습니다. 다른 결제 수단을 이용해 주세요.", "The payment provider declined the payment. The order stays open.", FixRequest;
     BannedWord = FORBIDDEN, "word", "This message contains a banned word.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
+    SellerName = FORBIDDEN, "seller_name", "Guests can't use the seller's name. Sign in, or choose another name.", "게스트는 판매자와 같은 이름을 쓸 수 없습니다. 로그인하거나 다른 이름을 사용해 주세요.", "A guest whose name matches the seller's cannot post in that seller's chat.", FixRequest;
     IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
     HandleTaken = CONFLICT, "handle_taken", "That handle is already taken.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
     InShow = CONFLICT, "in_show", "This item is part of a show.", "방송에 등록된 상품입니다.", "The auction is a lot of a show, which alone can start it. Remove it from the show first.", CheckState;
@@ -120,9 +121,13 @@ impl RetryAdvice {
 const fn retry_advice(reason: Reason) -> RetryAdvice {
     match reason {
         Reason::Rate => RetryAdvice::Retry,
-        Reason::DupBody | Reason::NotFound | Reason::Taken | Reason::Invalid | Reason::TooBig | Reason::Limit => {
-            RetryAdvice::FixRequest
-        }
+        Reason::DupBody
+        | Reason::NotFound
+        | Reason::Taken
+        | Reason::Invalid
+        | Reason::TooBig
+        | Reason::Limit
+        | Reason::NewBidderLimit => RetryAdvice::FixRequest,
         Reason::Low
         | Reason::NotOpen
         | Reason::Paused
@@ -131,6 +136,9 @@ const fn retry_advice(reason: Reason) -> RetryAdvice {
         | Reason::Stale
         | Reason::Expired
         | Reason::Approval
+        | Reason::NeedsAddress
+        | Reason::NeedsCard
+        | Reason::Suspended
         | Reason::Frozen => RetryAdvice::CheckState,
         Reason::Auth => RetryAdvice::SignIn,
         Reason::Closed | Reason::Own | Reason::Lost | Reason::Barred => RetryAdvice::Stop,

@@ -60,7 +60,9 @@ impl BidRules {
             Some(ApprovalStatus::Approved { .. }) => true,
             Some(ApprovalStatus::Requested) | None => !self.terms.approval,
         };
-        has_rights && is_admitted && actor.id != self.seller
+        let vetting = self.terms.vetting;
+        let is_vetted = vetting.is_none_or(|vetting| vetting.check_bidder(actor.rights.0).is_ok());
+        has_rights && is_admitted && is_vetted && actor.id != self.seller
     }
 }
 

@@ -13,7 +13,8 @@ type Change = (String, String, u64);
 fn webhook_type(kind: EventKind) -> Option<String> {
     use EventKind::*;
     match kind {
-        Migrated | PaymentStarted | PaymentDeclined | PaidOut | HoldReleased | PersonalDataErased => None,
+        Migrated | PaymentStarted | PaymentAbandoned | HoldReleased | PersonalDataErased => None,
+        DeliveryAccepted | PayoutReversed | RefundSent => None,
         CheckoutReset | AddressChanged | DeadlineChanged | TrackingChanged => Some("order.updated".into()),
         _ => Some(format!("order.{}", serde_json::json!(kind).as_str()?)),
     }
@@ -60,7 +61,11 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     // Only the timers of the retention period and of open shows outlast a run.
     let is_timer = |job: &Record| {
         let has_succeeded = due_and_body(&job.value).1.starts_with(br#"{"failures":0"#);
-        job.name.contains("expire_personal_data") || (job.name.contains("show.step") && has_succeeded)
+        job.name.contains("expire_personal_data")
+            || (["show.step", "dispute.sync", "expire_strikes"]
+                .iter()
+                .any(|name| job.name.contains(name))
+                && has_succeeded)
     };
     let stuck = state.of_kind("job").filter(|job| !is_timer(job));
     found.extend(stuck.map(|job| format!("the job {} of {} never finished", job.name, job.partition)));
