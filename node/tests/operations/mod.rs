@@ -10,4 +10,5 @@ pub(crate) mod service_outages;
 pub(crate) mod setup;
 pub(crate) mod single_node;
 pub(crate) mod stderr;
+pub(crate) mod stripe;
 pub(crate) mod trace;

@@ -24,7 +24,7 @@ async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Sends SIGHUP, and returns what the node logs until it has reloaded.
-async fn reload(cluster: &Cluster) -> String {
+pub(super) async fn reload(cluster: &Cluster) -> String {
     let before = cluster.logs().len();
     cluster.nodes[0].signal(Signal::HUP).unwrap();
     wait_until("the reload", || cluster.logs()[before..].contains("finished reloading")).await;
