@@ -1,0 +1,136 @@
+//! The charge at the close, and what follows when it fails.
+
+use super::site::{CardSite, DAY_MS, MINUTE_MS, SITE_URL, clean_report};
+use fake_stripe::{Card, Fault};
+use serde_json::json;
+
+const FAILING_CARDS: [(Card, &str); 2] = [
+    (Card::Declined, "declined"),
+    (Card::Authentication, "authentication_required"),
+];
+
+#[tokio::test]
+async fn a_failed_charge_is_paid_on_a_page_that_only_the_buyer_sees() {
+    for (card, reason) in FAILING_CARDS {
+        let site = CardSite::new().await;
+        let ann = site.buyer("ann", card).await;
+        site.sell("jar", &ann).await;
+        let order = site.get("orders/jar", &ann).await;
+        assert_eq!(order["charge"], json!({"status": "failed", "reason": reason}));
+
+        let page = site.payment_page("jar", &ann).await;
+        assert_eq!(site.payment_page("jar", &ann).await, page);
+        let seen_by_seller = site.order("jar").await["charge"].clone();
+        assert!(
+            seen_by_seller["status"] == "page_open" && seen_by_seller["url"].is_null(),
+            "{seen_by_seller}"
+        );
+        let back = site.stripe.submit_page(&page, Card::Authentication).unwrap();
+        assert_eq!(back, format!("{SITE_URL}/orders/jar"));
+        assert_eq!(site.get("orders/jar", &ann).await["state"], "paid", "without a webhook");
+        assert_eq!(site.amounts(), [[4_000, 0, 0]]);
+    }
+}
+
+#[tokio::test]
+async fn the_deadline_cancels_an_unpaid_lot_and_closes_its_page() {
+    for (card, reason) in FAILING_CARDS {
+        let site = CardSite::new().await;
+        let ann = site.buyer("ann", card).await;
+        site.sell("jar", &ann).await;
+        let order = site.order("jar").await;
+        let period_ms = order["due_ms"].as_u64().unwrap() - order["created_ms"].as_u64().unwrap();
+        assert_eq!((period_ms + MINUTE_MS) / DAY_MS, 2, "{order}");
+        let page = site.payment_page("jar", &ann).await;
+        site.skip(2 * DAY_MS - 10 * MINUTE_MS).await;
+        assert_eq!(site.order("jar").await["state"], "awaiting_payment", "{reason}");
+
+        site.skip(10 * MINUTE_MS).await;
+        site.skip(MINUTE_MS).await;
+        assert_eq!(site.order("jar").await["state"], "canceled", "{reason}");
+        assert!(site.stripe.submit_page(&page, Card::Success).is_err());
+        assert!(site.charges().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_page_that_was_paid_unnoticed_survives_the_deadline() {
+    let site = CardSite::new().await;
+    let ann = site.buyer("ann", Card::Declined).await;
+    site.sell("jar", &ann).await;
+    let page = site.payment_page("jar", &ann).await;
+    site.stripe.submit_page(&page, Card::Success).unwrap();
+    site.skip(3 * DAY_MS).await;
+    assert_eq!(site.order("jar").await["state"], "paid");
+    assert_eq!(site.reconcile(0).await, clean_report(1, 1));
+}
+
+#[tokio::test]
+async fn an_unknown_outcome_charges_once_even_after_the_keys_expire() {
+    for fault in [Fault::LoseResponse, Fault::ErrorAfterEffect, Fault::ErrorWithoutEffect] {
+        for path in ["/v1/payment_intents", "/confirm"] {
+            let site = CardSite::new().await;
+            let ann = site.buyer("ann", Card::Success).await;
+            site.stripe.inject(fault, path);
+            site.edge.live(&site.seller, "jar").await;
+            site.win("jar", &ann).await;
+            site.edge.fake.finish_jobs().await;
+            site.stripe.expire_keys();
+            site.skip(MINUTE_MS).await;
+            site.skip(MINUTE_MS).await;
+            assert!(
+                !site.stripe.books().faults.is_empty(),
+                "{fault:?} at {path} never happened"
+            );
+            assert_eq!(site.order("jar").await["state"], "paid", "{fault:?} at {path}");
+            assert_eq!(site.amounts(), [[4_000, 0, 0]], "{fault:?} at {path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_outage_beyond_the_deadline_cancels_nothing() {
+    let site = CardSite::new().await;
+    let ann = site.buyer("ann", Card::Success).await;
+    site.set_outage(true);
+    site.sell("jar", &ann).await;
+    site.skip(3 * DAY_MS).await;
+    assert_eq!(site.order("jar").await["charge"]["status"], "pending");
+    site.set_outage(false);
+    site.skip(MINUTE_MS).await;
+    assert_eq!(site.order("jar").await["state"], "paid");
+}
+
+/// G11.
+#[tokio::test]
+async fn a_show_goes_on_while_the_processor_hangs() {
+    let site = CardSite::new().await;
+    let (ann, bob) = (
+        site.buyer("ann", Card::Success).await,
+        site.buyer("bob", Card::Success).await,
+    );
+    let sales = [("jar", &ann), ("cup", &bob), ("pot", &ann)];
+    let show = site.show(&sales.map(|(lot, _)| lot)).await;
+    site.gate.set_open(false);
+    for (lot, buyer) in sales {
+        site.post(&format!("{show}/next"), &site.seller, json!({})).await;
+        site.win(lot, buyer).await;
+        assert_eq!(
+            site.get(&format!("orders/{lot}"), buyer).await["charge"]["status"],
+            "pending"
+        );
+        site.edge.fake.skip_wall_time(1_000);
+        site.gate.wait_until_holding().await;
+    }
+    assert!(site.charges().is_empty());
+
+    site.gate.set_open(true);
+    site.settle().await;
+    site.skip(MINUTE_MS).await;
+    for (lot, _) in sales {
+        assert_eq!(site.order(lot).await["state"], "paid", "{lot}");
+    }
+    let charged: u64 = site.charges().iter().map(|charge| charge.amount).sum();
+    assert_eq!(charged, 4_000 + 4_000 + 1_500);
+    assert_eq!(site.reconcile(0).await, clean_report(3, 1));
+}

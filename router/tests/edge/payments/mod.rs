@@ -1,0 +1,11 @@
+//! Card payments, with the real Stripe client against the stand-in for Stripe.
+
+mod charges;
+mod flow;
+mod listing;
+mod payouts;
+mod reconciliation;
+mod sellers;
+mod site;
+mod wallets;
+mod webhooks;
