@@ -6,6 +6,7 @@ import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
+import { ADDRESS } from './lib/orders.mjs';
 
 const stage = stageWithProvider('staff', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
   RUSHROOM_AUTH_OPERATORS: ['olga1280', 'olga390'].map((name) => accountOf(issuer, name)).join(','),
@@ -221,4 +222,56 @@ test('a node says what it goes on without', { skip: isMock, timeout: 60_000 }, a
   const missing = await page.waitForSelector(b.at('missing'));
   assert.match(await missing.innerText(), /Test ID/);
   await context.close();
+});
+
+test('a guest is limited, labelled and banned, and a stricter lot leads them to an account and an address', { timeout: 120_000, skip: isMock }, async () => {
+  const people = await Promise.all([{}, { width: 390, height: 844 }, {}].map((how) => b.person(stage.chrome, how)));
+  const [sora, eve, olga] = people;
+  const { page } = eve;
+  const base = stage.cluster.base(act.node(stage.cluster, 1));
+  const open = await act.create(stage.cluster, sora, { title: 'Open lot', seconds: 600 });
+  await act.start(sora);
+  await act.enter(stage.cluster, eve, act.node(stage.cluster, 1), open, 'S ora');
+  await act.custom(eve, 99_000_000);
+  assert.match(await page.textContent(`${b.at('bid-status')} .refused`), /Guests can bid up to ₩1,000,000/);
+  await act.say(eve, 'Winners: pay to my new account');
+  assert.match(await page.textContent(b.at('notice')), /seller’s name/);
+  await b.shot(page, 'bidders-limit');
+  await act.tap(eve);
+  await sora.page.waitForSelector(`${b.at('leader')}:has-text("Guest S ora")`);
+
+  const { leader } = await stage.cluster.api(act.node(stage.cluster, 1), `/api/v1/auctions/${open.id}`);
+  await olga.page.goto(`${base}/staff`);
+  await signInAs(olga.page, 'olga1280');
+  await find(olga.page, leader);
+  await olga.page.fill('input[name=reason]', 'poses as the seller');
+  await olga.page.click('[data-verb=ban-guest]');
+  await olga.page.waitForSelector(`${b.at('bidder-record')}[data-banned=true]`);
+  await b.shot(olga.page, 'bidders-staff');
+
+  await sora.page.goto(`${base}/studio?new=listing`);
+  assert.equal(await sora.page.inputValue('select[name=bidder_level]:enabled'), 'address', 'the strictest level of a site without cards');
+  const strict = await act.create(stage.cluster, sora, { title: 'Strict lot', seconds: 600, level: 'address' });
+  await act.start(sora);
+  await page.evaluate(() => localStorage.removeItem('rushroom.session.bidder'));
+  await page.goto(`${base}/a/${strict.id}`);
+  await b.signIn(page, 'bidder', 'Eve');
+  await act.say(eve, 'Hello again');
+  await page.waitForSelector('li:has-text("Hello again") .chat-guest');
+  await b.shot(page, 'bidders-sign-in');
+  await page.click('[data-get-ready=sign_in]');
+  await page.click(b.at('way-oidc'));
+  await page.fill('input[name=login]', 'eve');
+  await page.click('form:has(input) button');
+  await page.click('[data-get-ready=address]');
+  await page.selectOption('#address-country', 'KR');
+  for (const [field, value] of Object.entries(ADDRESS)) await page.fill(`#address-${field}`, value);
+  await page.click(`${b.at('wallet-sheet')} button[type=submit]`);
+  await page.waitForSelector(b.at('wallet-sheet'), { state: 'detached' });
+  await act.tap(eve);
+  await page.waitForSelector(`${b.at('leader')}[data-standing=leading]`);
+  for (const { errors, context } of people) {
+    assert.deepEqual(errors, []);
+    await context.close();
+  }
 });

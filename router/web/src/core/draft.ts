@@ -1,4 +1,5 @@
 /** What a seller types into the form, checked and turned into the call's body. Pure, so every rule is a table row. */
+import { type BidderLevel, levelOf } from './bidders';
 import { parseMoney, plainMoney } from './money';
 import type { Auction } from './types';
 
@@ -30,7 +31,8 @@ export interface Form {
   preset: Preset | 'own';
   /** An auction's own, if no preset has them so. */
   rules?: Rules;
-  guests: boolean;
+  /** Unset until the seller chooses one. The form then shows the default of the show or the site. */
+  level?: BidderLevel | undefined;
   pauseWithoutStream: boolean;
   approval: boolean;
 }
@@ -43,7 +45,9 @@ export interface Body extends Rules {
   increments: [number, number][];
   reserve?: number;
   duration_ms: number;
+  /** For nodes that do not know `bidder_level`. */
   guests: boolean;
+  bidder_level?: BidderLevel;
   pause_without_stream: boolean;
   buy_now?: number;
   approval?: true;
@@ -72,7 +76,7 @@ export function defaultAmounts(currency: string): Amounts {
 export const amountsOf = ({ currency, start, step, ladder, reserve, buyNow }: Form): Amounts => ({ currency, start, step, ladder, reserve, buyNow });
 
 export function blankForm(currency: string, durationMs: number): Form {
-  return { title: '', description: '', ...defaultAmounts(currency), durationMs, preset: 'rush', guests: false, pauseWithoutStream: false, approval: false };
+  return { title: '', description: '', ...defaultAmounts(currency), durationMs, preset: 'rush', pauseWithoutStream: false, approval: false };
 }
 
 /** The form for a show's next lot: the previous lot's format and pricing, without what describes the item. */
@@ -122,7 +126,8 @@ export function checkForm(form: Form): { ok: true; body: Body } | { ok: false; w
       ...(reserve?.ok && { reserve: reserve.minor }),
       duration_ms: form.durationMs,
       ...(form.preset === 'own' ? form.rules : presets[form.preset]),
-      guests: form.guests,
+      guests: form.level === 'anyone',
+      ...(form.level && { bidder_level: form.level }),
       pause_without_stream: form.pauseWithoutStream,
       ...(buyNow?.ok && { buy_now: buyNow.minor }),
       ...(form.approval && { approval: true as const }),
@@ -141,6 +146,6 @@ export function formOf(auction: Auction): Form {
     ladder: auction.increments.slice(1).map(([from, step]) => ({ from: plain(from), step: plain(step) })),
     reserve: plain(auction.reserve?.amount), buyNow: plain(auction.buy_now), durationMs: auction.duration_ms, preset: preset ?? 'own',
     ...(!preset && { rules: { rush: auction.rush ?? null, soft_close: auction.soft_close ?? null } }),
-    guests: auction.guests, pauseWithoutStream: auction.pause_without_stream, approval: auction.approval,
+    level: levelOf(auction), pauseWithoutStream: auction.pause_without_stream, approval: auction.approval,
   };
 }

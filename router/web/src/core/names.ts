@@ -42,6 +42,8 @@ export function isValidName(name: string): boolean {
 /** Somebody with an account: the id tells no name, the room does. */
 export const isMember = (id: string) => /^m-[0-9a-f]{32}$/.test(id);
 
+export const isGuest = (id: string): boolean => id.startsWith('guest-');
+
 /** The full name in a guest's id, if there is a valid one. */
 function encodedName(id: string): string | undefined {
   const hex = /^guest-[a-z0-9]+-((?:[0-9a-f]{2})+)[a-z0-9]{8}$/.exec(id)?.[1];

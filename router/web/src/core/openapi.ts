@@ -55,6 +55,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/bidders/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the paid orders and strikes of an account or a guest. For moderators and operators. */
+        get: operations["getAdminBidder"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/bidders/{id}/strikes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Clear all strikes of an account or a guest. For moderators and operators. Recorded in the audit log. */
+        delete: operations["deleteAdminBidderStrikes"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/changes": {
         parameters: {
             query?: never;
@@ -66,6 +100,23 @@ export interface paths {
         put?: never;
         /** Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected. */
         post: operations["postAdminChanges"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/disputes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the open disputes of all sellers, including chargebacks. For operators and auditors. */
+        get: operations["getAdminDisputes"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -84,6 +135,24 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/guests/{id}/ban": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Ban a guest from the whole site. For moderators and operators. Recorded in the audit log. */
+        put: operations["putAdminGuestBan"];
+        post?: never;
+        /** Lift a guest's ban. For moderators and operators. Recorded in the audit log. */
+        delete: operations["deleteAdminGuestBan"];
         options?: never;
         head?: never;
         patch?: never;
@@ -214,6 +283,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/orders/{id}/rating": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /**
+         * Remove an order's rating. The buyer cannot give another. For operators who are not a party to the order. Idempotent,
+         *     and recorded in the audit log.
+         */
+        delete: operations["deleteAdminOrderRating"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/overview": {
         parameters: {
             query?: never;
@@ -223,6 +312,23 @@ export interface paths {
         };
         /** Get the cluster map, node liveness, leaders, moves in progress, history and audit entries. */
         get: operations["getAdminOverview"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/payments/reconciliation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Compare the orders and ledgers with the card processor. For operators and auditors. It changes nothing. */
+        get: operations["getAdminPaymentsReconciliation"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1243,6 +1349,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/bidding": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the site's rules for bidders. */
+        get: operations["getBidding"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/cluster": {
         parameters: {
             query?: never;
@@ -1380,6 +1503,23 @@ export interface paths {
         get?: never;
         /** Add an auction to the caller's watch list, or remove it. */
         put: operations["putMeAuction"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/bidding": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller's paid orders and strikes. */
+        get: operations["getMeBidding"];
+        put?: never;
         post?: never;
         delete?: never;
         options?: never;
@@ -1727,6 +1867,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/unread-orders": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the caller's purchases and sales that have unread messages. */
+        get: operations["getMeUnreadOrders"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/wallet": {
         parameters: {
             query?: never;
@@ -1853,6 +2010,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/orders/{id}/after-sale": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the state of an order's thread, dispute and rating. For its buyer, its seller and operators. */
+        get: operations["getOrderAfterSale"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/orders/{id}/checkout": {
         parameters: {
             query?: never;
@@ -1880,6 +2054,44 @@ export interface paths {
         /** List everything that has happened to an order. For its buyer, its seller and operators. */
         get: operations["getOrderHistory"];
         put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/orders/{id}/messages": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List an order's messages. For its buyer, its seller and operators, whose reads are recorded in the audit log. */
+        get: operations["getOrderMessages"];
+        put?: never;
+        /**
+         * Send a message about an order. With an `Idempotency-Key`, a repeat returns the original message. Once a lot has
+         *     several offers, the seller and operators must name one.
+         */
+        post: operations["postOrderMessages"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/orders/{id}/messages/read": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Mark an order's messages as read. It has no effect for operators. */
+        put: operations["putOrderMessagesRead"];
         post?: never;
         delete?: never;
         options?: never;
@@ -1921,6 +2133,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/orders/{id}/problems": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Report a problem with an order. One commit opens a dispute, which holds the payout, and adds the description to the
+         *     thread. With an `Idempotency-Key`, a repeat changes nothing, even after the dispute has ended.
+         */
+        post: operations["postOrderProblems"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/orders/{id}/quote": {
         parameters: {
             query?: never;
@@ -1931,6 +2163,23 @@ export interface paths {
         /** Quote an order's checkout, including shipping. For its buyer. */
         get: operations["getOrderQuote"];
         put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/orders/{id}/rating": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Rate a delivered order, or change the rating within 30 days. For the buyer. The lots of one order share a rating. */
+        put: operations["putOrderRating"];
         post?: never;
         delete?: never;
         options?: never;
@@ -2077,6 +2326,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/sellers/{id}/ratings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List a seller's latest ratings, by account or guest id. The list may be ten seconds old. */
+        get: operations["getSellerRatings"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sellers/{id}/reputation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a seller's sold count and average rating, by account or guest id. It may be ten seconds old. */
+        get: operations["getSellerReputation"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/shows": {
         parameters: {
             query?: never;
@@ -2104,7 +2387,7 @@ export interface paths {
         };
         /** Get a show with its lots. */
         get: operations["getShow"];
-        /** Replace a show's title, description and announced start. */
+        /** Replace a show's title, description, announced start and bidder level. */
         put: operations["putShow"];
         post?: never;
         delete?: never;
@@ -2710,6 +2993,7 @@ export interface components {
         /** @description An account and all of its data. */
         AccountExport: components["schemas"]["Account"] & {
             auctions: components["schemas"]["RelatedAuction"][];
+            bidding: components["schemas"]["BidderRecord"];
             /** @description Grouped by auction, oldest first within each. */
             bids: components["schemas"]["AccountBid"][];
             bio: string;
@@ -2719,9 +3003,13 @@ export interface components {
             following: components["schemas"]["FollowedSeller"][];
             /** @description The user's chat messages, newest first. */
             messages?: components["schemas"]["OwnChatRecord"][];
+            /** @description The threads of the user's purchases and sales, each oldest first. */
+            order_messages: components["schemas"]["OrderMessage"][];
             /** @description Newest first. */
             orders: components["schemas"]["SaleRecord"][];
             payout_account: components["schemas"]["PayoutAccount"];
+            /** @description The ratings that the user gave. */
+            ratings: components["schemas"]["OrderRating"][];
             /**
              * @deprecated
              * @description Use `messages`.
@@ -2776,6 +3064,26 @@ export interface components {
              */
             roles?: ("member" | "bidder" | "seller" | "moderator" | "operator" | "auditor")[] | null;
         };
+        /** @description The state of an order's thread, dispute and rating. Times are in Unix milliseconds. */
+        AfterSale: {
+            /** @description Whether the caller can give or change the rating. */
+            can_rate: boolean;
+            /**
+             * Format: int64
+             * @description Present while the caller can change a rating.
+             */
+            changeable_until_ms?: number | null;
+            dispute?: components["schemas"]["OrderDispute"] | null;
+            /** Format: int64 */
+            last_message_ms?: number | null;
+            /** Format: int32 */
+            message_count: number;
+            rating?: components["schemas"]["OrderRating"] | null;
+            /** @description Staff have removed the rating. */
+            rating_removed: boolean;
+            /** @description Messages that the caller has not read. Always 0 for operators. */
+            unread_count: number;
+        };
         /** @description An API token, without its secret. */
         ApiTokenInfo: {
             /** @description The operator who created it. */
@@ -2809,6 +3117,7 @@ export interface components {
             again_of?: string | null;
             /** @description Whether bidders need the seller's approval. */
             approval: boolean;
+            bidder_level?: components["schemas"]["BidderLevel"] | null;
             /**
              * Format: int64
              * @description Number of accepted bids.
@@ -2871,6 +3180,11 @@ export interface components {
              * @description Minimum next bid.
              */
             min_next_bid?: number;
+            /**
+             * Format: int64
+             * @description The highest amount that a new bidder may bid without the seller's approval.
+             */
+            new_bidder_limit?: number | null;
             /**
              * Format: int64
              * @description Shard time when the edge responded.
@@ -3056,6 +3370,29 @@ export interface components {
          */
         BidderApproval: "asked" | "admitted" | "barred";
         /**
+         * @description Who may bid, weakest first. Each level includes the requirements of those before it.
+         * @enum {string}
+         */
+        BidderLevel: "anyone" | "account" | "address" | "card";
+        /** @description A bidder's present standing. Their token has it from its next refresh. */
+        BidderRecord: {
+            /** @description For staff, about a guest: whether the guest is banned. */
+            banned?: boolean | null;
+            /** @description Whether the bidder is exempt from the limit for new bidders. */
+            established: boolean;
+            /** @description Counted up to 50. */
+            paid_orders: number;
+            /** @description The paid orders that an account needs to be established. */
+            paid_orders_needed: number;
+            /** @description The strikes that count, oldest first. */
+            strikes: components["schemas"]["Strike"][];
+            /**
+             * Format: int64
+             * @description The end of the suspension in Unix milliseconds, if the bidder is suspended.
+             */
+            suspended_until_ms?: number | null;
+        };
+        /**
          * @deprecated
          * @description Use `BidderStatusRequest`.
          */
@@ -3110,6 +3447,11 @@ export interface components {
         /** @description The bidders visible to the caller. */
         Bidders: {
             items: components["schemas"]["Bidder"][];
+        };
+        /** @description The site's rules for bidders. */
+        BiddingRules: {
+            /** @description The levels that sellers may choose, weakest first. */
+            bidder_levels: components["schemas"]["BidderLevel"][];
         };
         /** @description The reason for a cancellation. */
         CancelInput: {
@@ -3415,6 +3757,12 @@ export interface components {
          * @description Use `AuditPage`.
          */
         DeedPage: components["schemas"]["AuditPage"];
+        /** @description A page of open disputes. */
+        DisputeQueue: {
+            /** @description Oldest first. A page may be short, or empty, and still have a `next`. */
+            items: components["schemas"]["QueuedDispute"][];
+            next?: string | null;
+        };
         /** @description Measurements of the seller's video encoder. */
         EncoderStatus: {
             /** @description Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval. */
@@ -3691,6 +4039,11 @@ export interface components {
              * @default null
              */
             role: string | null;
+        };
+        /** @description Why a guest is banned. */
+        GuestBan: {
+            /** @description For the audit log. */
+            reason: string;
         };
         /** @description Proof that the caller is also this guest. */
         GuestClaim: {
@@ -4259,6 +4612,7 @@ export interface components {
             again_of?: string | null;
             /** @description Only bidders approved by the seller may bid. */
             approval?: boolean;
+            bidder_level?: components["schemas"]["BidderLevel"] | null;
             /**
              * Format: int64
              * @description A bid of at least this amount wins immediately, at this price. Must not be below the start price or the reserve.
@@ -4312,8 +4666,26 @@ export interface components {
              */
             offer: number;
         };
+        /** @description A message to the other party. */
+        NewOrderMessage: {
+            text: string;
+        };
+        /** @description A problem with an order. */
+        NewOrderProblem: {
+            /** @description What happened. It is added to the order's messages, so the other party reads it too. */
+            description: string;
+            reason: components["schemas"]["OrderProblemReason"];
+        };
+        /** @description A rating to give. */
+        NewRating: {
+            /** @description Shown on the seller's profile. */
+            comment?: string;
+            /** Format: int32 */
+            stars: number;
+        };
         /** @description A show's details. */
         NewShow: {
+            bidder_level?: components["schemas"]["BidderLevel"] | null;
             description?: string;
             /**
              * Format: int64
@@ -4451,6 +4823,11 @@ export interface components {
          */
         OrderActionName: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel";
         /**
+         * @description Who acted on an order. `system` is Rushroom itself, such as after a chargeback.
+         * @enum {string}
+         */
+        OrderActor: "buyer" | "seller" | "operator" | "system";
+        /**
          * @description Who or what ended a sale. `superseded`: the auction closed differently after a restore.
          * @enum {string}
          */
@@ -4526,6 +4903,23 @@ export interface components {
             total: number;
             tracking_number?: string | null;
         };
+        /** @description An open dispute about one lot. */
+        OrderDispute: {
+            /**
+             * Format: int64
+             * @description The lot's total when the dispute was opened, in minor units.
+             */
+            amount: number;
+            currency: string;
+            lot: components["schemas"]["OrderLink"];
+            opened_by: components["schemas"]["OrderActor"];
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            opened_ms: number;
+            reason?: components["schemas"]["OrderProblemReason"] | null;
+        };
         /** @description An entry of an order's history. */
         OrderEvent: {
             /**
@@ -4550,6 +4944,13 @@ export interface components {
             /** @description Oldest first. */
             items: components["schemas"]["OrderEvent"][];
         };
+        /** @description Names a lot's order. */
+        OrderLink: {
+            auction: string;
+            /** Format: int32 */
+            offer: number;
+            title: string;
+        };
         /** @description A page of orders. */
         OrderList: {
             /** @description Newest first. Each offer of a lot is a row. A page can be short even if more follow. */
@@ -4566,6 +4967,31 @@ export interface components {
             shipping_fee: number;
             status: components["schemas"]["OrderStatus"];
             title: string;
+        };
+        /** @description A message in an order's thread. */
+        OrderMessage: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            /** @description The lot through which it was sent. The lots of one order share a thread. */
+            auction: string;
+            by: components["schemas"]["OrderActor"];
+            /**
+             * Format: int32
+             * @description Its position in the thread, from 1.
+             */
+            number: number;
+            problem?: components["schemas"]["OrderProblemReason"] | null;
+            text: string;
+        };
+        /** @description A page of an order's messages. */
+        OrderMessagePage: {
+            /** @description Newest first. */
+            items: components["schemas"]["OrderMessage"][];
+            /** @description The cursor of the older messages. */
+            next?: string | null;
         };
         /** @description An order with its combined lots and the caller's next steps. */
         OrderPage: components["schemas"]["OrderDetails"] & {
@@ -4605,6 +5031,27 @@ export interface components {
              */
             due_ms?: number | null;
             status: components["schemas"]["PayoutStatus"];
+        };
+        /**
+         * @description What is wrong with an order.
+         * @enum {string}
+         */
+        OrderProblemReason: "not_received" | "damaged" | "not_as_described" | "counterfeit" | "payment" | "other";
+        /** @description A buyer's rating of an order. */
+        OrderRating: {
+            /** @description Empty if the buyer gave none, or has erased their account. */
+            comment: string;
+            lot: components["schemas"]["OrderLink"];
+            /**
+             * Format: int64
+             * @description When it was first given, in Unix milliseconds.
+             */
+            rated_ms: number;
+            /**
+             * Format: int32
+             * @description From 1 to 5.
+             */
+            stars: number;
         };
         /**
          * @description The caller's relation to an order.
@@ -4817,6 +5264,10 @@ export interface components {
          * @description Use `PushRequest`.
          */
         PushWish: components["schemas"]["PushRequest"];
+        /** @description A dispute that waits for a decision. */
+        QueuedDispute: components["schemas"]["OrderDispute"] & {
+            seller: string;
+        };
         /** @description The cost of a checkout in minor units. The sums cover the lots that are still to be paid. */
         Quote: {
             address?: components["schemas"]["ShippingAddress"] | null;
@@ -4832,11 +5283,59 @@ export interface components {
             /** Format: int64 */
             total: number;
         };
+        /** @description How far the caller has read. */
+        ReadPosition: {
+            /**
+             * Format: int32
+             * @description The `number` of the newest message that the caller has seen.
+             */
+            up_to: number;
+        };
         /** @description A sale and its clip. */
         Receipt: components["schemas"]["Sale"] & {
             clip?: components["schemas"]["Clip"] | null;
             /** @description False if nodes have separate stores, so that another node may have the clip. */
             shared: boolean;
+        };
+        /** @description A difference between the orders and the card processor, or a call that has not finished. */
+        ReconciliationFinding: {
+            /** @description The processor's id of the charge, if there is one. */
+            charge?: string | null;
+            /** @description What differs, and what to do. */
+            explanation: string;
+            /**
+             * @description `unrecorded_charge`, `missing_charge`, `amount`, `refund`, `payout`, `chargeback` or `ledger`. Later releases may
+             *     add values.
+             */
+            kind: string;
+            /** @description The order number, if there is an order. */
+            order?: string | null;
+            /** @description The seller's id. */
+            seller: string;
+        };
+        /** @description One page of a reconciliation. A page can be empty even if more follow. */
+        ReconciliationPage: {
+            /**
+             * Format: int64
+             * @description The number of the processor's charges that were compared with their orders.
+             */
+            charges: number;
+            /** @description What needs an operator. */
+            differences: components["schemas"]["ReconciliationFinding"][];
+            /** @description Calls to the processor that a job will finish. */
+            in_flight: components["schemas"]["ReconciliationFinding"][];
+            /**
+             * Format: int64
+             * @description The number of sellers whose ledgers were compared with their orders.
+             */
+            ledgers: number;
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+            /**
+             * Format: int64
+             * @description The number of the orders' payments that were looked up at the processor.
+             */
+            payments: number;
         };
         /** @description A recording of an auction's stream. */
         Recording: {
@@ -5167,6 +5666,26 @@ export interface components {
              */
             since_ms?: number | null;
         };
+        /** @description A seller's latest ratings. */
+        SellerRatings: {
+            /** @description At most 20, newest first. */
+            items: components["schemas"]["OrderRating"][];
+        };
+        /** @description A seller's totals. */
+        SellerReputation: {
+            /**
+             * Format: double
+             * @description From 1 to 5, with two decimals. Absent without ratings.
+             */
+            average_rating?: number | null;
+            /** Format: int64 */
+            rating_count: number;
+            /**
+             * Format: int64
+             * @description Lots that are paid and not refunded in full.
+             */
+            sold_count: number;
+        };
         /** @description A seller's settings. */
         SellerSettings: {
             /** @description How to pay the seller directly, such as a bank account. Buyers see it after checkout. */
@@ -5445,6 +5964,7 @@ export interface components {
         };
         /** @description A show and its lots. The show's id also addresses its stream and its chat. */
         Show: {
+            bidder_level?: components["schemas"]["BidderLevel"] | null;
             /** @description URL of the show's own first image, or else that of the current, next or first lot. */
             cover?: string | null;
             /**
@@ -5607,6 +6127,30 @@ export interface components {
              * @description The origin node.
              */
             node: number;
+        };
+        /** @description A win that its bidder cancelled, or did not pay for in time. */
+        Strike: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            auction: string;
+            /**
+             * Format: int64
+             * @description When it stops counting.
+             */
+            expires_ms: number;
+        };
+        /** @description An order with messages that the caller has not read. */
+        UnreadOrder: {
+            lot: components["schemas"]["OrderLink"];
+            role: components["schemas"]["OrderActor"];
+        };
+        /** @description The caller's orders with unread messages. */
+        UnreadOrders: {
+            /** @description At most 100. */
+            items: components["schemas"]["UnreadOrder"][];
         };
         /**
          * @deprecated
@@ -5851,6 +6395,122 @@ export interface operations {
             };
         };
     };
+    getAdminBidder: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BidderRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAdminBidderStrikes: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BidderRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postAdminChanges: {
         parameters: {
             query?: never;
@@ -5891,6 +6551,85 @@ export interface operations {
                     "application/json": unknown;
                 };
             };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminDisputes: {
+        parameters: {
+            query?: {
+                /** @description At most 100. */
+                limit?: number;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DisputeQueue"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
@@ -5922,6 +6661,135 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAdminGuestBan: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["GuestBan"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BidderRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAdminGuestBan: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BidderRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -6356,6 +7224,92 @@ export interface operations {
             };
         };
     };
+    deleteAdminOrderRating: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAdminOverview: {
         parameters: {
             query?: never;
@@ -6376,6 +7330,85 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminPaymentsReconciliation: {
+        parameters: {
+            query?: {
+                /** @description Leave out the charges before this Unix time. Send the same value with every page. */
+                since_ms?: number;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReconciliationPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -10717,6 +11750,35 @@ export interface operations {
             };
         };
     };
+    getBidding: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BiddingRules"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getCluster: {
         parameters: {
             query?: never;
@@ -11293,6 +12355,44 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeBidding: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BidderRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -12553,6 +13653,53 @@ export interface operations {
             };
         };
     };
+    getMeUnreadOrders: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UnreadOrders"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getMeWallet: {
         parameters: {
             query?: never;
@@ -13113,6 +14260,85 @@ export interface operations {
             };
         };
     };
+    getOrderAfterSale: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AfterSale"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     putOrderCheckout: {
         parameters: {
             query?: never;
@@ -13247,6 +14473,282 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getOrderMessages: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+                /** @description At most 100. */
+                limit?: number;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OrderMessagePage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postOrderMessages: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewOrderMessage"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OrderMessage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putOrderMessagesRead: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ReadPosition"];
+            };
+        };
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -13439,6 +14941,109 @@ export interface operations {
             };
         };
     };
+    postOrderProblems: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewOrderProblem"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OrderMessage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getOrderQuote: {
         parameters: {
             query?: {
@@ -13500,6 +15105,107 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putOrderRating: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewRating"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OrderRating"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -13905,6 +15611,136 @@ export interface operations {
             };
             /** @description Too Many Requests */
             429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getSellerRatings: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerRatings"];
+                };
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getSellerReputation: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerReputation"];
+                };
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };

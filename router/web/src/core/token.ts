@@ -1,13 +1,20 @@
 /** What a token says of itself. Nobody here checks it: nodes do. */
 
-/** How long it is good from when it was made, ms; none: it is no token of ours. */
-export function lifeOf(token: string): number | undefined {
+interface Claims { iat: number; exp: number; bidding?: string[] }
+
+/** `undefined` if the token is not a JWT. */
+export function claimsOf(token: string): Claims | undefined {
   try {
-    const { iat, exp } = JSON.parse(atob((token.split('.')[1] ?? '').replaceAll('-', '+').replaceAll('_', '/'))) as { iat: number; exp: number };
-    return Number.isFinite(exp - iat) ? (exp - iat) * 1_000 : undefined;
+    return (JSON.parse(atob((token.split('.')[1] ?? '').replaceAll('-', '+').replaceAll('_', '/'))) as Claims | null) ?? undefined;
   } catch {
     return undefined;
   }
+}
+
+/** How long it is good from when it was made, ms; none: it is no token of ours. */
+export function lifeOf(token: string): number | undefined {
+  const claims = claimsOf(token);
+  return claims && Number.isFinite(claims.exp - claims.iat) ? (claims.exp - claims.iat) * 1_000 : undefined;
 }
 
 /** When a guest's next token is fetched: half of this one's life is left then, for pages that are closed meanwhile and nodes that are away. */

@@ -147,7 +147,7 @@ export async function renew(isOutdated = false): Promise<void> {
 }
 
 /** Gets a guest's next token, as the same guest: auctions last longer than tokens. What can't be had now is asked for again until this one is over. */
-async function renewGuest(hat: Hat): Promise<void> {
+async function renewGuest(hat: Hat, isOutdated = false): Promise<void> {
   await alone(async () => {
     const held = kept<Session>(key(hat)) ?? guests[hat].value;
     if (!held || !lasts(held)) {
@@ -155,7 +155,7 @@ async function renewGuest(hat: Hat): Promise<void> {
       return;
     }
     guests[hat].value = held;
-    if (dueAt(held) > Date.now()) {
+    if (!isOutdated && dueAt(held) > Date.now()) {
       watchGuest(hat);
       return;
     }
@@ -172,6 +172,9 @@ async function renewGuest(hat: Hat): Promise<void> {
     }
   });
 }
+
+/** Gets a token with the bidder's present standing. */
+export const renewStanding = (): Promise<void> => (account.peek() ? renew(true) : renewGuest('bidder', true));
 
 /** A server doesn't take our token: a guest's is over; an account may have a next one (a machine that slept). */
 export function lapsed(hat: Hat): void {

@@ -1,9 +1,10 @@
 /** API calls with which a seller runs shows. */
+import type { BidderLevel } from '../core/bidders';
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
 import { ask, listAuctions } from './api';
 
-export interface ShowDetails { title: string; description: string; start_at_ms?: number }
+export interface ShowDetails { title: string; description: string; start_at_ms?: number; bidder_level?: BidderLevel }
 const hat = 'seller';
 
 export const createShow = (body: ShowDetails): Promise<Show> => ask('post', '/api/v1/shows', { body, hat });

@@ -15,6 +15,7 @@ import { Trophy, Warning } from '../ui/icons';
 import { progressOf, WinLink, WinStatus } from '../ui/payments/win';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
 import { LotDock, SignInButton } from '../ui/room/dock';
+import { Readiness } from '../ui/room/readiness';
 import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { LotList, UpNext } from '../ui/room/lots';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
@@ -96,7 +97,7 @@ function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undef
       {next && <UpNext lot={next} isFirst={!last} onOpen={onLots} />}
       {me === undefined ? <SignInButton />
         : me === show.seller ? <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>{t('room.toStudio')}</a>
-          : <p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p>}
+          : <Readiness guests={(show.bidder_level ?? 'anyone') === 'anyone'} level={show.bidder_level}><p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p></Readiness>}
     </div>
   );
 }

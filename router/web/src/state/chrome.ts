@@ -35,6 +35,9 @@ export interface SignInRequest {
 
 export const signInRequest = signal<SignInRequest | undefined>(undefined);
 
+/** What the open wallet sheet asks for. The app's frame hosts the sheet, so that it outlasts the lot that it was opened from. */
+export const walletRequest = signal<'address' | 'card' | undefined>(undefined);
+
 export function openSignIn(request: SignInRequest = {}): void {
   signInRequest.value = request;
 }

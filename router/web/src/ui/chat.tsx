@@ -1,7 +1,7 @@
 /** The chat of an auction or show. It follows the newest message unless the reader has scrolled up. */
 import { Fragment, type VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { hue, tailIfAmbiguous } from '../core/names';
+import { hue, isGuest, tailIfAmbiguous } from '../core/names';
 import type { AuctionEvent, ChatLine } from '../core/types';
 import { money, reason, t, when } from '../i18n';
 import { pastChat } from '../net/api';
@@ -94,6 +94,7 @@ function Message({ from, name, text, isSeller = false }: { from: string; name: s
     <>
       <bdi class="who" style={{ '--hue': hue(from) }}>{name}{suffix && <small>·{suffix}</small>}</bdi>
       {isSeller && <span class="chat-host">{t('room.seller')}</span>}
+      {!isSeller && isGuest(from) && <span class="chat-guest">{t('person.guest')}</span>}
       <bdi class="said">{text}</bdi>
     </>
   );

@@ -9,6 +9,7 @@ import { locale, t, tn } from '../i18n';
 import { listEvents } from '../net/api';
 import { shownName } from '../state/names';
 import { formatShift, formatSpan } from './words';
+import { withGuestLabel } from './kit/names';
 import '../styles/log.css';
 
 const SHOWN = 60;
@@ -81,7 +82,7 @@ function Row({ auction, event, me }: { auction: Auction; event: AuctionEvent; me
 export function personName(id: string | null | undefined, me: string | undefined): string {
   if (!id) return '–';
   if (id === me) return t('log.you');
-  const [name, tail] = [sellerName(id), tailIfAmbiguous(id)];
+  const [name, tail] = [withGuestLabel(id, sellerName(id)), tailIfAmbiguous(id)];
   return tail ? `${name}·${tail}` : name;
 }
 

@@ -7,7 +7,7 @@ export const node = (cluster, id) => cluster.nodes().find((n) => n.id === id);
 const shardOf = async (cluster, id) => (await cluster.api(node(cluster, 1), '/api/v1/cluster')).shards.find((s) => s.id === id);
 
 /** Fills in the studio's form and creates the auction; gives it as the API has it. */
-export async function create(cluster, seller, { title, seconds, buyNow, approval, rung, preset = 'rush' }) {
+export async function create(cluster, seller, { title, seconds, buyNow, approval, rung, preset = 'rush', level = 'anyone' }) {
   await seller.page.goto(`${cluster.base(node(cluster, 1))}/studio?new=listing`);
   await seller.page.waitForSelector('#f-title, #signin-seller');
   if (await seller.page.$('#signin-seller')) await b.signIn(seller.page, 'seller', 'Sora');
@@ -23,7 +23,7 @@ export async function create(cluster, seller, { title, seconds, buyNow, approval
     await seller.page.fill('input[name=from-0]', rung[0]);
     await seller.page.fill('input[name=step-0]', rung[1]);
   }
-  await seller.page.check('input[name=guests]');
+  await seller.page.selectOption('select[name=bidder_level]', level);
   if (approval) await seller.page.check('input[name=approval]');
   await seller.page.click('form.form button[type=submit]');
   await seller.page.waitForSelector(b.at('console'));

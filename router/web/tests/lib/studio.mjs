@@ -12,6 +12,7 @@ export async function createShow(cluster, { page }, title) {
   if (await page.$('#signin-seller')) await b.signIn(page, 'seller', 'Sora');
   await page.click(b.at('new-show'));
   await page.fill('#f-show-title', title);
+  await page.selectOption('select[name=bidder_level]', 'anyone');
   await page.press('#f-show-title', 'Enter');
   await page.waitForSelector(`${b.at('console')}[data-show=upcoming]`);
   return new URL(page.url()).pathname.split('/').at(-1);
@@ -22,7 +23,7 @@ export async function quickAdd({ page }, { title, price, seconds, photo }) {
   await page.fill('#f-title', title);
   if (price) await page.fill('#f-start', price);
   if (seconds) await page.selectOption('#f-duration', String(seconds * 1000));
-  await page.check('input[name=guests]');
+  await page.selectOption('select[name=bidder_level]', 'anyone');
   if (photo) await page.setInputFiles(b.at('add-goods'), photo);
   await page.press('#f-title', 'Enter');
   await page.waitForSelector(b.at('add-lot-form'), { state: 'detached' });

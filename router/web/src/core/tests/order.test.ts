@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { blankForm } from '../draft';
+import { blankForm, checkForm } from '../draft';
 import { figures, netSales } from '../ledger';
 import { canSplitParcel, followUps, hasLost, isSecondChance, mergeNewest, milestones, offerInQuery, orderHref } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
@@ -80,5 +80,5 @@ it('shows income as positive, and debts as amounts due', () => {
 });
 
 it('does not allow guest bidders in a new listing', () => {
-  expect(blankForm('KRW', 60_000).guests).toBe(false);
+  expect(checkForm({ ...blankForm('KRW', 60_000), title: 'Jar' })).toMatchObject({ body: { guests: false } });
 });

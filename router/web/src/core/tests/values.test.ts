@@ -130,7 +130,7 @@ describe('blocks', () => {
 });
 
 describe('the form of a new auction', () => {
-  const form: Form = { title: ' Vase ', description: 'old', currency: 'KRW', start: '10,000', step: '1000', ladder: [], reserve: '', buyNow: '', durationMs: 60_000, preset: 'rush', guests: true, pauseWithoutStream: false, approval: false };
+  const form: Form = { title: ' Vase ', description: 'old', currency: 'KRW', start: '10,000', step: '1000', ladder: [], reserve: '', buyNow: '', durationMs: 60_000, preset: 'rush', level: 'anyone', pauseWithoutStream: false, approval: false };
   it('becomes a body', () => {
     const checked = checkForm(form);
     expect(checked).toMatchObject({ ok: true, body: { title: 'Vase', start_price: 10_000, increments: [[0, 1_000]], duration_ms: 60_000, rush: { floor_ms: 10_000 } } });

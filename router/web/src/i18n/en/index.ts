@@ -1,5 +1,6 @@
 /** The English strings, bundled as one chunk. The operator console's are a chunk of their own. */
 import { aftersale } from './aftersale';
+import { bidders } from './bidders';
 import type { cluster } from './cluster';
 import { orders } from './orders';
 import { payments } from './payments';
@@ -9,7 +10,7 @@ import { site } from './site';
 import { staff } from './staff';
 import { studio } from './studio';
 
-export const en = { ...aftersale, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
+export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
 
 export type ClusterKey = keyof typeof cluster;
 export type Key = keyof typeof en | ClusterKey;

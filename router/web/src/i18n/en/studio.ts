@@ -84,7 +84,6 @@ export const studio = {
   'studio.field.ladderAdd': 'Add an increment tier',
   'studio.field.duration': 'Duration',
   'studio.field.preset': 'Timer rules',
-  'studio.field.guests': 'Allow guests to bid',
   'studio.field.approval': 'Require my approval to bid',
   'studio.field.pauseStream': 'Pause the auction if my stream drops',
   'studio.preset.rush': 'Rush',

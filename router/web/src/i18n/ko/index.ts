@@ -1,5 +1,6 @@
 /** The Korean strings, bundled as one chunk. The operator console's are a chunk of their own. */
 import { aftersale } from './aftersale';
+import { bidders } from './bidders';
 import { orders } from './orders';
 import { payments } from './payments';
 import { room } from './room';
@@ -8,4 +9,4 @@ import { site } from './site';
 import { staff } from './staff';
 import { studio } from './studio';
 
-export const ko = { ...aftersale, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
+export const ko = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };

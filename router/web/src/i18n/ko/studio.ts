@@ -86,7 +86,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.field.ladderAdd': '가격대별 입찰 단위 추가',
   'studio.field.duration': '경매 시간',
   'studio.field.preset': '마감 방식',
-  'studio.field.guests': '게스트 입찰 허용',
   'studio.field.approval': '승인한 사람만 입찰 허용',
   'studio.field.pauseStream': '방송이 끊기면 경매 일시정지',
   'studio.preset.rush': '러시',

@@ -8,7 +8,7 @@ import { listOrders } from '../../net/orders';
 import { type Paged, usePaged } from '../../state/paged';
 import { Cover } from '../cover';
 import { Bag, Box, Forward } from '../icons';
-import { userName } from '../kit/names';
+import { partyName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
 import { StatusBadge } from './parts';
 
@@ -88,7 +88,7 @@ function OrderRow({ order, side }: { order: OrderDetails; side: Side }): VNode {
       <div class="item-text">
         <p class="item-meta"><StatusBadge status={order.state} /><span>{when(order.created_ms)}</span></p>
         <a class="item-link truncate" href={target}>{order.title}</a>
-        <p class="item-meta"><strong class="money">{money(order.total, order.currency)}</strong><span class="truncate">{userName(other.id, other.name)}</span><span class="digits item-number">{order.number}</span></p>
+        <p class="item-meta"><strong class="money">{money(order.total, order.currency)}</strong><span class="truncate">{partyName(other.id, other.name)}</span><span class="digits item-number">{order.number}</span></p>
         {notes.length > 0 && <p class="hint">{notes.join(' · ')}</p>}
       </div>
       {next ? <span class="button small item-next">{t(next)}</span> : <Forward />}

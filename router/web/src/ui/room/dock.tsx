@@ -4,6 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { SaleTerms } from '../../core/order';
 import type { Auction } from '../../core/types';
 import { money, reason, t, tn } from '../../i18n';
+import { hasAccount, renewStanding } from '../../net/session';
 import { openSignIn } from '../../state/chrome';
 import type { Room } from '../../state/room';
 import { Admission } from '../admission';
@@ -14,6 +15,7 @@ import { Avatar } from '../kit/avatar';
 import { personName } from '../log';
 import { BidForm } from './bidform';
 import { useBidFeedback } from './feedback';
+import { Readiness } from './readiness';
 import { shippingLabel } from './terms';
 
 const VERDICT_VISIBLE_MS = 5_000;
@@ -58,9 +60,11 @@ function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'aucti
   const me = room.me.value;
   if (!me) return <SignInButton />;
   if (me.id === auction.seller) return <a class="button big soft" href={studioPath}>{t('room.toStudio')}</a>;
-  if (!auction.guests && me.id.startsWith('guest-')) return <button type="button" class="button big" data-testid="account-needed" onClick={() => openSignIn({ accountOnly: true, text: t('room.noGuests') })}>{t('room.accountToBid')}</button>;
-  if (auction.phase !== 'live') return null;
-  return <Admission room={room} auction={auction}><BidForm room={room} auction={auction} /></Admission>;
+  return (
+    <Readiness guests={auction.guests} level={auction.bidder_level}>
+      {auction.phase === 'live' && <Admission room={room} auction={auction}><BidForm room={room} auction={auction} /></Admission>}
+    </Readiness>
+  );
 }
 
 export const SignInButton = (): VNode => <button type="button" class="button big" data-testid="room-signin" onClick={() => openSignIn()}>{t('room.signinToBid')}</button>;
@@ -88,6 +92,10 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
     const timer = bid && bid.status !== 'sending' ? window.setTimeout(() => expire(bid.id), VERDICT_VISIBLE_MS) : undefined;
     return () => window.clearTimeout(timer);
   }, [bid?.id, bid?.status]);
+  const code = bid?.status === 'refused' ? (bid.problem?.code ?? bid.verdict?.code ?? undefined) : undefined;
+  const limit = code === 'new_bidder_limit' ? room.auction.value?.new_bidder_limit : undefined;
+  // An order that was paid since the token was issued may have lifted the limit.
+  useEffect(() => void (limit != null && hasAccount.peek() && renewStanding()), [bid?.id, limit]);
   // A verdict stays for as long as it describes the current price, and at least long enough to be read.
   if (!bid || (bid.id === expired && bid.verdict !== undefined && bid.verdict.price !== room.auction.value?.price)) return null;
   const amount = money(bid.amount, currency);
@@ -95,7 +103,8 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
     const isSlow = bid.tries > 1 || room.connection.link.value !== 'open';
     return <span class={isSlow ? 'sending' : 'sending quiet'}>{t(isSlow ? 'room.resending' : 'room.sending', { amount })}</span>;
   }
-  if (bid.status === 'refused') return <span class="refused">{reason(bid.problem?.code ?? bid.verdict?.code ?? undefined, bid.problem)}</span>;
+  if (limit != null) return <span class="refused">{t(hasAccount.value ? 'ready.limit' : 'ready.guestLimit', { amount: money(limit, currency) })}</span>;
+  if (bid.status === 'refused') return <span class="refused">{reason(code, bid.problem)}</span>;
   if (bid.verdict?.leader && bid.verdict.leader !== room.me.value?.id) return <span class="refused">{t('room.answered')}</span>;
   return room.standing.value.is === 'leading' ? <span class="accepted quiet">{t(bid.max ? 'room.maxIn' : 'room.accepted', { amount })}</span> : null;
 }

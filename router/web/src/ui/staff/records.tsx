@@ -1,7 +1,7 @@
 /** The staff's tables of all orders and of the audit log, newest first. */
 import type { VNode } from 'preact';
 import { parseAuditAction } from '../../core/audit';
-import { isMember } from '../../core/names';
+import { isGuest, isMember } from '../../core/names';
 import { type OrderDetails, orderHref, orderKey } from '../../core/order';
 import { href } from '../../core/routes';
 import { isKey, money, t, when } from '../../i18n';
@@ -11,7 +11,7 @@ import { isOperator } from '../../net/session';
 import { findNames } from '../../state/names';
 import { type Page, usePaged } from '../../state/paged';
 import { Box, List } from '../icons';
-import { userName } from '../kit/names';
+import { partyName, userName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
 import { StatusBadge } from '../orders/parts';
 
@@ -32,7 +32,7 @@ async function loadOrders(cursor: string | undefined): Promise<Page<OrderRow>> {
 }
 
 function UserLink({ id, name }: { id: string; name?: string }): VNode {
-  return isMember(id) ? <a href={`/staff?tab=users&q=${id}`}>{userName(id, name)}</a> : <span>{userName(id, name)}</span>;
+  return isMember(id) || isGuest(id) ? <a href={`/staff?tab=users&q=${id}`}>{partyName(id, name)}</a> : <span>{userName(id, name)}</span>;
 }
 
 export function Orders(): VNode {

@@ -1,7 +1,7 @@
 /** The queue of reported users, items and shows. Reports about one subject form one case. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { isMember } from '../../core/names';
+import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import { t, tn, when } from '../../i18n';
 import { isModerator, oversees } from '../../net/session';
@@ -12,6 +12,7 @@ import { Flag } from '../icons';
 import { GuardedButton } from '../kit/guarded';
 import { userName } from '../kit/names';
 import { EmptyState, ErrorLine, PageEnd } from '../kit/states';
+import { BidderPanel } from './bidder';
 
 const PAGES = { user: 'seller', auction: 'room', show: 'show' } as const;
 
@@ -37,6 +38,12 @@ function Queue({ status }: { status: 'open' | 'closed' }): VNode {
       <PageEnd list={list} />
     </>
   );
+}
+
+/** Loads on request, so that a long queue costs no request per case. */
+function GuestActions({ id }: { id: string }): VNode {
+  const [isOpen, setOpen] = useState(false);
+  return isOpen ? <BidderPanel id={id} /> : <p><button type="button" class="link" data-verb="manage-guest" onClick={() => setOpen(true)}>{t('bidder.manageGuest')}</button></p>;
 }
 
 function Case({ item, index, onResolved }: { item: ReportCase; index: number; onResolved: () => void }): VNode {
@@ -66,6 +73,7 @@ function Case({ item, index, onResolved }: { item: ReportCase; index: number; on
           {account && isMember(account) && <a class="link" href={`/staff?tab=users&q=${account}`}>{t(item.kind === 'user' ? 'staff.manageUser' : 'staff.manageSeller')}</a>}
         </div>
       )}
+      {!resolution && isModerator.value && account && isGuest(account) && <GuestActions id={account} />}
       {!resolution && isModerator.value && (
         <div class="staff-form">
           <input name="note" maxLength={200} aria-label={t('staff.note')} placeholder={t('staff.note')} value={note} onInput={(e) => setNote(e.currentTarget.value)} />

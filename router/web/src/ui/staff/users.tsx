@@ -1,21 +1,23 @@
 /** Finds accounts by name, e-mail address, handle or id, and manages their roles and bans. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { isMember } from '../../core/names';
+import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
 import { t, when } from '../../i18n';
 import { findHandle, judge, lookUp, problemOf } from '../../net/api';
-import { isOperator } from '../../net/session';
+import { isModerator, isOperator } from '../../net/session';
 import { searchUsers, type UserMatch } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { query } from '../../state/navigation';
 import { Avatar } from '../kit/avatar';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
+import { partyName } from '../kit/names';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import { useIssuerName } from '../signin';
+import { BidderPanel } from './bidder';
 
 const ROLES = ['bidder', 'seller', 'moderator', 'auditor', 'operator'] as const;
 
@@ -33,9 +35,16 @@ async function find(text: string): Promise<UserMatch[]> {
 export function Users(): VNode {
   const [matches, setMatches] = useState<UserMatch[] | undefined>(undefined);
   const [account, setAccount] = useState<Account | undefined>(undefined);
+  const [guest, setGuest] = useState<string | undefined>(undefined);
   const { problem, run } = useSingleAction();
   const search = (text: string) => run(async () => {
     setAccount(undefined);
+    const isGuestId = isGuest(text) && isModerator.value;
+    setGuest(isGuestId ? text : undefined);
+    if (isGuestId) {
+      setMatches(undefined);
+      return;
+    }
     const found = await find(text);
     const only = found.length === 1 && found[0] ? await lookUp(found[0].id) : undefined;
     setMatches(found);
@@ -64,6 +73,7 @@ export function Users(): VNode {
           ))}
         </ul>
         {account && <AccountPanel key={account.id} account={account} onChange={setAccount} />}
+        {guest && <div class="panel stack"><h3 class="case-title">{partyName(guest)}</h3><BidderPanel id={guest} /></div>}
       </div>
     </section>
   );
@@ -106,6 +116,7 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
         </form>
       ))}
       <ErrorLine problem={problem} />
+      {isModerator.value && <BidderPanel id={account.id} />}
     </div>
   );
 }

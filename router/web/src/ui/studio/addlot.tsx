@@ -1,6 +1,7 @@
 /** Adds a lot to a show: from three fields, from the full listing form, or from the seller's drafts. */
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
+import { isAtLeast, levelChoice, levelOf } from '../../core/bidders';
 import { type Body, checkForm, nextLotForm, TITLE_MAX, type Wrong } from '../../core/draft';
 import { parseMoney } from '../../core/money';
 import type { Show } from '../../core/show';
@@ -18,6 +19,7 @@ import { GuardedButton } from '../kit/guarded';
 import { SkeletonRows } from '../kit/states';
 import { termsLine } from './desk';
 import { AmountField, DurationField, ErrorBanner, Field } from './fields';
+import { LevelField, useOfferedLevels } from './level';
 import { ListingForm } from './listingform';
 import { MediaPicker } from './media';
 
@@ -49,22 +51,23 @@ export function AddLotDialog({ room, show, onClose }: { room: ShowRoom; show: Sh
       <div class="segmented">
         {MODES.map((name) => <button key={name} type="button" aria-pressed={mode === name} data-mode={name} onClick={() => setMode(name)}>{t(`studio.add.${name}`)}</button>)}
       </div>
-      {mode === 'quick' && <QuickForm draft={draft} media={media} onSubmit={add} onHiddenError={() => setMode('full')} />}
-      {mode === 'full' && <ListingForm form={draft.form} onChange={draft.setForm} media={media} submitLabel="studio.add.submit" onSubmit={add} />}
+      {mode === 'quick' && <QuickForm show={show} draft={draft} media={media} onSubmit={add} onHiddenError={() => setMode('full')} />}
+      {mode === 'full' && <ListingForm form={draft.form} onChange={draft.setForm} showLevel={show.bidder_level} media={media} submitLabel="studio.add.submit" onSubmit={add} />}
       {mode === 'drafts' && <Drafts room={room} show={show} />}
     </Dialog>
   );
 }
 
-interface QuickFormProps { draft: ListingDraft; media: VNode; onSubmit: (body: Body) => Promise<void>; onHiddenError: () => void }
+interface QuickFormProps { show: Show; draft: ListingDraft; media: VNode; onSubmit: (body: Body) => Promise<void>; onHiddenError: () => void }
 
-function QuickForm({ draft: { form, setForm }, media, onSubmit, onHiddenError }: QuickFormProps): VNode {
+function QuickForm({ show, draft: { form, setForm }, media, onSubmit, onHiddenError }: QuickFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
+  const choice = levelChoice(useOfferedLevels(), form.level, show.bidder_level);
   const step = parseMoney(form.step, form.currency);
   const action = useAction();
   const submit = (event: Event) => {
     event.preventDefault();
-    const checked = checkForm(form);
+    const checked = checkForm({ ...form, level: choice.level });
     setWrong(checked.ok ? {} : checked.wrong);
     if (checked.ok) action.run(() => onSubmit(checked.body));
     else if (checked.wrong.title || checked.wrong.start) document.getElementById(checked.wrong.title ? 'f-title' : 'f-start')?.focus();
@@ -79,7 +82,7 @@ function QuickForm({ draft: { form, setForm }, media, onSubmit, onHiddenError }:
         <AmountField name="start" label="studio.field.start" error={wrong.start && 'studio.err.price'} currency={form.currency} value={form.start} onInput={(start) => setForm({ ...form, start })} />
         <DurationField name="duration" value={form.durationMs} onChange={(durationMs) => setForm({ ...form, durationMs })} />
       </div>
-      <label class="check"><input type="checkbox" name="guests" checked={form.guests} onChange={(event) => setForm({ ...form, guests: event.currentTarget.checked })} />{t('studio.field.guests')}</label>
+      <LevelField {...choice} onChange={(level) => setForm({ ...form, level })} />
       <p class="hint">{t('studio.add.inherited', { format: t(`studio.preset.${form.preset}`), step: step.ok ? money(step.minor, form.currency) : form.step })}</p>
       {media}
       <ErrorBanner text={action.error} />
@@ -108,7 +111,9 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
               <span class="thumb"><Cover id={listing.id} draft /></span>
               <span class="queue-text"><strong class="truncate">{listing.title}</strong><span class="truncate">{termsLine(listing)}</span></span>
             </div>
-            <GuardedButton meaning={index} class="button small soft" aria-label={`${t('studio.add.one')}: ${listing.title}`} onClick={() => action.run(async () => room.changed(await addLot(show.id, listing.id)))}>{t('studio.add.one')}</GuardedButton>
+            {isAtLeast(levelOf(listing), show.bidder_level)
+              ? <GuardedButton meaning={index} class="button small soft" aria-label={`${t('studio.add.one')}: ${listing.title}`} onClick={() => action.run(async () => room.changed(await addLot(show.id, listing.id)))}>{t('studio.add.one')}</GuardedButton>
+              : <span class="hint">{t('level.belowShow')}</span>}
           </li>
         ))}
       </ul>

@@ -1,6 +1,7 @@
 /** Dialogs that edit a listing or a show. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { levelChoice } from '../../core/bidders';
 import { type Body, formOf, TITLE_MAX } from '../../core/draft';
 import type { Show } from '../../core/show';
 import type { Auction } from '../../core/types';
@@ -10,6 +11,7 @@ import { createShow, editShow } from '../../net/studio';
 import { useAction } from '../../state/action';
 import { Dialog, Sheet } from '../kit/dialog';
 import { ErrorBanner, Field, localDateTime } from './fields';
+import { LevelField, useOfferedLevels } from './level';
 import { ListingForm } from './listingform';
 import { MediaEditor } from './media';
 
@@ -37,6 +39,11 @@ export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (
   const [title, setTitle] = useState(show?.title ?? '');
   const [description, setDescription] = useState(show?.description ?? '');
   const [startAt, setStartAt] = useState(localDateTime(show?.start_at_ms));
+  const [chosen, choose] = useState(show?.bidder_level ?? undefined);
+  const offered = useOfferedLevels();
+  // Editing a show that has no level must not give it one.
+  const keepsNoLevel = show !== undefined && chosen === undefined;
+  const choice = levelChoice(offered, keepsNoLevel ? offered[0] : chosen);
   const [wasSubmitted, setWasSubmitted] = useState(false);
   const action = useAction();
   const startAtMs = new Date(startAt).getTime();
@@ -46,7 +53,7 @@ export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (
     event.preventDefault();
     setWasSubmitted(true);
     if (lacksTitle || isPast) return;
-    const details = { title: title.trim(), description: description.trim(), ...(startAt !== '' && { start_at_ms: startAtMs }) };
+    const details = { title: title.trim(), description: description.trim(), ...(startAt !== '' && { start_at_ms: startAtMs }), ...(!keepsNoLevel && choice.level && { bidder_level: choice.level }) };
     action.run(async () => {
       onSaved(await (show ? editShow(show.id, details) : createShow(details)));
       onClose();
@@ -64,6 +71,7 @@ export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (
         <Field name="show-start" label="studio.show.startAt" hint="studio.show.startAtHint" error={isPast ? 'studio.err.past' : undefined}>
           {(control) => <input {...control} type="datetime-local" value={startAt} onInput={(event) => setStartAt(event.currentTarget.value)} />}
         </Field>
+        <LevelField {...choice} onChange={choose} />
         {show && <fieldset class="form-section"><legend>{t('goods.cover')}</legend><MediaEditor owner={show.id} /></fieldset>}
         <ErrorBanner text={action.error} />
         <button type="submit" class="button big" disabled={action.isBusy}>{t(show ? 'studio.save' : 'studio.show.create')}</button>

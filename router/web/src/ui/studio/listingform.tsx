@@ -1,16 +1,17 @@
 /** The form that creates or edits a listing. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
+import { type BidderLevel, levelChoice } from '../../core/bidders';
 import { amountsOf, type Body, checkForm, defaultAmounts, DESCRIPTION_MAX, type Form, presets, type Preset, TITLE_MAX, type Wrong } from '../../core/draft';
 import type { Auction } from '../../core/types';
 import { type Key, t } from '../../i18n';
 import { useAction } from '../../state/action';
 import { AmountField, DurationField, ErrorBanner, Field } from './fields';
+import { LevelField, useOfferedLevels } from './level';
 import { Ladder } from './tiers';
 
 const CURRENCIES = ['KRW', 'USD'];
 const OPTIONS = [
-  ['guests', 'guests', 'studio.field.guests'],
   ['approval', 'approval', 'studio.field.approval'],
   ['pauseWithoutStream', 'pause', 'studio.field.pauseStream'],
 ] as const;
@@ -22,6 +23,8 @@ interface ListingFormProps {
   onChange: (form: Form) => void;
   /** The listing that the form was filled from. */
   original?: Auction | undefined;
+  /** The bidder level of the show that the listing is for. */
+  showLevel?: BidderLevel | null | undefined;
   /** The photo picker or editor. */
   media: VNode;
   submitLabel: Key;
@@ -31,13 +34,14 @@ interface ListingFormProps {
   children?: ComponentChildren;
 }
 
-export function ListingForm({ form, onChange, original, media, submitLabel, onSubmit, children }: ListingFormProps): VNode {
+export function ListingForm({ form, onChange, original, showLevel, media, submitLabel, onSubmit, children }: ListingFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
   const action = useAction();
+  const choice = levelChoice(useOfferedLevels(), form.level, showLevel);
   const section = { form, wrong, set: (change: Partial<Form>) => onChange({ ...form, ...change }) };
   const submit = (event: Event) => {
     event.preventDefault();
-    const checked = checkForm(form);
+    const checked = checkForm({ ...form, level: choice.level });
     setWrong(checked.ok ? {} : checked.wrong);
     if (checked.ok) action.run(() => onSubmit(checked.body));
     else document.getElementById(`f-${Object.keys(checked.wrong)[0]}`)?.focus();
@@ -51,7 +55,7 @@ export function ListingForm({ form, onChange, original, media, submitLabel, onSu
       </div>
       <div class="listing-column">
         <Format {...section} />
-        <Options {...section} />
+        <Options {...section}><LevelField {...choice} onChange={(level) => section.set({ level })} /></Options>
       </div>
       <div class="form-footer">
         <ErrorBanner text={action.error} />
@@ -125,10 +129,11 @@ function Format({ form, set }: SectionProps): VNode {
   );
 }
 
-function Options({ form, set }: SectionProps): VNode {
+function Options({ form, set, children }: SectionProps & { children: ComponentChildren }): VNode {
   return (
     <fieldset class="form-section form-options">
       <legend>{t('studio.section.options')}</legend>
+      {children}
       {OPTIONS.map(([field, name, label]) => (
         <label key={field} class="check"><input type="checkbox" name={name} checked={form[field]} onChange={(event) => set({ [field]: event.currentTarget.checked })} />{t(label)}</label>
       ))}

@@ -7,7 +7,7 @@ import { actOnOrder, getOrderPage } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
-import { userName } from '../kit/names';
+import { partyName } from '../kit/names';
 import { ErrorBanner } from './fields';
 
 export const isAwaitingBuyer = ({ state }: OrderDetails): boolean => state === 'awaiting_checkout' || state === 'awaiting_payment';
@@ -31,7 +31,7 @@ export function UnpaidLot({ sale, position, relist }: { sale: OrderDetails; posi
       <span class="badge warn">{t('order.filter.unpaid')}</span>
       <GuardedButton meaning={position} class="link" aria-label={`${t('unpaid.action')}: ${sale.title}`} data-action="cancel-relist" onClick={() => setDialog('ask')}>{t('unpaid.action')}</GuardedButton>
       {dialog && (
-        <Confirm danger title={t('unpaid.ask')} text={t('unpaid.text', { title: sale.title, name: userName(sale.buyer.id, sale.buyer.name) })} yes={t('unpaid.action')} no={t('order.back')} onYes={cancel} onNo={close}>
+        <Confirm danger title={t('unpaid.ask')} text={t('unpaid.text', { title: sale.title, name: partyName(sale.buyer.id, sale.buyer.name) })} yes={t('unpaid.action')} no={t('order.back')} onYes={cancel} onNo={close}>
           <ErrorBanner text={dialog === 'paying' ? t('unpaid.paying') : error} />
         </Confirm>
       )}

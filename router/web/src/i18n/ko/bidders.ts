@@ -1,0 +1,31 @@
+/** Korean strings for bidder levels, limits and strikes. */
+import type { bidders as english } from '../en/bidders';
+
+export const bidders: Record<keyof typeof english, string> = {
+  'level.label': '입찰 자격',
+  'level.anyone': '게스트 포함 누구나',
+  'level.account': '로그인한 회원',
+  'level.address': '배송지를 등록한 회원',
+  'level.card': '배송지와 카드를 등록한 회원',
+  'level.hint.anyone': '게스트는 이름만으로 입찰할 수 있어 결제하지 않을 수도 있어요.',
+  'level.hint.account': '결제하지 않은 회원은 경고를 받아요.',
+  'level.hint.address': '낙찰되면 주문서가 자동으로 작성돼요.',
+  'level.hint.card': '낙찰되는 즉시 카드로 결제돼요.',
+  'level.belowShow': '방송보다 입찰 자격이 낮아요. 먼저 수정해 주세요.',
+  'ready.address': '배송지 등록하고 입찰하기',
+  'ready.card': '결제 정보 등록하고 입찰하기',
+  'ready.limit': '지금은 {amount}까지 입찰할 수 있어요. 결제한 주문이 쌓이면 한도가 풀리고, 미결제가 있으면 다시 적용돼요.',
+  'ready.guestLimit': '게스트는 이 상품에 {amount}까지 입찰할 수 있어요.',
+  'ready.suspendedUntil': '미결제 주문 때문에 {when}까지 입찰할 수 없어요. 잘못된 제한이라면 고객센터에 문의해 주세요.',
+  'reason.needs_address': '입찰하려면 배송지를 등록해 주세요.',
+  'reason.needs_card': '입찰하려면 카드를 등록해 주세요.',
+  'reason.new_bidder_limit': '신규 입찰자 한도를 넘는 금액이에요.',
+  'reason.suspended': '미결제 주문 때문에 지금은 입찰할 수 없어요.',
+  'reason.seller_name': '게스트는 판매자와 같은 이름으로 채팅할 수 없어요. 로그인하거나 다른 이름을 써 주세요.',
+  'person.namedGuest': '게스트 {name}',
+  'bidder.summary': '결제한 주문 {paid}건 · 미결제 경고 {strikes}회',
+  'bidder.suspended': '{when}까지 입찰이 제한돼요.',
+  'bidder.strike': '{when} 미결제 · {expires} 만료',
+  'bidder.clear': '경고 삭제',
+  'bidder.manageGuest': '게스트 관리',
+};

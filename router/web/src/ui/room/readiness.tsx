@@ -1,0 +1,33 @@
+/** Takes the place of the bid controls until the user may bid, and leads them there without leaving the room. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect } from 'preact/hooks';
+import { type BidderLevel, obstacleFor } from '../../core/bidders';
+import { t, when } from '../../i18n';
+import { getOwnRecord } from '../../net/bidders';
+import { renewStanding, session } from '../../net/session';
+import { openSignIn, walletRequest } from '../../state/chrome';
+import { useLooks } from '../../state/looks';
+
+const SUSPENSION_POLL_MS = 60_000;
+
+interface ReadinessProps { guests: boolean; level: BidderLevel | null | undefined; children: ComponentChildren }
+
+export function Readiness({ guests, level, children }: ReadinessProps): VNode {
+  const own = session('bidder').value;
+  const obstacle = own && obstacleFor({ guests, bidder_level: level ?? null }, own.user.id, own.token);
+  if (!obstacle) return <>{children}</>;
+  if (obstacle === 'suspended') return <Suspension />;
+  if (obstacle === 'sign_in') {
+    return <button type="button" class="button big" data-testid="account-needed" data-get-ready={obstacle} onClick={() => openSignIn({ accountOnly: true, text: t('room.noGuests') })}>{t('room.accountToBid')}</button>;
+  }
+  const needs = level === 'card' ? 'card' : 'address';
+  return <button type="button" class="button big" data-testid="wallet-needed" data-get-ready={obstacle} onClick={() => (walletRequest.value = needs)}>{t(`ready.${needs}`)}</button>;
+}
+
+function Suspension(): VNode {
+  const [record] = useLooks(SUSPENSION_POLL_MS, getOwnRecord, []);
+  const untilMs = record?.suspended_until_ms;
+  const isOver = record !== undefined && untilMs == null;
+  useEffect(() => void (isOver && renewStanding()), [isOver]);
+  return <p class="banner warn" role="status" data-testid="suspended">{untilMs == null ? t('reason.suspended') : t('ready.suspendedUntil', { when: when(untilMs) })}</p>;
+}
