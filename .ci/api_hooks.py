@@ -36,6 +36,10 @@ NEVER = {
     "POST /api/v1/admin/media-jobs/{id}/{media}/retry": "needs work that was given up (router/tests/edge/media/media_jobs.rs)",
     "GET /item-media/{id}/{media}/until/{signature}/{file}": "needs addresses that end (node/tests/media/item_media.rs)",
     "PUT /api/v1/me/push": "needs a browser's subscription (router/web/tests/push.test.mjs)",
+    "POST /api/v1/me/wallet/card-setup": "needs a card processor (router/tests/edge/payments)",
+    "POST /api/v1/me/payout-account/onboarding": "needs a card processor (router/tests/edge/payments)",
+    "POST /api/v1/payments/stripe/webhook": "needs a card processor (router/tests/edge/payments)",
+    "GET /api/v1/admin/payments/reconciliation": "needs a card processor (router/tests/edge/payments)",
     "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/security/invalid_credentials.rs)",
 }
 # Sessions, and what they record, need a peer that sends (sfu/tests, router/web/tests).
@@ -187,8 +191,47 @@ def linked(house):
     return {"id": ways[0]["id"]}
 
 
+def end_shows(house: House) -> dict[str, str]:
+    """Keeps the seller below the quota of open shows."""
+    shows = [show for show in house.ask(house.me, "GET", "/api/v1/shows")["items"] if show["phase"] != "ended"]
+    for show in shows[5:]:
+        for lot in show["lots"]:
+            if lot["status"] == "live":
+                house.ask(house.me, "POST", f"/api/v1/auctions/{lot['auction']}/cancel", {"reason": "withdrawn"})
+        house.ask(house.me, "POST", f"/api/v1/shows/{show['id']}/end", {})
+    return {}
+
+
+def declined(house: House) -> dict[str, str]:
+    """A sale that its winner has cancelled, with a runner-up."""
+    lot = house.lot(buy_now=SOLD_AT)
+    for bidder, amount in ((house.guest, PRICE), (house.bobs, SOLD_AT)):
+        bid = {"json": {"amount": amount}, "headers": {"Idempotency-Key": lot}}
+        house.send(bidder, "POST", f"/api/v1/auctions/{lot}/bids", **bid).raise_for_status()
+    house.ask(house.me, "POST", f"/api/v1/orders/{lot}/actions", {"action": "cancel"})
+    return {"id": lot}
+
+
+def delivered(house: House) -> dict[str, str]:
+    """A purchase that has arrived."""
+    lot = house.sold(house.bobs, house.me)
+    for who, step in ((house.me, {"step": "pay", "method": "card"}), (house.bobs, {"step": "settle"})):
+        house.send(who, "POST", f"/api/v1/auctions/{lot}/order", json=step).raise_for_status()
+    return {"id": lot}
+
+
+def rated(house: House) -> dict[str, str]:
+    """Another seller's sale, which its buyer has rated."""
+    lot = house.sold(house.guest, house.bobs)
+    for who, step in ((house.bobs, {"step": "pay", "method": "card"}), (house.guest, {"step": "settle"})):
+        house.send(who, "POST", f"/api/v1/auctions/{lot}/order", json=step).raise_for_status()
+    house.ask(house.bobs, "PUT", f"/api/v1/orders/{lot}/rating", {"stars": 1})
+    return {"id": lot}
+
+
 def queued(house: House) -> dict[str, str]:
     """A show with one waiting lot."""
+    end_shows(house)
     show = house.ask(house.me, "POST", "/api/v1/shows", {"title": "Tea"})["id"]
     lot = house.lot(live=False)
     house.ask(house.me, "POST", f"/api/v1/shows/{show}/lots", {"auction": lot})
@@ -242,6 +285,19 @@ FITTING = {
     "PUT /api/v1/orders/{id}/checkout": lambda house: {"id": house.sold(house.bobs, house.me)},
     "POST /api/v1/orders/{id}/actions": sale,
     "POST /api/v1/admin/orders/{id}/mark-paid": sale,
+    "GET /api/v1/orders/{id}/history": sale,
+    "GET /api/v1/orders/{id}/offers/next": declined,
+    "POST /api/v1/orders/{id}/offers": declined,
+    "GET /api/v1/orders/{id}/after-sale": sale,
+    "GET /api/v1/orders/{id}/messages": sale,
+    "POST /api/v1/orders/{id}/messages": sale,
+    "PUT /api/v1/orders/{id}/messages/read": sale,
+    "POST /api/v1/orders/{id}/problems": delivered,
+    "PUT /api/v1/orders/{id}/rating": delivered,
+    "DELETE /api/v1/admin/orders/{id}/rating": rated,
+    "GET /api/v1/sellers/{id}/reputation": lambda house: {"id": house.needed[0]},
+    "GET /api/v1/sellers/{id}/ratings": lambda house: {"id": house.needed[0]},
+    "POST /api/v1/shows": end_shows,
     "GET /api/v1/auctions/{id}/show": lambda house: {"id": queued(house)["lot"]},
     "POST /api/v1/shows/{id}/lots": queued,
     "PUT /api/v1/shows/{id}/lots": queued,
@@ -258,6 +314,10 @@ FITTING = {
     "DELETE /api/v1/auctions/{id}/media/{media}": lambda house: house.good(),
     "GET /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
     "PUT /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
+    "GET /api/v1/admin/bidders/{id}": lambda house: {"id": house.erin},
+    "DELETE /api/v1/admin/bidders/{id}/strikes": lambda house: {"id": house.erin},
+    "PUT /api/v1/admin/guests/{id}/ban": lambda house: {"id": "guest-spam-1"},
+    "DELETE /api/v1/admin/guests/{id}/ban": lambda house: {"id": "guest-spam-1"},
     "GET /api/v1/admin/shards/{id}": lambda house: {"id": next(house.turns) % 8},
     "GET /api/v1/admin/shards/{id}/backup": lambda house: {"id": next(house.turns) % 8},
     "DELETE /api/v1/me/identities/{id}": linked,
@@ -289,6 +349,12 @@ FIRST = {
     "GET /auth/{provider}": ("query", {"back": "/"}),
     "PUT /api/v1/orders/{id}/checkout": ("body", {"address": ADDRESS}),
     "POST /api/v1/shows/{id}/next": ("body", {}),
+    "POST /api/v1/auctions": ("body", {"title": "Tea", "currency": "KRW", "start_price": PRICE, "duration_ms": HOUR_MS}),
+    "POST /api/v1/orders/{id}/offers": ("body", {"offer": 2}),
+    "POST /api/v1/orders/{id}/messages": ("body", {"text": "Thank you"}),
+    "POST /api/v1/orders/{id}/problems": ("body", {"reason": "not_received", "text": "Where is it?"}),
+    "PUT /api/v1/orders/{id}/rating": ("body", {"stars": 5}),
+    "PUT /api/v1/me/wallet/address": ("body", ADDRESS),
     "POST /api/v1/admin/changes": ("body", {"change": {"kind": "weight", "node": 1, "weight": 2}, "dry_run": True}),
 }
 
@@ -328,6 +394,9 @@ def spare(name, case, kwargs):
         case.path_parameters["id"] = HOUSE.erin
     if name == "POST /api/v1/admin/nodes/{id}/stop" and str(case.path_parameters.get("id")) == "1":
         case.path_parameters["id"] = 2
+    # A member that does not exist would fail every read that needs all nodes.
+    if name == "POST /api/v1/admin/changes" and "'join'" in str(case.body) and not is_broken(case, "body"):
+        case.body["dry_run"] = True
 
 
 @schemathesis.hook

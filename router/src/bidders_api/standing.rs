@@ -2,7 +2,7 @@
 
 use super::BiddersState;
 use crate::{
-    auth::{AuthUser, TokenUser},
+    auth::AuthUser,
     http::problem::Problem,
     options::BidderPolicy,
     util::ids::is_guest,
@@ -46,9 +46,9 @@ pub(crate) struct Strike {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct BidderRecord {
     /// Counted up to 50.
-    paid_orders: usize,
+    paid_orders: u64,
     /// The paid orders that an account needs to be established.
-    paid_orders_needed: usize,
+    paid_orders_needed: u64,
     /// Whether the bidder is exempt from the limit for new bidders.
     established: bool,
     /// The strikes that count, oldest first.
@@ -70,8 +70,8 @@ impl BidderRecord {
             expires_ms: strike.expires_ms,
         };
         Ok(BidderRecord {
-            paid_orders: history.paid_orders,
-            paid_orders_needed: policy.paid_orders,
+            paid_orders: history.paid_orders as u64,
+            paid_orders_needed: policy.paid_orders as u64,
             established: standing::is_established(policy, user, &history),
             strikes: history.strikes.iter().map(strike).collect(),
             suspended_until_ms: standing::suspended_until_ms(policy, &history),
@@ -91,10 +91,10 @@ impl BidderRecord {
 
 /// Get the caller's paid orders and strikes.
 #[utoipa::path(get, path = "/api/v1/me/bidding", tag = "bidders",
-    responses((status = 200, body = BidderRecord), (status = 401, body = Problem)))]
+    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn own_record(
     State(state): State<Arc<BiddersState>>,
-    TokenUser(user): TokenUser,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<BidderRecord>, Problem> {
     let auctions = &state.auctions;
     auctions.limits.check_command(&user)?;
