@@ -21,6 +21,7 @@ pub(crate) struct AfterSale {
     #[serde(skip_serializing_if = "Option::is_none")]
     last_message_ms: Option<u64>,
     /// Messages that the caller has not read. Always 0 for operators.
+    #[schema(value_type = u64)]
     unread_count: usize,
     /// Present while this lot is disputed.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -3081,7 +3081,10 @@ export interface components {
             rating?: components["schemas"]["OrderRating"] | null;
             /** @description Staff have removed the rating. */
             rating_removed: boolean;
-            /** @description Messages that the caller has not read. Always 0 for operators. */
+            /**
+             * Format: int64
+             * @description Messages that the caller has not read. Always 0 for operators.
+             */
             unread_count: number;
         };
         /** @description An API token, without its secret. */
@@ -3380,9 +3383,15 @@ export interface components {
             banned?: boolean | null;
             /** @description Whether the bidder is exempt from the limit for new bidders. */
             established: boolean;
-            /** @description Counted up to 50. */
+            /**
+             * Format: int64
+             * @description Counted up to 50.
+             */
             paid_orders: number;
-            /** @description The paid orders that an account needs to be established. */
+            /**
+             * Format: int64
+             * @description The paid orders that an account needs to be established.
+             */
             paid_orders_needed: number;
             /** @description The strikes that count, oldest first. */
             strikes: components["schemas"]["Strike"][];
@@ -12393,6 +12402,15 @@ export interface operations {
             };
             /** @description Unauthorized */
             401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
                 headers: {
                     [name: string]: unknown;
                 };
