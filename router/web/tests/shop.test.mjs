@@ -1,14 +1,14 @@
 // The site around the room, with direct payments: a guest's wins from checkout to delivery, sales that go wrong, following a
 // seller, and reports.
 import assert from 'node:assert/strict';
-import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { isMock } from './lib/cluster.mjs';
 import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS, awaitStatus, checkOut, step } from './lib/orders.mjs';
-import * as act from './lib/people.mjs';
+import { leave, shopOf, write } from './lib/shop.mjs';
+import * as studio from './lib/studio.mjs';
 import { translate } from './lib/translator.mjs';
 
 const stage = stageWithProvider('shop', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
@@ -20,20 +20,7 @@ const stage = stageWithProvider('shop', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) 
 }));
 const options = { timeout: 120_000, skip: isMock };
 const PHONE = { lang: 'ko', width: 390, height: 844 };
-const url = (path) => stage.cluster.base(act.node(stage.cluster, 1)) + path;
-
-async function member(name, how) {
-  const who = await b.person(stage.chrome, how);
-  await who.page.goto(url('/me'));
-  await signInAs(who.page, name);
-  return { ...who, id: await who.page.textContent(b.at('me-id')) };
-}
-
-async function post({ page }, path, body = {}, method = 'POST') {
-  const token = await page.evaluate(() => JSON.parse(localStorage.getItem('rushroom.account') ?? localStorage.getItem('rushroom.session.bidder')).token);
-  const headers = { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json', 'Idempotency-Key': randomUUID() };
-  return stage.cluster.api(act.node(stage.cluster, 1), `/api/v1${path}`, { method, headers, body: JSON.stringify(body) });
-}
+const { url, member, post, look, openOrder } = shopOf(stage, 'shop');
 
 async function createShow(seller, title, lotTitles) {
   const show = await post(seller, '/shows', { title });
@@ -61,18 +48,6 @@ async function download({ page }, button) {
   return { name: file.suggestedFilename(), bytes: await readFile(await file.path()) };
 }
 
-async function look(page, name) {
-  await b.fits(page);
-  await b.shot(page, `shop-${name}`, { fullPage: true });
-}
-
-async function leave(...people) {
-  for (const { errors, context } of people) {
-    assert.deepEqual(errors, []);
-    await context.close();
-  }
-}
-
 async function saveSettings({ page }) {
   await page.goto(url('/sales?tab=settings'));
   await page.selectOption('select[name=currency]', 'KRW');
@@ -86,6 +61,33 @@ async function saveSettings({ page }) {
   await page.press('input[name=fee]', 'Enter');
   await page.waitForSelector(b.at('toast'));
 }
+
+test('the studio asks for payment instructions and shipping rates before the first show', options, async () => {
+  const seller = await member('yuna', PHONE);
+  const { page } = seller;
+  await page.goto(url('/studio'));
+  await page.waitForSelector(b.at('checklist'));
+  assert.deepEqual(await page.$$eval('[data-step][data-done=false]', (steps) => steps.map(({ dataset }) => dataset.step)), ['instructions', 'shipping']);
+  await look(page, 'checklist');
+
+  // A seller who skips the checklist is reminded beside the button that starts the lot.
+  await studio.createShow(stage.cluster, seller, 'First show');
+  await page.click(b.at('open-panel'));
+  await studio.quickAdd(seller, { title: 'Jar' });
+  await page.keyboard.press('Escape');
+  await page.waitForSelector(`${b.at('setup-reminder')}[data-step=instructions]`);
+  await studio.onOneScreen(page, [b.at('setup-reminder'), b.at('next-lot')]);
+  await b.shot(page, 'shop-reminder');
+  await page.click(b.at('setup-reminder'));
+  assert.equal(await page.inputValue('select[name=currency]'), 'KRW');
+  await page.fill('input[name=fee]', '3,000');
+  await page.fill('#payment-instructions', 'Test Bank 123-456');
+  await b.shot(page, 'shop-setup');
+  await page.click(`${b.at('setup-dialog')} button[type=submit]`);
+  await page.waitForSelector(b.at('setup-reminder'), { state: 'detached' });
+  assert.deepEqual(await post(seller, '/me/seller-settings', undefined, 'GET'), { shipping: [{ currency: 'KRW', fee: 3_000, additional_fee: 0 }], payment_instructions: 'Test Bank 123-456' });
+  await leave(seller);
+});
 
 test('a guest combines two wins, keeps them at sign-in, and the order is paid, shipped and delivered', options, async () => {
   const [seller, buyer] = await Promise.all([member('sora'), b.person(stage.chrome, PHONE)]);
@@ -175,16 +177,6 @@ test('a guest combines two wins, keeps them at sign-in, and the order is paid, s
 const setRates = (seller, fee) => post(seller, '/me/seller-settings', { shipping: [{ currency: 'KRW', fee, additional_fee: 500 }], payment_instructions: 'Test Bank 123-456' }, 'PUT');
 const DIALOG = '[role=alertdialog]';
 
-async function openOrder({ page }, lot, state) {
-  await page.goto(url(`/orders/${lot}`));
-  await awaitStatus(page, state);
-}
-
-async function write({ page }, text) {
-  await page.fill(`${b.at('thread')} textarea`, text);
-  await page.click(`${b.at('thread')} button[type=submit]`);
-}
-
 /** The seller and staff find a dispute, and the buyer's open page receives their messages. Leaves staff on the order. */
 async function talkAboutDispute({ seller, buyer, operator }, lot) {
   await seller.page.goto(url('/sales'));
@@ -266,6 +258,8 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
   await page.uncheck(`input[name=lot][value="${soup}"]`);
   await look(page, 'split');
   await step(page, 'ship');
+  // An open order page would mark the buyer's messages as read.
+  await page.goto(url('/me'));
 
   await step(buyer.page, 'open_dispute');
   await step(buyer.page, 'withdraw_dispute', 'paid');

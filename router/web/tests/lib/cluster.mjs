@@ -54,13 +54,13 @@ export function runs(pid) {
 export const panics = (text) => text.split('\n').filter((line) => line.includes('panicked'));
 
 /** `name` is the test's: logs are kept under it; `env`: settings of the nodes (`RUSHROOM_…`). `restarted(id, pid)` awaits another process of a node, and gives its pid. */
-export async function startCluster(name, env = {}) {
+export async function startCluster(name, env = {}, payments = 'direct') {
   const dir = mkdtempSync(join(tmpdir(), 'rushroom-web-'));
   const ports = join(dir, 'ports.json');
   mkdirSync(ARTIFACTS, { recursive: true });
   const log = createWriteStream(join(ARTIFACTS, `${name}-cluster.log`));
   if (isMock) return startMock(dir, log, name);
-  const child = spawn(binary(), ['demo', '--quiet', '--no-bots', '--dir', join(dir, 'data'), '--ports-file', ports], { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...env } });
+  const child = spawn(binary(), ['demo', '--quiet', '--no-bots', '--payments', payments, '--dir', join(dir, 'data'), '--ports-file', ports], { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...env } });
   child.stdout.pipe(log, { end: false });
   child.stderr.pipe(log, { end: false });
   const words = lastWords(child);
