@@ -102,6 +102,9 @@ impl Options {
                 .context("--sales needs a plan with a [payments] section")?
                 .sales = sales;
         }
+        if let Some(payments) = &mut plan.payments {
+            payments.spread_over(plan.seconds);
+        }
         Ok(plan)
     }
 }

@@ -61,6 +61,9 @@ pub struct Meta {
     /// Latency limit for bids that share a shard with a hot auction (C14). Only measured if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbour_max_ms: Option<u64>,
+    /// Share of the fault-free time for which the clocks may stall before C9 is undecided. 1 if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stall_max_percent: Option<u64>,
     /// Longest allowed video freeze at a viewer (C12). Only measured if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub frozen_max_ms: Option<u64>,

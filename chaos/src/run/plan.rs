@@ -33,6 +33,8 @@ pub(crate) struct Plan {
     pub(crate) close_seconds: u64,
     pub(crate) rto_max_ms: Option<u64>,
     pub(crate) neighbour_max_ms: Option<u64>,
+    /// For a plan that keeps the machine busy. See [`Meta::stall_max_percent`].
+    pub(crate) stall_max_percent: Option<u64>,
     pub(crate) shards: u32,
     /// Whether nodes use mutual TLS.
     #[serde(default)]
@@ -144,6 +146,7 @@ impl Plan {
             window: self.window,
             rto_max_ms: self.rto_max_ms,
             neighbour_max_ms: self.neighbour_max_ms,
+            stall_max_percent: self.stall_max_percent,
             frozen_max_ms: video.map(|video| video.frozen_max_ms),
             republish_max_ms: video.map(|video| video.republish_max_ms),
             viewers: (!people.relist).then_some(people.viewers * people.auctions),

@@ -149,7 +149,7 @@ fn stalls<'b>(index: &'b HistoryIndex<'_>, shard: u32) -> impl Iterator<Item = (
         .map(|(stall, _)| (stall.t, stall.dms as i64))
 }
 
-/// Marks the run inconclusive if stalls exceed 1% of fault-free time: the machine was too slow to test clocks.
+/// Marks the run inconclusive if stalls take too much of the fault-free time: the machine was too slow to test clocks.
 fn check_stall_share(index: &HistoryIndex<'_>, out: &mut CheckResult) {
     let mut faulty = 0;
     let mut until = Nanos::MIN;
@@ -173,7 +173,8 @@ fn check_stall_share(index: &HistoryIndex<'_>, out: &mut CheckResult) {
         .sum();
     let share = stalled_ms as f64 / (fault_free_ms * shards.len().max(1) as f64).max(1.0);
     out.figure("held_percent", share * 100.0);
-    if fault_free_ms > 0.0 && share > 0.01 {
+    let max_percent = index.meta().stall_max_percent.unwrap_or(1);
+    if fault_free_ms > 0.0 && share * 100.0 > max_percent as f64 {
         out.unknown(format!(
             "the clocks stalled for {:.1}% of the fault-free time",
             share * 100.0

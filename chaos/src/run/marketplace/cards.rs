@@ -20,8 +20,8 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-/// Most of them are waiting for a retry or a webhook.
-const SALES_IN_FLIGHT_MAX: usize = 1_000;
+/// Longer than a slow request to the provider. A client that gave up earlier would only add load.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(12);
 const PROGRESS_INTERVAL: u64 = 500;
 
 /// The outside services of a run with card payments.
@@ -107,12 +107,12 @@ impl CardSales {
             .set_webhook_urls(nodes.iter().map(webhook_url).collect());
         let api = Api::new(ApiOptions {
             nodes: nodes.into(),
-            attempt: Duration::from_secs(3),
+            attempt: ATTEMPT_TIMEOUT,
             patience: super::TIMEOUT,
             seed: rng.next_u64(),
             ..ApiOptions::default()
         })?;
-        let client = OrderClient::new(nodes)?;
+        let client = OrderClient::with_timeout(nodes, ATTEMPT_TIMEOUT)?;
         let people = People::sign_up(services, &api, &client).await;
         let shop = Arc::new(Shop {
             people: people.context("signing up the buyers and sellers")?,
@@ -155,7 +155,7 @@ async fn sell_all(shop: &Arc<Shop>, rng: SeededRng) -> Result<()> {
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for number in 0..spec.sales {
         pace.tick().await;
-        while let Some(done) = match running.len() < SALES_IN_FLIGHT_MAX {
+        while let Some(done) = match running.len() < spec.sales_in_flight {
             true => running.try_join_next(),
             false => running.join_next().await,
         } {
@@ -168,7 +168,11 @@ async fn sell_all(shop: &Arc<Shop>, rng: SeededRng) -> Result<()> {
             tracing::info!(started = number, in_flight = running.len(), "card sales");
         }
         let (shop, rng) = (shop.clone(), rng.fork(number));
-        running.spawn(async move { Box::pin(Sale::new(&shop, number, rng).run()).await });
+        running.spawn(async move {
+            let sale = Box::pin(Sale::new(&shop, number, rng).run());
+            sale.await.inspect_err(|error| tracing::error!("{error:#}"))
+        });
     }
+    tracing::info!(in_flight = running.len(), "waiting for the last card sales");
     running.join_all().await.into_iter().fold(result, Result::and)
 }

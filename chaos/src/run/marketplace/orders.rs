@@ -40,7 +40,12 @@ pub(crate) struct OrderClient {
 
 impl OrderClient {
     pub(crate) fn new(nodes: &[String]) -> Result<OrderClient> {
-        let http = client::tls::http().timeout(Duration::from_secs(3)).build()?;
+        OrderClient::with_timeout(nodes, Duration::from_secs(3))
+    }
+
+    /// `timeout` bounds each attempt.
+    pub(super) fn with_timeout(nodes: &[String], timeout: Duration) -> Result<OrderClient> {
+        let http = client::tls::http().timeout(timeout).build()?;
         let nodes = nodes.into();
         Ok(OrderClient { http, nodes })
     }

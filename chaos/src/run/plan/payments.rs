@@ -11,6 +11,8 @@ pub(crate) struct Payments {
     pub(crate) sales: u64,
     /// The highest rate at which sales start.
     pub(crate) sales_per_second: u32,
+    /// No sale starts while this many are unfinished, so a slow cluster is not overloaded.
+    pub(crate) sales_in_flight: usize,
     /// The run is inconclusive with fewer kills than one for this many sales.
     pub(crate) sales_per_kill: u64,
     pub(crate) sellers: usize,
@@ -26,9 +28,19 @@ pub(crate) struct Payments {
 impl Payments {
     pub(super) fn validate(&self) -> Result<()> {
         ensure!(
-            self.sales_per_second > 0 && self.sales_per_kill > 0 && self.sellers > 0 && self.buyers > 0,
-            "`sales_per_second`, `sales_per_kill`, `sellers` and `buyers` must be above 0"
+            self.sales_per_second > 0 && self.sales_in_flight > 0 && self.sales_per_kill > 0,
+            "`sales_per_second`, `sales_in_flight` and `sales_per_kill` must be above 0"
+        );
+        ensure!(
+            self.sellers > 0 && self.buyers > 0,
+            "`sellers` and `buyers` must be above 0"
         );
         Ok(())
+    }
+
+    /// Lowers the rate until the sales last about `seconds`, so that a small run also meets every kind of fault.
+    pub(crate) fn spread_over(&mut self, seconds: u64) {
+        let rate = self.sales.div_ceil(seconds.max(1)).max(1);
+        self.sales_per_second = self.sales_per_second.min(rate.try_into().unwrap_or(u32::MAX));
     }
 }

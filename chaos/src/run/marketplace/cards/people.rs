@@ -5,12 +5,14 @@ use crate::run::marketplace::orders::{OrderClient, OrderRequest};
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, Session};
 use fake_stripe::Card;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 pub(super) const SHIPPING_FEE: u64 = 3_000;
 /// One seller in this many has no payout account until the sales are over, so their payouts pile up.
 const LATE_SELLER_INTERVAL: usize = 10;
+const CONCURRENT_SIGN_UPS: usize = 8;
 
 pub(super) struct People {
     pub(super) sellers: Vec<Session>,
@@ -19,28 +21,10 @@ pub(super) struct People {
 
 impl People {
     pub(super) async fn sign_up(services: &CardServices, api: &Api, client: &OrderClient) -> Result<People> {
-        let (mut sellers, mut buyers) = (Vec::new(), Vec::new());
-        for n in 0..services.spec.sellers {
-            let seller = sign_in(services, api, &format!("seller{n}")).await?;
-            let rate = json!({ "currency": "KRW", "fee": SHIPPING_FEE, "additional_fee": 0 });
-            let settings = json!({ "shipping": [rate], "payment_instructions": "" });
-            call(client, &seller, Method::PUT, "me/seller-settings", settings).await?;
-            if n % LATE_SELLER_INTERVAL != 0 {
-                onboard(services, client, &seller).await?;
-            }
-            sellers.push(seller);
-        }
-        for n in 0..services.spec.buyers {
-            let card = match n % 10 {
-                0 => Card::Declined,
-                1 => Card::Authentication,
-                _ => Card::Success,
-            };
-            let name = format!("buyer{n}");
-            fill_wallet(services, client, &sign_in(services, api, &name).await?, card).await?;
-            // Only a new token says that the buyer is ready to pay.
-            buyers.push(sign_in(services, api, &name).await?);
-        }
+        let sellers = (0..services.spec.sellers).map(|n| new_seller(services, api, client, n));
+        let sellers = all_of(sellers.collect()).await?;
+        let buyers = (0..services.spec.buyers).map(|n| new_buyer(services, api, client, n));
+        let buyers = all_of(buyers.collect()).await?;
         Ok(People { sellers, buyers })
     }
 
@@ -50,6 +34,33 @@ impl People {
         }
         Ok(())
     }
+}
+
+async fn all_of(sign_ups: Vec<impl Future<Output = Result<Session>>>) -> Result<Vec<Session>> {
+    stream::iter(sign_ups).buffered(CONCURRENT_SIGN_UPS).try_collect().await
+}
+
+async fn new_seller(services: &CardServices, api: &Api, client: &OrderClient, n: usize) -> Result<Session> {
+    let seller = sign_in(services, api, &format!("seller{n}")).await?;
+    let rate = json!({ "currency": "KRW", "fee": SHIPPING_FEE, "additional_fee": 0 });
+    let settings = json!({ "shipping": [rate], "payment_instructions": "" });
+    call(client, &seller, Method::PUT, "me/seller-settings", settings).await?;
+    if !n.is_multiple_of(LATE_SELLER_INTERVAL) {
+        onboard(services, client, &seller).await?;
+    }
+    Ok(seller)
+}
+
+async fn new_buyer(services: &CardServices, api: &Api, client: &OrderClient, n: usize) -> Result<Session> {
+    let card = match n % 10 {
+        0 => Card::Declined,
+        1 => Card::Authentication,
+        _ => Card::Success,
+    };
+    let name = format!("buyer{n}");
+    fill_wallet(services, client, &sign_in(services, api, &name).await?, card).await?;
+    // Only a new token says that the buyer is ready to pay.
+    sign_in(services, api, &name).await
 }
 
 async fn sign_in(services: &CardServices, api: &Api, name: &str) -> Result<Session> {

@@ -98,7 +98,7 @@ impl<'a> Sale<'a> {
         self.auction().await.with_context(|| format!("auctioning {a}"))?;
         let result = self.pay_and_fulfil().await.with_context(|| format!("sale {a}"));
         self.shop.recorder.write(&Record::CardSale(self.record));
-        result.inspect_err(|error| tracing::error!("{error:#}"))
+        result
     }
 
     async fn auction(&mut self) -> Result<()> {
