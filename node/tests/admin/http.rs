@@ -378,13 +378,19 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
     ),
     (r#"{"kind": "restart", "node": 9}"#, "{}", 409, "unknown_node"),
     (
-        r#"{"kind": "join", "id": 1, "zone": "a", "region": "x", "grpc": "", "http": "", "newest": 99}"#,
+        r#"{"kind": "join", "id": 1, "zone": "a", "region": "x", "grpc": "127.0.0.1:9", "http": "", "newest": 99}"#,
         "{}",
         409,
         "taken",
     ),
     (
         r#"{"kind": "join", "id": 9, "zone": "d", "region": "x", "grpc": "", "http": "", "newest": 99}"#,
+        "{}",
+        422,
+        "grpc: must be a host and a port",
+    ),
+    (
+        r#"{"kind": "join", "id": 9, "zone": "d", "region": "x", "grpc": "127.0.0.1:9", "http": "", "newest": 99}"#,
         "{}",
         200,
         r#""to":9"#,

@@ -10,6 +10,7 @@ use crate::{
     http::{
         Json,
         problem::{EdgeCode, Problem},
+        text::invalid,
     },
     ports::{AdminChange, AdminTransfer},
     util::time::wall_ms,
@@ -17,7 +18,7 @@ use crate::{
 use auction::{Reason, Rights};
 use axum::{
     extract::{Path, State},
-    http::StatusCode,
+    http::{StatusCode, uri::Authority},
     response::{
         IntoResponse, Response,
         sse::{Event, KeepAlive, Sse},
@@ -113,6 +114,16 @@ struct JoinRequest {
     /// The highest cluster version that the node supports.
     #[serde(default)]
     newest: u32,
+}
+
+impl JoinRequest {
+    /// Peers would never reach a member without a usable address, and reads that need every node would fail.
+    fn check(&self) -> Result<(), Problem> {
+        match self.grpc.parse::<Authority>() {
+            Ok(address) if address.port().is_some() => Ok(()),
+            _ => Err(invalid("grpc", "must be a host and a port, such as 10.0.0.4:7000")),
+        }
+    }
 }
 
 fn one() -> u32 {
@@ -282,7 +293,7 @@ pub(crate) async fn explain(
 
 /// Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/changes", request_body = ChangeRequest,
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
+    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value), (status = 422, body = Problem)))]
 pub(crate) async fn change(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -290,7 +301,7 @@ pub(crate) async fn change(
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     let newest = match &request.change {
-        MapChangeRequest::Join(node) => node.newest,
+        MapChangeRequest::Join(node) => node.check().map(|()| node.newest)?,
         _ => 0,
     };
     let request = AdminChange {
