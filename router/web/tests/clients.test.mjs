@@ -209,7 +209,8 @@ test('Firefox sells and watches without reconnecting', OPTIONS, async (t) => {
   await viewer.goto(url('/a/firefox'));
   await seller.goto(url('/studio/firefox'));
   await seller.locator('[data-source=camera]').click();
-  await seller.locator(b.at('go-live')).click();
+  // Unlike Playwright, Puppeteer does not wait for an `aria-disabled` button, which ignores the click.
+  await seller.locator(`${b.at('go-live')}:not([aria-disabled=true])`).click();
 
   // A page that sees no incoming bytes reconnects within 2 s.
   await play(t, viewer, 8 * FPS, async () => assert.ok((await sessions(seller)) <= 1, 'the seller keeps its first WHIP session'));

@@ -101,6 +101,7 @@ test('a stray tap starts no lot, and starting without video asks first', OPTIONS
   await page.click(b.at('open-panel'));
   await studio.quickAdd(seller, { title: 'B' });
   await page.keyboard.press('Escape');
+  await page.waitForSelector('dialog.console-sheet', { state: 'detached' });
   assert.deepEqual([starts.size, await page.locator('dialog').count()], [0, 0]);
 
   await b.strayTap(page, b.at('yes'), () => page.click(b.at('next-lot')));
