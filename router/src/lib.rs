@@ -80,7 +80,7 @@ pub use commerce::{Options as OrderOptions, ids::RoomId, ports::payments};
 pub use edge::{Edge, ServiceSecrets};
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
 pub use options::{
-    BidderPolicy, ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString,
+    BidderPolicy, ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, PushOptions, Secret, SecretString,
     TaskIntervals,
 };
 pub use payments_api::reconciliation::{ReconciliationError, ReconciliationFinding, ReconciliationPage};

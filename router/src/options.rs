@@ -68,16 +68,14 @@ pub struct Options {
     pub public_url: String,
     /// Accounts that are operators regardless of their stored roles.
     pub operators: Vec<Id>,
-    /// Allowed push services: `HOST`, `*.HOST` or a full origin. Empty disables Web Push.
-    pub push_services: Vec<String>,
+    /// Web Push.
+    pub push: PushOptions,
     /// Intervals of the background tasks.
     pub intervals: TaskIntervals,
     /// Deadlines, commission and retention of orders.
     pub orders: commerce::Options,
     /// Who may bid, and how much.
     pub bidders: BidderPolicy,
-    /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
-    pub push_contact: String,
     /// Lifetime of a registered user's access token.
     pub access_token_ttl_ms: u64,
     /// Idle timeout of a login session.
@@ -217,11 +215,10 @@ impl Default for Options {
             providers: Vec::new(),
             public_url: String::new(),
             operators: Vec::new(),
-            push_services: Vec::new(),
+            push: PushOptions::default(),
             intervals: TaskIntervals::default(),
             orders: commerce::Options::default(),
             bidders: BidderPolicy::default(),
-            push_contact: String::new(),
             access_token_ttl_ms: 10 * 60_000,
             session_ttl_ms: 30 * 86_400_000,
             deadline_ms: 5_000,
@@ -322,6 +319,25 @@ impl Default for BidderPolicy {
             new_bidder_limits: Vec::new(),
             paid_orders: 2,
             suspension_strikes: 3,
+        }
+    }
+}
+
+/// Configuration of Web Push.
+#[derive(Clone, Debug, Default)]
+pub struct PushOptions {
+    /// Allowed push services: `HOST`, `*.HOST` or a full origin. Empty disables Web Push.
+    pub services: Vec<String>,
+    /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
+    pub contact: String,
+}
+
+impl PushOptions {
+    /// Allows these services, and names no contact.
+    pub fn allowing<'a>(services: impl IntoIterator<Item = &'a str>) -> PushOptions {
+        PushOptions {
+            services: services.into_iter().map(Into::into).collect(),
+            contact: String::new(),
         }
     }
 }

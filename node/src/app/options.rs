@@ -129,8 +129,10 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         public_url: config.auth_url.clone(),
         guest_sellers: config.auth_guest_sellers,
         operators: parse_operators(&config.auth_operators).unwrap_or_default(),
-        push_services: split_list(&config.push_services).map(Into::into).collect(),
-        push_contact: config.push_contact.clone(),
+        push: router::PushOptions {
+            services: split_list(&config.push_services).map(Into::into).collect(),
+            contact: config.push_contact.clone(),
+        },
         access_token_ttl_ms: config.auth_token_s * 1_000,
         // A guest's token is their only access to their orders, so it lasts as long as a session.
         token_ttl_ms: config.auth_session_days * 86_400_000,

@@ -60,8 +60,8 @@ impl PushSender {
         PushSender {
             http: OnceLock::new(),
             keys: ArcSwap::from_pointee(options.secrets().iter().filter_map(key).collect()),
-            services: options.push_services.clone(),
-            contact: options.push_contact.clone(),
+            services: options.push.services.clone(),
+            contact: options.push.contact.clone(),
         }
     }
 
@@ -184,9 +184,7 @@ mod tests {
     #[test]
     fn only_allowed_services_are_contacted() {
         let post = PushSender::new(&Options {
-            push_services: ["push.example", "*.notify.example", "http://127.0.0.1:9"]
-                .map(Into::into)
-                .into(),
+            push: crate::PushOptions::allowing(["push.example", "*.notify.example", "http://127.0.0.1:9"]),
             ..Options::default()
         });
         for (endpoint, expected) in [
@@ -212,7 +210,7 @@ mod tests {
     fn allowing_fcm_allows_its_pre_release_host() {
         for (service, expected) in [("fcm.googleapis.com", true), ("push.example", false)] {
             let sender = PushSender::new(&Options {
-                push_services: vec![service.into()],
+                push: crate::PushOptions::allowing([service]),
                 ..Options::default()
             });
             assert_eq!(

@@ -98,7 +98,7 @@ impl Fixture {
         let options = Options {
             admin: true,
             // Enables Web Push. Nobody subscribes, so nothing is sent.
-            push_services: vec!["http://127.0.0.1".into()],
+            push: router::PushOptions::allowing(["http://127.0.0.1"]),
             ..options()
         };
         Fixture {
