@@ -26,6 +26,15 @@ const KEYS_MAX: usize = 100_000;
 const API_TOKENS_PER_MIN: u32 = 30;
 /// Reports per minute and address.
 const REPORTS_PER_MIN: u32 = 10;
+/// Messages about orders per minute and user.
+const ORDER_MESSAGES_PER_MIN: u32 = 20;
+/// Pages of the payment provider that an account can open at once. It then gets one a minute. Each page lets its holder
+/// test stolen cards.
+const PROVIDER_PAGES_BURST: u32 = 10;
+/// Such pages per minute and address, which many buyers can share.
+const PROVIDER_PAGES_PER_MIN: u32 = 30;
+/// Reads per minute and account that may call the payment provider.
+const PROVIDER_READS_PER_MIN: u32 = 30;
 
 /// An edge's rate limiters.
 pub(crate) struct RateLimits {
@@ -38,6 +47,10 @@ pub(crate) struct RateLimits {
     pub(crate) reads: RateLimiter<IpAddr>,
     pub(crate) api_tokens: RateLimiter<IpAddr>,
     pub(crate) reports: RateLimiter<IpAddr>,
+    pub(crate) order_messages: RateLimiter<Id>,
+    pub(crate) provider_pages: RateLimiter<Id>,
+    pub(crate) provider_pages_by_address: RateLimiter<IpAddr>,
+    provider_reads: RateLimiter<Id>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
@@ -61,6 +74,10 @@ impl RateLimits {
             names: address(options.names_per_min),
             api_tokens: address(API_TOKENS_PER_MIN),
             reports: address(REPORTS_PER_MIN),
+            order_messages: buckets(shared, ORDER_MESSAGES_PER_MIN, ORDER_MESSAGES_PER_MIN),
+            provider_pages: buckets(shared, 1, PROVIDER_PAGES_BURST),
+            provider_pages_by_address: address(PROVIDER_PAGES_PER_MIN),
+            provider_reads: buckets(false, PROVIDER_READS_PER_MIN, PROVIDER_READS_PER_MIN),
             reads: buckets(
                 shared,
                 options.reads_per_s.saturating_mul(60),
@@ -71,6 +88,10 @@ impl RateLimits {
 
     pub(crate) fn check_chat(&self, sender: &Id) -> Result<(), Problem> {
         check_quota("chat", self.chats.take(sender, self.uptime.ms()))
+    }
+
+    pub(crate) fn check_order_message(&self, sender: &Id) -> Result<(), Problem> {
+        check_quota("order_message", self.order_messages.take(sender, self.uptime.ms()))
     }
 
     pub(crate) fn check_bid(&self, bidder: &Id) -> Result<(), Problem> {
@@ -103,6 +124,17 @@ impl RateLimits {
 
     pub(crate) fn check_report(&self, peer: IpAddr) -> Result<(), Problem> {
         self.check_address("report", &self.reports, peer)
+    }
+
+    /// Rate-limits the creation of card setup and onboarding pages, per account and per address.
+    pub(crate) fn check_provider_page(&self, account: &Id, peer: IpAddr) -> Result<(), Problem> {
+        check_quota("provider_page", self.provider_pages.take(account, self.uptime.ms()))?;
+        self.check_address("provider_page_address", &self.provider_pages_by_address, peer)
+    }
+
+    /// Whether a read may call the payment provider. Otherwise it returns the stored state.
+    pub(crate) fn allows_provider_read(&self, account: &Id) -> bool {
+        self.provider_reads.take(account, self.uptime.ms()).is_ok()
     }
 
     /// Rate-limits expensive reads: per account for registered users, otherwise per address, because anyone can get a

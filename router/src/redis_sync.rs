@@ -95,12 +95,20 @@ async fn sync_limits(redis_state: &RedisState, limits: &RateLimits) {
         sync_limiter(redis_state, "bid", &limits.bids, user_id),
         sync_limiter(redis_state, "command", &limits.commands, user_id),
         sync_limiter(redis_state, "chat", &limits.chats, user_id),
+        sync_limiter(redis_state, "order_message", &limits.order_messages, user_id),
         sync_limiter(redis_state, "guest", &limits.guests, address),
         sync_limiter(redis_state, "offer", &limits.offers, address),
         sync_limiter(redis_state, "names", &limits.names, address),
         sync_limiter(redis_state, "read", &limits.reads, address),
         sync_limiter(redis_state, "api_token", &limits.api_tokens, address),
         sync_limiter(redis_state, "report", &limits.reports, address),
+        sync_limiter(redis_state, "provider_page", &limits.provider_pages, user_id),
+        sync_limiter(
+            redis_state,
+            "provider_page_address",
+            &limits.provider_pages_by_address,
+            address
+        ),
     );
 }
 

@@ -7,6 +7,7 @@ use crate::{
     jobs::{Job, JobAttempt, JobOutcome},
     orders::{effects::ErasePurchases, guests::party_ids, handover::hand_over, sellers},
     ports::Consistency,
+    processor,
     registry::Registry,
     seller_status::SellerStatus,
     shows,
@@ -122,7 +123,7 @@ fn unfinished_sales(count: u64) -> Error {
     ))
 }
 
-/// Fails if the account's erasure would leave an auction or a sale behind.
+/// Fails if the account's erasure would leave an auction, a sale or a charge behind.
 pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
     let views = own_auctions(cx, account).await?;
     if let Some(AuctionView { id: auction, .. }) = views.iter().find(|view| is_open(view)) {
@@ -137,6 +138,7 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
             .try_collect()
             .await?;
     }
+    processor::cleanup::check_erasable(cx, &account.id).await?;
     for id in party_ids(cx, &account.id).await? {
         match sellers::open_order_count(cx, &id).await? {
             0 => {}
@@ -198,6 +200,7 @@ impl Operation for EraseUser {
             };
             status.write(tx).await?;
             tx.schedule(&ErasePurchases {})?;
+            processor::cleanup::erase_customer(tx).await?;
         }
         for kind in &tx.context().erased_kinds {
             tx.clear(kind);

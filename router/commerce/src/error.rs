@@ -20,6 +20,9 @@ pub enum Error {
     /// The payment provider declined the payment.
     #[error("the payment was declined")]
     Declined,
+    /// The action needs a lot that the buyer is paying for on the card processor's page.
+    #[error("the buyer has a payment page open")]
+    PaymentPageOpen,
     /// The caller may not do this.
     #[error("{0}")]
     Forbidden(String),

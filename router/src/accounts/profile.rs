@@ -128,7 +128,7 @@ pub(crate) async fn change(
 }
 
 /// Delete the caller's account and end its sessions and shows. Bids and chat messages remain under an anonymous id.
-/// Refused while the account has a scheduled or running auction, or an unfinished sale.
+/// Refused while the account has a scheduled or running auction, an unfinished sale, or a charge in progress.
 #[utoipa::path(delete, path = "/api/v1/me",
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem)))]

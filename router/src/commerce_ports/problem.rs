@@ -23,7 +23,7 @@ impl From<Error> for Problem {
             Error::Show(ShowRefusal::TooMany(_)) => Problem::edge(EdgeCode::TooManyShows),
             Error::NotFound(_) => Problem::reason(Reason::NotFound),
             Error::Forbidden(_) => Problem::reason(Reason::Auth),
-            Error::WrongState(_) => Problem::reason(Reason::WrongPhase),
+            Error::WrongState(_) | Error::PaymentPageOpen => Problem::reason(Reason::WrongPhase),
             Error::Stale(_) => Problem::reason(Reason::Stale),
             Error::Invalid { .. } => Problem::reason(Reason::Invalid),
             Error::Limit(_) => Problem::reason(Reason::Limit),

@@ -106,6 +106,15 @@ impl From<ShippingAddress> for Address {
     }
 }
 
+/// Normalizes a country code. The error is the cause.
+pub(crate) fn parse_country(text: &str) -> Result<String, String> {
+    let country = text.trim().to_ascii_uppercase();
+    if !COUNTRIES.split(' ').any(|known| known == country) {
+        return Err("must be an ISO 3166-1 alpha-2 code".into());
+    }
+    Ok(country)
+}
+
 /// The first invalid field of an address.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct InvalidAddress {
@@ -121,10 +130,7 @@ impl ShippingAddress {
         let line = |field, text: &str, max_chars, is_required| {
             checked_line(&text.replace('\t', " "), max_chars, is_required).map_err(invalid(field))
         };
-        let country = self.country.trim().to_ascii_uppercase();
-        if !COUNTRIES.split(' ').any(|known| known == country) {
-            return Err(invalid("country")("must be an ISO 3166-1 alpha-2 code".into()));
-        }
+        let country = parse_country(&self.country).map_err(invalid("country"))?;
         let is_in = |countries: &[&str]| countries.contains(&country.as_str());
         let has_region = !self.region.trim().is_empty();
         let is_city_optional = is_in(&NEEDS_NO_CITY) || (is_in(&REGION_REPLACES_CITY) && has_region);

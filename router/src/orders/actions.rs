@@ -8,7 +8,12 @@ use super::{
 use crate::{
     auth::{AuthUser, User},
     fulfillment::address::ShippingAddress,
-    http::{AuctionPath, IdempotencyKey, Json, problem::Problem, query, text::text_line},
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::Problem,
+        query,
+        text::{invalid, text_line},
+    },
 };
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
@@ -26,7 +31,8 @@ use utoipa::ToSchema;
 pub(crate) enum FulfillmentAction {
     /// The buyer pays through the payment provider.
     Pay {
-        /// The provider's id of the payment method.
+        /// With a card processor, `saved_card` charges the saved card, and any other value opens a payment page, whose
+        /// address is the response's `charge.url`. With another provider, its id of the payment method.
         #[serde(default)]
         method: String,
         /// The `amount_due` that the buyer saw. The request fails with `stale` if it has changed.
@@ -57,12 +63,21 @@ pub(crate) enum FulfillmentAction {
         #[schema(max_items = 100)]
         lots: Option<Vec<String>>,
     },
-    /// The order has arrived. A held payment is paid out.
+    /// The order has arrived. A held payment is paid out: at once if the buyer or an operator confirms, and otherwise
+    /// after a waiting period.
     ConfirmDelivery {},
     /// Cancels this lot. If it is paid, a refund is due, which the payment provider makes by itself.
     Cancel {},
     /// The buyer or an operator corrects the address of a paid parcel that has not shipped.
     CorrectAddress { address: Box<ShippingAddress> },
+    /// The seller or an operator refunds this lot in full, even after its delivery.
+    Refund {},
+    /// The seller or an operator returns part of this lot's total. It requires an `Idempotency-Key`. With a direct
+    /// payment, it records a refund that the seller has made.
+    RefundPart {
+        /// In minor units. It must be below what earlier refunds have left.
+        amount: u64,
+    },
     /// The seller has returned a direct payment.
     ConfirmRefund {},
     /// Asks an operator to decide.
@@ -101,6 +116,8 @@ impl FulfillmentAction {
             Self::CorrectAddress { address } => Action::CorrectAddress {
                 address: validated_address(*address).await?,
             },
+            Self::Refund {} => Action::RefundInFull,
+            Self::RefundPart { amount } => Action::RefundPart { amount },
             Self::ConfirmRefund {} => Action::ConfirmRefund,
             Self::OpenDispute {} => Action::OpenDispute,
             Self::ResolveDispute { refund } => Action::ResolveDispute { refund },
@@ -152,6 +169,12 @@ pub(crate) async fn act(
 ) -> Result<axum::Json<OrderPage>, Problem> {
     state.limits.check_command(&user)?;
     let (target, action) = (query(params)?.target(&auction), action.validated().await?);
+    if matches!(action, Action::RefundPart { .. }) && key.0.is_none() {
+        return Err(invalid(
+            "Idempotency-Key",
+            "is required, so that a retry cannot refund twice",
+        ));
+    }
     if state.is_legacy() {
         return Box::pin(state.legacy_act(&target, &user, &action))
             .await

@@ -33,7 +33,7 @@ pub(crate) async fn get_order(
     let page = if state.is_legacy() {
         Box::pin(state.legacy_page_for(&auction, &user)).await?
     } else {
-        let view = actions::read(&state.commerce, &target, &caller(&user)).await?;
+        let view = Box::pin(actions::read_refreshed(&state.commerce, &target, &caller(&user))).await?;
         state.page(&view).await
     };
     if page.details.role == OrderRole::Operator && page.details.address.is_some() {
@@ -55,7 +55,7 @@ pub(crate) struct OrderEvent {
     by: Role,
     /// The auctions that it concerned.
     lots: Vec<String>,
-    /// The sum of their totals at that time, in minor units.
+    /// The sum of their totals at that time, or the amount of a partial refund or a reversal, in minor units.
     amount: u64,
     /// Unix milliseconds.
     at_ms: u64,

@@ -6,6 +6,7 @@ use commerce::orders::{
     OrderRef,
     model::{ActionName, CancelReason, LineState, Role},
 };
+use commerce::ports::cards::{Chargeback, DeclineReason};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -62,7 +63,61 @@ mirror_enum! {
 
 mirror_enum! {
     /// Who or what ended a sale. `superseded`: the auction closed differently after a restore.
-    OrderCancelReason from CancelReason { Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded }
+    OrderCancelReason from CancelReason { Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded, Chargeback }
+}
+
+mirror_enum! {
+    /// Why a card payment failed. `abandoned`: its payment page was closed.
+    ChargeFailure from DeclineReason { Declined, AuthenticationRequired, Abandoned }
+}
+
+mirror_enum! {
+    /// The state of a dispute that the buyer has opened with their bank. `lost`: the bank has returned the money.
+    ChargebackStatus from Chargeback { Open, Won, Lost }
+}
+
+/// The progress of a card payment.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ChargeStatus {
+    Pending,
+    PageOpen,
+    Failed,
+}
+
+/// The current or last card payment for an unpaid order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderCharge {
+    pub(super) status: ChargeStatus,
+    /// The open payment page. Only for the buyer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) url: Option<String>,
+    /// Why the last attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reason: Option<ChargeFailure>,
+}
+
+/// The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: the order is disputed.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PayoutStatus {
+    AwaitingDelivery,
+    Scheduled,
+    NeedsAccount,
+    Held,
+    Processing,
+    Paid,
+}
+
+/// What the seller gets from the payment provider for a lot.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderPayout {
+    pub(super) status: PayoutStatus,
+    /// The total, less partial refunds and the commission.
+    pub(super) amount: u64,
+    /// When a scheduled payout is made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) due_ms: Option<u64>,
 }
 
 /// The caller's relation to an order.
@@ -119,6 +174,8 @@ pub(crate) enum AvailableAction {
     ConfirmDelivery,
     Cancel,
     CorrectAddress,
+    Refund,
+    RefundPart,
     ConfirmRefund,
     OpenDispute,
     ResolveDispute,
@@ -141,7 +198,9 @@ pub(super) const FIRST_ACTIONS: [(ActionName, OrderActionName, AvailableAction);
 };
 
 /// The actions that need cluster version 6.
-pub(super) const LATER_ACTIONS: [(ActionName, AvailableAction); 4] = [
+pub(super) const LATER_ACTIONS: [(ActionName, AvailableAction); 6] = [
+    (ActionName::RefundInFull, AvailableAction::Refund),
+    (ActionName::RefundPart, AvailableAction::RefundPart),
     (ActionName::CorrectAddress, AvailableAction::CorrectAddress),
     (ActionName::ConfirmRefund, AvailableAction::ConfirmRefund),
     (ActionName::OpenDispute, AvailableAction::OpenDispute),
@@ -203,6 +262,13 @@ pub(crate) struct OrderDetails {
     pub(super) total: u64,
     /// The operator's share of `amount`, which the seller pays.
     pub(super) commission: u64,
+    /// The sum of the partial refunds.
+    pub(super) refunded: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) chargeback: Option<ChargebackStatus>,
+    /// For the seller and operators, if the payment provider has the money.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payout: Option<OrderPayout>,
     /// 1 for the winner, and one more for each second-chance offer.
     pub(super) offer: u32,
     /// The payment deadline.
@@ -254,6 +320,8 @@ pub(crate) struct OrderPage {
     /// How to pay the seller, while a direct payment is due.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) payment_instructions: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) charge: Option<OrderCharge>,
     /// `false` if the seller is banned and must not be paid.
     pub(super) seller_active: bool,
     /// This lot and those that ship with it.

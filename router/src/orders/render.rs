@@ -3,8 +3,8 @@
 use super::{
     OrdersState,
     dto::{
-        AvailableAction, FIRST_ACTIONS, LATER_ACTIONS, OrderActionName, OrderDetails, OrderLot, OrderPage, OrderParty,
-        OrderRole, PaymentMode,
+        AvailableAction, ChargeStatus, FIRST_ACTIONS, LATER_ACTIONS, OrderActionName, OrderCharge, OrderDetails,
+        OrderLot, OrderPage, OrderParty, OrderPayout, OrderRole, PaymentMode, PayoutStatus,
     },
 };
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 use auction::Id;
 use commerce::orders::{
     OrderView, first_api_status,
-    model::{self, ActionName, Line, LineState, Order, Payment, PaymentStatus, Role},
+    model::{self, ActionName, Line, LineState, Order, Payment, PaymentMethod, PaymentStatus, Role},
     order_number,
 };
 use marketplace::order::OrderStatus as Stage;
@@ -42,6 +42,50 @@ pub(super) fn last_payment(order: &Order, at: usize) -> Option<&Payment> {
     order
         .payment_of(at)
         .or(failed.filter(|_| order.lines[at].parcel.is_some()))
+}
+
+fn charge(view: &OrderView) -> Option<OrderCharge> {
+    let line = Some(&view.order.lines[view.line]).filter(|line| line.state.is_unpaid())?;
+    let pending = view
+        .order
+        .payment_of(view.line)
+        .and_then(|payment| payment.charge.as_ref());
+    let url = pending.and_then(|charge| charge.prepared.as_ref()?.url.clone());
+    let status = match (pending, &url) {
+        (Some(_), Some(_)) => ChargeStatus::PageOpen,
+        (Some(_), None) => ChargeStatus::Pending,
+        (None, _) => line.decline_reason.map(|_| ChargeStatus::Failed)?,
+    };
+    Some(OrderCharge {
+        status,
+        url: url.filter(|_| view.actor.role == Role::Buyer),
+        reason: line.decline_reason.map(Into::into),
+    })
+}
+
+fn payout(order: &Order, at: usize, now_ms: u64) -> Option<OrderPayout> {
+    let line = Some(&order.lines[at]).filter(|line| line.undisputed_state().is_paid())?;
+    order
+        .payment_of(at)
+        .filter(|payment| payment.method == PaymentMethod::Provider)?;
+    let status = match line.payout_due_ms {
+        _ if line.is_paid_out => PayoutStatus::Paid,
+        _ if order.is_payout_held(at) => PayoutStatus::Held,
+        _ if line.state != LineState::Delivered => PayoutStatus::AwaitingDelivery,
+        Some(due_ms) if due_ms > now_ms => PayoutStatus::Scheduled,
+        // Only a missing account leaves a due payout unrequested, except in the moment before its job runs.
+        Some(_) => PayoutStatus::NeedsAccount,
+        None => PayoutStatus::Processing,
+    };
+    let held = line
+        .funding
+        .iter()
+        .filter(|part| order.payments[part.payment].method == PaymentMethod::Provider);
+    Some(OrderPayout {
+        status,
+        amount: held.map(model::Funding::remainder).sum::<u64>() - line.commission(),
+        due_ms: line.payout_due_ms.filter(|due_ms| *due_ms > now_ms),
+    })
 }
 
 /// Whether the buyer reported the line's pending payment through the first order API.
@@ -144,6 +188,9 @@ impl OrdersState {
             shipping_fee: line.shipping_fee,
             total: line.total(),
             commission: line.commission(),
+            refunded: line.refunded(),
+            chargeback: payment.and_then(|payment| payment.chargeback).map(Into::into),
+            payout: payout(order, at, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
             offer: line.offer,
             due_ms: line.due_ms.filter(|_| is_due),
             combined: order.combined_with(at).into_iter().map(String::from).collect(),
@@ -171,6 +218,7 @@ impl OrdersState {
             payment_mode,
             payment_instructions: non_empty(&view.payment_instructions)
                 .filter(|_| is_due && payment_mode == PaymentMode::Direct),
+            charge: charge(view),
             seller_active: view.is_seller_active,
             lots: [at].into_iter().chain(others).map(|at| lot(&order.lines[at])).collect(),
             amount_due: order.amount_due(at),
@@ -186,10 +234,13 @@ fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<Availabl
     if !view.is_seller_active {
         names.retain(|name| !matches!(name, ActionName::Checkout | ActionName::Pay | ActionName::ReportPayment));
     }
+    // Before the delivery, `cancel` does the same.
+    names.retain(|name| *name != ActionName::RefundInFull || line.state == LineState::Delivered);
     let is_overdue = line.is_overdue(now_ms);
     // A program may take every listed action, so the old list must not gain one that ends a sale early.
     let is_new_here = |name: ActionName| match name {
         ActionName::Cancel => !is_buyer && line.state.is_unpaid() && !is_overdue,
+        ActionName::ConfirmDelivery => line.state == LineState::Delivered,
         ActionName::RejectPayment => is_pay_step(&view.order, view.line),
         _ => false,
     };

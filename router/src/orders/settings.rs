@@ -15,6 +15,7 @@ use axum::extract::{Path, State};
 use commerce::{
     Context,
     orders::terms::{self, ReplaceSettings},
+    processor::listing::check_shipping_rate,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
@@ -135,6 +136,9 @@ pub(crate) async fn put_settings(
         shipping: settings.shipping.iter().filter_map(rate).collect(),
         payment_instructions: settings.payment_instructions.clone(),
     };
+    for rate in &replace.shipping {
+        check_shipping_rate(&state.commerce, rate.currency, rate.fee, rate.additional_fee)?;
+    }
     state.commerce.call(&replace).await?;
     Ok(axum::Json(settings))
 }

@@ -36,8 +36,11 @@ impl Notifier for PushNotifier {
                 send(serde_json::json!({"kind": "live", "show": show, "title": title, "seller": seller})).await;
                 return Ok(());
             }
-            Notification::Message { auction, offer, title } => {
-                send(serde_json::json!({"kind": "message", "auction": auction, "offer": offer, "title": title})).await;
+            Notification::Message { auction, offer, title }
+            | Notification::DeliveryReported { auction, offer, title } => {
+                let is_message = matches!(notification, Notification::Message { .. });
+                let kind = if is_message { "message" } else { "delivered" };
+                send(serde_json::json!({"kind": kind, "auction": auction, "offer": offer, "title": title})).await;
                 return Ok(());
             }
         };

@@ -69,7 +69,7 @@ impl Payments for Stripe {
     }
 
     async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult<()> {
-        retried(transfers::pay_out(&self.client, request).await)
+        declinable(transfers::pay_out(&self.client, request).await)
     }
 
     async fn refund(&self, request: &TransferRequest<'_>) -> ProviderResult<()> {

@@ -43,6 +43,7 @@ pub struct Transaction<'a> {
     /// Kinds to clear, before `writes`.
     cleared: Vec<&'static str>,
     writes: BTreeMap<RecordKey, RecordWrite>,
+    is_forced: bool,
 }
 
 impl<'a> Transaction<'a> {
@@ -62,6 +63,7 @@ impl<'a> Transaction<'a> {
             reads: BTreeMap::new(),
             cleared: Vec::new(),
             writes: BTreeMap::new(),
+            is_forced: false,
         })
     }
 
@@ -166,6 +168,11 @@ impl<'a> Transaction<'a> {
         self.cleared.push(kind);
     }
 
+    /// Rewrites the head even if nothing else is written, so that every transaction that began earlier must run again.
+    pub(crate) fn force_commit(&mut self) {
+        self.is_forced = true;
+    }
+
     /// Adds a write that needs no format check.
     pub(crate) fn buffer(&mut self, kind: &'static str, name: &str, if_version: Option<u64>, change: Change) {
         self.writes
@@ -191,7 +198,7 @@ impl<'a> Transaction<'a> {
 
     /// Applies the writes. Returns `false` after a conflict.
     pub(super) async fn commit(self) -> Result<bool> {
-        if self.writes.is_empty() && self.cleared.is_empty() {
+        if self.writes.is_empty() && self.cleared.is_empty() && !self.is_forced {
             return self.validate().await;
         }
         let (version, change) = match &self.head {

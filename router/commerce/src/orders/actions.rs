@@ -4,10 +4,10 @@
 //! trips between nodes, including the replication of the commit, whatever the number of lots.
 
 use super::{
-    effects::call_provider,
     guests::party_ids,
     handover::hand_over,
     model::{self, Action, ActionName, Actor, LineState, Order, PaymentMode, PaymentStatus, Request, Role},
+    provider,
     records::{Offer, Purchase, Sale},
     store,
     terms::SellerSettings,
@@ -15,16 +15,23 @@ use super::{
 use crate::{
     context::{Context, Operation, Transaction},
     error::{Error, Result},
+    ports::cards::ChargeSource,
     records::Page,
     registry::Registry,
     seller_status::SellerStatus,
+    wallet::Wallet,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// How many of a buyer's latest purchases are searched for an auction that its shard has lost.
 const PURCHASES_TO_SEARCH: usize = 1_000;
+/// The payment method that stands for the buyer's saved card.
+const SAVED_CARD: &str = "saved_card";
+/// How long a buyer's read waits for the state of their payment page.
+const PAGE_REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn register(registry: &mut Registry) {
     registry.operation::<ReadOrder>().operation::<ApplyAction>();
@@ -168,6 +175,21 @@ pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Or
     operation.0.call(cx, &operation).await
 }
 
+/// Like [`read`], but a buyer who returns from a payment page need not wait for the processor's webhook.
+pub async fn read_refreshed(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<OrderView> {
+    let mut view = read(cx, target, caller).await?;
+    let payment = view.order.lines[view.line]
+        .payment()
+        .filter(|_| view.actor.role == Role::Buyer);
+    if let Some(page) = payment.filter(|at| view.order.payments[*at].is_on_page()) {
+        let refresh = tokio::time::timeout(PAGE_REFRESH_TIMEOUT, provider::collect(cx, &mut view.order, page));
+        if let Ok(Err(error)) = refresh.await {
+            tracing::debug!(auction = %target.auction, %error, "a payment page is left to its job");
+        }
+    }
+    Ok(view)
+}
+
 #[derive(Serialize, Deserialize)]
 struct ReadOrder(Access);
 
@@ -187,7 +209,7 @@ impl Operation for ReadOrder {
 }
 
 /// Applies an action in one commit, and then makes the provider calls that follow from it. If one of those fails, the
-/// error is transient, the action stands, and a job repeats the call.
+/// error is transient, the action stands, and a job repeats the call. A card processor's transfers are left to the job.
 ///
 /// `key` is the client's idempotency key. Without one, only this node's own retries are recognized.
 pub async fn act(
@@ -200,20 +222,27 @@ pub async fn act(
     let is_payment = action.name() == ActionName::Pay;
     let request = format!("{} {} {:?}", caller.id, target.auction, action.name());
     let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
+    let (access, action) = tokio::try_join!(Access::new(cx, target, caller), with_card(cx, caller, action))?;
     let operation = ApplyAction {
-        access: Access::new(cx, target, caller).await?,
+        access,
         action,
         request_id: crate::ids::short_hash(&format!("{request} {key}"), 8),
     };
-    let mut view = operation.access.call(cx, &operation).await?;
+    let mut view = match operation.access.call(cx, &operation).await {
+        Err(Error::PaymentPageOpen) => {
+            let mut view = read(cx, target, caller).await?;
+            provider::close_pages(cx, &mut view.order, Some(view.line)).await?;
+            operation.access.call(cx, &operation).await?
+        }
+        view => view?,
+    };
     let authorization = view.order.lines[view.line].payment().filter(|_| is_payment);
-    let has_own_transfer = view
-        .order
-        .transfers
-        .iter()
-        .any(|transfer| transfer.line == view.line && !transfer.is_done);
-    if has_own_transfer || (authorization.is_some() && authorization == view.order.pending_authorization()) {
-        view.order = call_provider(cx, view.order).await?;
+    if let Some(payment) = authorization {
+        provider::collect(cx, &mut view.order, payment).await?;
+    }
+    let mut transfers = view.order.ready_transfers().into_iter();
+    if cx.ports.payments.cards().is_none() && transfers.any(|at| view.order.transfers[at].line == view.line) {
+        provider::make_transfers(cx, &mut view.order).await?;
     }
     match authorization.map(|payment| view.order.payments[payment].status) {
         Some(PaymentStatus::Failed) => Err(Error::Declined),
@@ -221,6 +250,23 @@ pub async fn act(
         None if is_payment && view.mode == PaymentMode::Provider => Err(Error::Declined),
         _ => Ok(view),
     }
+}
+
+/// With a card processor, a payment is a charge of the saved card or a payment page. The first order API cannot return
+/// a page.
+async fn with_card(cx: &Context, caller: &Caller, action: Action) -> Result<Action> {
+    let (uses_saved_card, amount) = match &action {
+        _ if cx.ports.payments.cards().is_none() => return Ok(action),
+        Action::Pay { method, amount } => (method == SAVED_CARD, *amount),
+        Action::PayWithoutCheckout { .. } => (true, None),
+        _ => return Ok(action),
+    };
+    let mut source = ChargeSource::PaymentPage;
+    if uses_saved_card {
+        let saved = Wallet::of(cx, &caller.id).await?.charge_source();
+        source = saved.ok_or_else(|| Error::invalid("method", "there is no saved card; pay on a payment page"))?;
+    }
+    Ok(Action::Charge { source, amount })
 }
 
 #[derive(Serialize, Deserialize)]
@@ -299,6 +345,12 @@ impl Operation for ApplyAction {
             return access.view(tx).await;
         }
         view.actor.role = authorize(&self.access, &view, &self.action)?;
+        if let (Action::Charge { .. }, Some(cards)) = (&self.action, tx.context().ports.payments.cards())
+            && view.order.lines[view.line].is_payable()
+        {
+            let checked = cards.check_amount(view.order.currency, view.order.amount_due(view.line));
+            checked.map_err(|why| Error::invalid("amount", why))?;
+        }
         let request = Request {
             actor: view.actor.clone(),
             line: view.line,

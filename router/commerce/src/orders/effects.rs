@@ -1,20 +1,17 @@
 //! The jobs that follow from a change of an order. Each reads the current state, so running one twice is harmless.
 
 use super::{
+    aftersale,
     migration::privacy::erase_checkouts,
-    model::{Action, Authorization, Order, TransferKind},
+    model::{Action, Order},
     records::{LineRef, Purchase, RetainedOrder},
     store,
 };
 use crate::{
     context::{Context, Operation, Transaction},
     error::{Error, Result},
-    ids::short_hash,
     jobs::{Job, JobAttempt, JobOutcome},
-    ports::{
-        Notification,
-        payments::{AuthorizeRequest, PaymentError, TransferRequest},
-    },
+    ports::Notification,
     records::{Page, Stored},
     registry::Registry,
     seller_status::SellerStatus,
@@ -23,10 +20,8 @@ use async_trait::async_trait;
 use auction::Id;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 const ORDER_QUEUE: &str = "orders";
-const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Orders whose personal data one transaction erases.
 const ERASURE_BATCH: usize = 50;
 /// The longest wait of the retention job, after which it notices a shorter `orders.address_days`.
@@ -37,10 +32,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry
         .operation::<ErasePersonalDataBatch>()
         .operation::<IndexPurchase>();
-    registry
-        .job::<ExpireOrder>()
-        .job::<CallProvider>()
-        .job::<ExpirePersonalData>();
+    registry.job::<ExpireOrder>().job::<ExpirePersonalData>();
     registry
         .job::<IndexPurchase>()
         .job::<NotifyBuyer>()
@@ -71,9 +63,9 @@ impl Operation for ApplyAsSystem {
 }
 
 #[derive(Serialize, Deserialize)]
-struct LoadOrder {
-    seller: Id,
-    order: u64,
+pub(crate) struct LoadOrder {
+    pub(crate) seller: Id,
+    pub(crate) order: u64,
 }
 
 #[async_trait]
@@ -114,101 +106,6 @@ impl Job for ExpireOrder {
         let order = cx.call(&ApplyAsSystem { seller, order, action }).await?;
         Ok(order.next_deadline_ms().map_or(JobOutcome::Done, JobOutcome::RunAt))
     }
-}
-
-/// Makes an order's pending authorizations and transfers.
-#[derive(Serialize, Deserialize)]
-pub(super) struct CallProvider {
-    pub(super) order: u64,
-}
-
-impl CallProvider {
-    /// The request that causes a call makes it at once, so that it can report the result. The job follows if it fails.
-    pub(super) const REQUEST_HEAD_START_MS: u64 = 1_000;
-}
-
-#[async_trait]
-impl Job for CallProvider {
-    const TYPE: &'static str = "order.call_provider";
-
-    fn queue(&self) -> String {
-        "payments".into()
-    }
-
-    fn key(&self) -> String {
-        self.order.to_string()
-    }
-
-    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        let (seller, order) = (attempt.partition.clone(), self.order);
-        let order = cx.call(&LoadOrder { seller, order }).await?;
-        call_provider(cx, order).await.map(|_| JobOutcome::Done)
-    }
-}
-
-/// Calls the provider until the order needs nothing more from it, and returns the order.
-pub(super) async fn call_provider(cx: &Context, mut order: Order) -> Result<Order> {
-    loop {
-        let call = tokio::time::timeout(PROVIDER_TIMEOUT, next_provider_call(cx, &order));
-        let answer = call.await.unwrap_or(Err(PaymentError::Unavailable));
-        let Some(action) = answer.map_err(|error| Error::Unavailable(error.to_string()))? else {
-            return Ok(order);
-        };
-        let (seller, id) = (order.seller.clone(), order.id);
-        order = cx
-            .call(&ApplyAsSystem {
-                seller,
-                order: id,
-                action,
-            })
-            .await?;
-    }
-}
-
-/// Makes one call, and returns the action that stores its result.
-async fn next_provider_call(cx: &Context, order: &Order) -> std::result::Result<Option<Action>, PaymentError> {
-    let provider = &cx.ports.payments;
-    if let Some(payment) = order.pending_authorization()
-        && let Some(line) = order.lines.iter().find(|line| line.payment() == Some(payment))
-    {
-        // A restore can reuse the payment's index for another attempt.
-        let attempt = &order.payments[payment];
-        let details = short_hash(&format!("{} {}", attempt.amount, attempt.reference), 4);
-        let request = AuthorizeRequest {
-            auction: &line.auction,
-            buyer: &line.buyer,
-            amount: order.payments[payment].amount,
-            currency: order.currency,
-            key: &format!("{}.payment-{payment}-{details}", line.key()),
-            method: &order.payments[payment].reference,
-        };
-        let result = match provider.authorize(&request).await {
-            Err(PaymentError::Declined) => Authorization::Declined,
-            held => Authorization::Held(held?),
-        };
-        return Ok(Some(Action::FinishAuthorization { payment, result }));
-    }
-    let Some(at) = order.pending_transfer() else {
-        return Ok(None);
-    };
-    let transfer = &order.transfers[at];
-    // A line has at most one payout and one refund from each hold, so a restore cannot give a key another meaning.
-    let details = short_hash(&format!("{:?} {}", transfer.kind, transfer.hold), 8);
-    let request = TransferRequest {
-        hold: &transfer.hold,
-        key: &format!("{}.transfer-{details}", order.lines[transfer.line].key()),
-        line: &order.lines[transfer.line].key(),
-        amount: transfer.amount,
-        currency: order.currency,
-        commission: transfer.commission,
-        destination: "",
-    };
-    match transfer.kind {
-        TransferKind::Payout => provider.pay_out(&request).await?,
-        TransferKind::Refund => provider.refund(&request).await?,
-        TransferKind::Void => provider.void(&transfer.hold).await?,
-    }
-    Ok(Some(Action::FinishTransfer { transfer: at }))
 }
 
 /// Erases the personal data of a seller's orders as their retention periods end.
@@ -350,6 +247,7 @@ async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
         found => found?.lines.get(line).is_some_and(|line| line.buyer == entry.partition),
     };
     if is_own {
+        aftersale::privacy::erase_buyer(cx, &load.seller, order).await?;
         let (seller, action) = (load.seller, Action::ErasePersonalData { is_deferrable: true });
         cx.call(&ApplyAsSystem { seller, order, action }).await?;
     }

@@ -4,16 +4,18 @@
 use super::{
     close::{self, Close},
     migration::import::import,
-    model::{self, Action, Actor, CancelReason, Line, Order},
+    model::{self, Action, Actor, Address, CancelReason, Line, Order},
     records::{LineRef, Offer, Sale},
     store,
 };
 use crate::{
     context::{Context, Operation, Transaction},
     error::Result,
-    ports::Consistency,
+    ids::is_registered,
+    ports::{Consistency, cards::ChargeSource},
     registry::Registry,
     seller_status::SellerStatus,
+    wallet::Wallet,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id, Phase};
@@ -46,14 +48,49 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
     if is_sold && !close.has_job && known_hash.is_none() {
         import(cx, close).await?;
     } else {
-        cx.call(&RecordClose(close)).await?;
+        let saved = SavedCheckout::of_winner(cx, &close).await?;
+        cx.call(&RecordClose(close, saved)).await?;
     }
     Ok(is_sold)
 }
 
-/// Records a close in the seller's partition.
+/// What a winner has saved for checkouts.
 #[derive(Serialize, Deserialize)]
-struct RecordClose(Close);
+struct SavedCheckout {
+    address: Address,
+    source: Option<ChargeSource>,
+    /// A time before the wallet was read.
+    read_ms: u64,
+}
+
+impl SavedCheckout {
+    async fn of_winner(cx: &Context, close: &Close) -> Result<Option<SavedCheckout>> {
+        let Some(win) = close.win.as_ref().filter(|win| is_registered(&win.buyer)) else {
+            return Ok(None);
+        };
+        let read_ms = cx.now_ms();
+        let wallet = Wallet::of(cx, &win.buyer).await?;
+        let source = cx.ports.payments.cards().and(wallet.charge_source());
+        Ok(wallet.address.map(|address| SavedCheckout {
+            address,
+            source,
+            read_ms,
+        }))
+    }
+
+    async fn check_out(&self, tx: &mut Transaction<'_>, at: LineRef) -> Result<()> {
+        // The edge and the leader may be configured differently for a moment.
+        let source = tx.context().ports.payments.cards().and(self.source.clone());
+        let address = self.address.clone();
+        let order = store::apply_as_system(tx, at, Action::CheckOutWin { address, source }).await?;
+        // The account may have been erased since the read, and that erasure must reach this copy of the address.
+        store::index_purchase(tx, &order, at.line, self.read_ms)
+    }
+}
+
+/// Records a close in the seller's partition, with the winner's checkout and the start of their charge.
+#[derive(Serialize, Deserialize)]
+struct RecordClose(Close, Option<SavedCheckout>);
 
 #[async_trait]
 impl Operation for RecordClose {
@@ -87,6 +124,8 @@ impl Operation for RecordClose {
             if !SellerStatus::refresh(tx).await?.can_sell_lot(close.lot.opened_ms) {
                 let reason = CancelReason::SellerUnavailable;
                 store::apply_as_system(tx, at, Action::CancelUnpaid { reason }).await?;
+            } else if let Some(saved) = &self.1 {
+                saved.check_out(tx, at).await?;
             }
             let buyer = win.buyer.clone();
             sale.offers.push(Offer { number, buyer, at });

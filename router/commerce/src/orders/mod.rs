@@ -7,10 +7,12 @@
 //!   lists      sales, purchases, history and the ledger     terms     seller settings, frozen when a lot opens
 //!   close      what a closed auction hands over             sellers   whether a seller can still sell
 //!   guests     guests that an account has claimed           migration the orders of older cluster versions
+//!   provider   charges, payouts, refunds and chargebacks    aftersale messages, disputes and ratings
 //!   store      writes a transition of `model` with its history, ledger entry and jobs
 //! ```
 
 pub mod actions;
+pub mod aftersale;
 pub mod close;
 pub(crate) mod effects;
 pub mod guests;
@@ -19,6 +21,7 @@ pub mod lists;
 pub mod migration;
 pub mod model;
 pub mod offers;
+pub mod provider;
 pub mod records;
 pub mod sellers;
 mod store;
@@ -32,12 +35,14 @@ use crate::registry::Registry;
 
 pub(crate) fn register(registry: &mut Registry) {
     actions::register(registry);
+    aftersale::register(registry);
     effects::register(registry);
     guests::register(registry);
     handover::register(registry);
     lists::register(registry);
     migration::register(registry);
     offers::register(registry);
+    provider::register(registry);
     records::register(registry);
     terms::register(registry);
 }

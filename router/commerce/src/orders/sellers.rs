@@ -1,8 +1,9 @@
 //! A seller's unfinished orders, as bans and erasure need them.
 
 use super::{
-    effects::ApplyAsSystem,
+    effects::{ApplyAsSystem, LoadOrder},
     model::{Action, CancelReason},
+    provider,
     records::OpenOrder,
 };
 use crate::{
@@ -26,6 +27,25 @@ pub async fn open_order_count(cx: &Context, seller: &Id) -> Result<u64> {
 
 /// Cancels all unpaid lots of a seller who can no longer sell. Idempotent.
 pub async fn cancel_unpaid(cx: &Context, seller: &Id) -> Result<()> {
+    for_each_open_order(cx, seller, |order| async move {
+        let load = LoadOrder {
+            seller: seller.clone(),
+            order,
+        };
+        provider::close_pages(cx, &mut cx.call(&load).await?, None).await?;
+        let (seller, reason) = (load.seller, CancelReason::SellerUnavailable);
+        let action = Action::CancelUnpaid { reason };
+        cx.call(&ApplyAsSystem { seller, order, action }).await.map(drop)
+    })
+    .await
+}
+
+/// Visits the id of each unfinished order, even after one has failed, and returns the first error.
+pub(super) async fn for_each_open_order<F>(cx: &Context, seller: &Id, visit: impl Fn(u64) -> F) -> Result<()>
+where
+    F: Future<Output = Result<()>>,
+{
+    let mut result = Ok(());
     let mut after = None;
     loop {
         let page = Page {
@@ -34,12 +54,10 @@ pub async fn cancel_unpaid(cx: &Context, seller: &Id) -> Result<()> {
         };
         let open = cx.records.list::<OpenOrder>(seller, page).await?;
         for entry in &open {
-            let (seller, order, reason) = (seller.clone(), entry.value.order, CancelReason::SellerUnavailable);
-            let action = Action::CancelUnpaid { reason };
-            cx.call(&ApplyAsSystem { seller, order, action }).await?;
+            result = result.and(visit(entry.value.order).await);
         }
         if open.len() < PAGE_SIZE {
-            return Ok(());
+            return result;
         }
         after = open.last().map(|entry| entry.name.clone());
     }

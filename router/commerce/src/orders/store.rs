@@ -7,7 +7,7 @@ use super::{
         self, Action, Actor, CancelReason, Effect, EventKind, Order, PaymentMode, Request, Role, Transition,
         ledger::Balances,
     },
-    provider::{CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts},
+    provider::{CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, watch_chargebacks},
     records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
     webhook_events::order_webhooks,
 };
@@ -158,19 +158,9 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
         webhooks::publish(tx, &webhook)?;
     }
     record_outcome(tx, order, event)?;
-    let is_card_declined = event.kind == EventKind::PaymentDeclined && tx.context().ports.payments.cards().is_some();
-    if let Some(line) = event
-        .lines
-        .last()
-        .filter(|_| is_card_declined)
-        .map(|at| &order.lines[*at])
-    {
-        let (auction, amount) = (line.auction.clone(), event.amount);
-        tx.schedule(&NotifyBuyer {
-            line: line.key(),
-            buyer: line.buyer.clone(),
-            notification: Notification::PaymentDeclined { auction, amount },
-        })?;
+    warn_buyer(tx, order, event)?;
+    if event.kind == EventKind::ChargebackOpened {
+        watch_chargebacks(tx, order)?;
     }
     let created = event.lines.iter().filter(|_| event.kind == EventKind::Created);
     for line in created.map(|at| &order.lines[*at]).filter(|line| line.offer > 1) {
@@ -185,6 +175,31 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
         })?;
     }
     Ok(())
+}
+
+/// Notifies the buyer of an event that starts a deadline for them: to pay in another way, or to report a problem.
+fn warn_buyer(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> Result<()> {
+    let Some(line) = event.lines.last().map(|at| &order.lines[*at]) else {
+        return Ok(());
+    };
+    let auction = line.auction.clone();
+    let notification = match event.kind {
+        EventKind::PaymentDeclined if tx.context().ports.payments.cards().is_some() => Notification::PaymentDeclined {
+            auction,
+            amount: event.amount,
+        },
+        EventKind::Delivered if event.actor.role == Role::Seller => Notification::DeliveryReported {
+            auction,
+            offer: line.offer,
+            title: line.title.clone(),
+        },
+        _ => return Ok(()),
+    };
+    tx.schedule(&NotifyBuyer {
+        line: line.key(),
+        buyer: line.buyer.clone(),
+        notification,
+    })
 }
 
 /// Counts a paid order in its buyer's favour, and an abandoned win against them. A declined offer is no strike.

@@ -94,6 +94,7 @@ impl SellerSettings {
             base_fee: rate.map_or(0, |rate| rate.fee),
             additional_fee: rate.map_or(0, |rate| rate.additional_fee),
             commission_bps: cx.options.commission_bps,
+            payout_delay_ms: cx.options.payout_delay_ms,
         }
     }
 }

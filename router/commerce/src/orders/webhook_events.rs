@@ -36,11 +36,16 @@ fn webhook_type(kind: EventKind) -> Option<&'static str> {
         EventKind::CheckedOut => "order.checked_out",
         EventKind::PaymentReported => "order.payment_reported",
         EventKind::PaymentRejected => "order.payment_rejected",
+        EventKind::PaymentDeclined => "order.payment_declined",
         EventKind::Paid => "order.paid",
         EventKind::Shipped => "order.shipped",
         EventKind::Delivered => "order.delivered",
         EventKind::Canceled => "order.canceled",
         EventKind::Refunded => "order.refunded",
+        EventKind::PartlyRefunded => "order.partly_refunded",
+        EventKind::PaidOut => "order.paid_out",
+        EventKind::ChargebackOpened => "order.chargeback_opened",
+        EventKind::ChargebackClosed => "order.chargeback_closed",
         EventKind::Disputed => "order.disputed",
         EventKind::DisputeResolved => "order.dispute_resolved",
         EventKind::CheckoutReset
@@ -49,8 +54,10 @@ fn webhook_type(kind: EventKind) -> Option<&'static str> {
         | EventKind::TrackingChanged => "order.updated",
         EventKind::Migrated
         | EventKind::PaymentStarted
-        | EventKind::PaymentDeclined
-        | EventKind::PaidOut
+        | EventKind::PaymentAbandoned
+        | EventKind::DeliveryAccepted
+        | EventKind::PayoutReversed
+        | EventKind::RefundSent
         | EventKind::HoldReleased
         | EventKind::PersonalDataErased => return None,
     })
@@ -81,6 +88,7 @@ fn webhook_data(order: &Order, at: usize) -> Value {
         "amount": line.price,
         "shipping_fee": line.shipping_fee,
         "total": line.total(),
+        "refunded": line.refunded(),
         "amount_due": order.amount_due(at),
         "combined": order.combined_with(at),
     })

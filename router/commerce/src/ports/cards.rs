@@ -110,7 +110,8 @@ pub enum DeclineReason {
 }
 
 /// The state of a prepared charge.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ChargeOutcome {
     /// The processor holds the money under this id, which payouts and refunds name as their `hold`.
     Paid(String),

@@ -57,6 +57,31 @@ pub enum Notification {
         /// The currency.
         currency: Currency,
     },
+    /// The user's card was declined, and the order waits for another payment.
+    PaymentDeclined {
+        /// One of the lots.
+        auction: AuctionId,
+        /// The amount due.
+        amount: Money,
+    },
+    /// The seller says that the user's order has arrived, which starts the wait for the payout.
+    DeliveryReported {
+        /// A lot of the parcel.
+        auction: AuctionId,
+        /// The offer's number.
+        offer: u32,
+        /// The lot's title.
+        title: String,
+    },
+    /// An order has a new message for the user.
+    Message {
+        /// A lot of the order.
+        auction: AuctionId,
+        /// The offer's number.
+        offer: u32,
+        /// The lot's title.
+        title: String,
+    },
     /// A seller whom the user follows has gone live.
     Live {
         /// The show's id.

@@ -111,6 +111,14 @@ fn latest_offer(world: &World, lot: &Id) -> Option<(Order, usize)> {
     offers.max_by_key(|(order, line)| order.lines[*line].offer)
 }
 
+fn partial_refund(world: &World) -> (Role, Action) {
+    let amount = world.random(1..=6_000);
+    (
+        world.pick(&[Role::Seller, Role::Operator]),
+        Action::RefundPart { amount },
+    )
+}
+
 /// What someone might do to a line in `state`.
 fn plausible_action(world: &World, order: &Order, at: usize, state: LineState) -> (Role, Action) {
     use Role::{Buyer, Operator, Seller};
@@ -123,6 +131,7 @@ fn plausible_action(world: &World, order: &Order, at: usize, state: LineState) -
     let check_out = (Buyer, checkout(buyer, if world.one_in(6) { 2 } else { 1 }, others));
     let amount = Some(order.amount_due(at));
     let pay = match world.config.has_provider {
+        true if world.config.has_cards => (Buyer, pay(world.pick(&["page", "page", "saved_card"]))),
         true => (Buyer, pay(world.pick(&["card", "card", "card", "declined"]))),
         false => (Buyer, report_payment()),
     };
@@ -135,6 +144,7 @@ fn plausible_action(world: &World, order: &Order, at: usize, state: LineState) -
         (Buyer, Action::OpenDispute),
     );
     let address = address(buyer, world.random(1..=3));
+    let refund_part = partial_refund(world);
     let (usual, unusual) = match state {
         LineState::AwaitingCheckout => {
             let extend = (Seller, Action::SetDeadline { for_ms: 3_600_000 });
@@ -153,17 +163,25 @@ fn plausible_action(world: &World, order: &Order, at: usize, state: LineState) -
         LineState::PaymentReported => (confirm, vec![(Seller, Action::RejectPayment), cancel]),
         LineState::Paid => {
             let correct = (Buyer, Action::CorrectAddress { address });
-            (
-                ship,
-                vec![(Seller, Action::Refund), (Seller, Action::Settle), correct, dispute],
-            )
+            let (refund, settle) = ((Seller, Action::Refund), (Seller, Action::Settle));
+            (ship, vec![refund, settle, correct, dispute, refund_part])
         }
-        LineState::Shipped => ((Buyer, Action::ConfirmDelivery), vec![ship, cancel, dispute]),
-        LineState::Delivered | LineState::Canceled => (dispute, vec![cancel]),
+        LineState::Shipped => {
+            let confirm = (world.pick(&[Buyer, Seller]), Action::ConfirmDelivery);
+            (confirm, vec![ship, cancel, dispute, refund_part])
+        }
+        LineState::Delivered => {
+            let usual = world.pick(&[dispute, refund_part, (Buyer, Action::ConfirmDelivery)]);
+            (usual, vec![cancel, (Seller, Action::RefundInFull)])
+        }
+        LineState::Canceled => (dispute, vec![cancel]),
         LineState::RefundDue | LineState::Refunded => ((Operator, Action::ConfirmRefund), vec![cancel]),
         LineState::Disputed => {
             let withdraw = (Buyer, Action::ResolveDispute { refund: false });
-            ((Operator, Action::ResolveDispute { refund: true }), vec![withdraw])
+            (
+                (Operator, Action::ResolveDispute { refund: true }),
+                vec![withdraw, refund_part],
+            )
         }
     };
     if world.one_in(3) { world.pick(&unusual) } else { usual }
@@ -235,6 +253,24 @@ pub(crate) async fn request(world: Arc<World>, call: Call) {
             _ => connection.abort(),
         }
         sleep_ms(world.random(10..=4_000)).await;
+    }
+}
+
+/// An operator rejects the remaining disputes, so that no payout stays held.
+pub(crate) async fn close_disputes(world: &Arc<World>) {
+    let orders: Vec<Order> = world.state().of_kind("order").map(crate::checkers::decode).collect();
+    for line in orders
+        .iter()
+        .flat_map(|order| &order.lines)
+        .filter(|line| line.state == LineState::Disputed)
+    {
+        let mut call = Call::new(
+            &id(OPERATOR),
+            &line.auction,
+            Intent::Act(Action::ResolveDispute { refund: false }),
+        );
+        call.target.offer = Some(line.offer);
+        request(world.clone(), call).await;
     }
 }
 

@@ -11,12 +11,15 @@ use commerce::{
     Commerce,
     ids::ShowId,
     orders::{
+        Caller, OrderRef,
+        aftersale::{messages, ratings, thread::ProblemReason},
         guests,
         migration::Fulfillment,
         model::{Action, Event, Order, SaleTerms, ledger::Balances},
         records::{LedgerEntry, Purchase, Sale},
         terms::SellerSettings,
     },
+    ports::cards::Chargeback,
     records::{RecordKind, kind::encode},
 };
 use marketplace::{
@@ -92,12 +95,59 @@ async fn write_every_format(world: &World) {
         send(world, user, &lots[lot], intent, &key.to_string()).await.unwrap();
         sleep_ms(10_000).await;
     }
+    let after_sale = |commerce: Arc<Commerce>| async move {
+        let (auction, is_operator) = (id("lot1"), false);
+        let (target, buyer) = (
+            OrderRef { auction, offer: None },
+            Caller {
+                id: id(BUYER),
+                is_operator,
+            },
+        );
+        let (text, problem) = ("Where is it?".into(), Some(ProblemReason::NotReceived));
+        messages::send(
+            &commerce,
+            &target,
+            &buyer,
+            messages::NewMessage { text, problem },
+            Some("k"),
+        )
+        .await?;
+        let target = OrderRef {
+            auction: id("lot0"),
+            offer: None,
+        };
+        ratings::rate(&commerce, &target, &buyer, 4, "Chipped".into()).await
+    };
+    world.spawn_on(0, None, after_sale).await.unwrap().unwrap();
+    sleep_ms(10_000).await;
     let change_accounts = |commerce: Arc<Commerce>| async move {
         commerce.call(&shipping_settings(&id(SELLER), 4_000)).await?;
         guests::claim(&commerce, &id(CLAIM.1), &id(CLAIM.0)).await
     };
     world.spawn_on(0, None, change_accounts).await.unwrap().unwrap();
     erase(world, &buyer).await;
+    sleep_ms(10_000).await;
+}
+
+/// Takes a card payment from a decline through a payment page to a payout, a partial refund and a lost chargeback.
+async fn write_card_formats(world: &World) {
+    world.save_wallet(&id(BUYER), "declined");
+    world.onboard(SELLER);
+    let lot = sell(world, 1).await.remove(0);
+    let act = async |user: &str, key: &str, action: Action| {
+        sleep_ms(10_000).await;
+        send(world, user, &lot, Intent::Act(action), key).await.unwrap();
+    };
+    act(BUYER, "pay", pay("page")).await;
+    let hold = world.pay_on_open_pages().await.remove(0);
+    act(SELLER, "ship", ship(1, None)).await;
+    act(SELLER, "report", Action::ConfirmDelivery).await;
+    act(BUYER, "accept", Action::ConfirmDelivery).await;
+    act(SELLER, "refund", Action::RefundPart { amount: 1_000 }).await;
+    sleep_ms(10_000).await;
+    world.set_chargeback(&hold, Chargeback::Lost);
+    world.send_payment_event(&hold).await;
     sleep_ms(10_000).await;
 }
 
@@ -143,15 +193,24 @@ async fn migrate(world: &World) {
 /// The record kind or job type, and the JSON, of every value that the scripts write.
 fn written_values() -> Vec<(String, String)> {
     let mut values = Vec::new();
-    for (has_provider, upgrades) in [(false, true), (false, false), (true, false)] {
+    let modes = [
+        (false, true, false),
+        (false, false, false),
+        (true, false, false),
+        (true, false, true),
+    ];
+    for (has_provider, upgrades, has_cards) in modes {
         let config = Config {
             has_provider,
+            has_cards,
             upgrades,
+            payout_delay_ms: if has_cards { 60_000 } else { 0 },
             ..Config::scripted(0)
         };
-        let world = simulate(config, async |world| match upgrades {
-            true => migrate(world).await,
-            false => {
+        let world = simulate(config, async |world| match (upgrades, has_cards) {
+            (true, _) => migrate(world).await,
+            (_, true) => write_card_formats(world).await,
+            _ => {
                 write_every_format(world).await;
                 write_show_formats(world).await;
             }

@@ -3,10 +3,11 @@
 //!
 //! ```text
 //!   workload -> clients -> Commerce -> node (faults) -> world (shards, history) -> checkers
-//!                                  '-> services (provider, webhook endpoints)
+//!                                  '-> services, cards (providers, webhook endpoints)
 //! ```
 #![allow(clippy::unwrap_used)]
 
+mod cards;
 mod checkers;
 mod clients;
 mod formats;
@@ -27,7 +28,7 @@ use world::{Config, World};
 
 const DEFAULT_SEEDS: Range<u64> = 0..8;
 /// The seeds within which each mutant must be caught.
-const MUTANT_SEEDS: usize = 6;
+const MUTANT_SEEDS: usize = 24;
 
 /// `COMMERCE_SEEDS` is a range, such as `100..200`.
 fn seeds() -> Range<u64> {
@@ -43,10 +44,15 @@ fn seeds() -> Range<u64> {
 #[test]
 fn orders_keep_their_guarantees_under_faults() {
     let (mut failures, mut faults, mut events) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    for seed in seeds() {
-        let world = workload::run(Config::of_seed(seed));
+    for config in seeds().flat_map(|seed| [Config::of_seed(seed), Config::with_cards(seed)]) {
+        let name = format!(
+            "seed {}{}",
+            config.seed,
+            if config.has_cards { " with cards" } else { "" }
+        );
+        let world = workload::run(config);
         let found = violations(&world).into_iter().take(3);
-        failures.extend(found.map(|(checker, message)| format!("seed {seed}: {checker:?}: {message}")));
+        failures.extend(found.map(|(checker, message)| format!("{name}: {checker:?}: {message}")));
         let state = world.state();
         faults.extend(state.faults.keys().copied());
         let kinds = state.of_kind("order_event").map(|record| decode::<Event>(record).kind);
@@ -55,8 +61,8 @@ fn orders_keep_their_guarantees_under_faults() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     if seeds().count() >= DEFAULT_SEEDS.count() {
         assert_eq!(faults.len(), 13, "only these faults struck: {faults:?}");
-        // Of the 21 kinds of events, a few are too rare for every range of seeds.
-        assert!(events.len() >= 18, "only these events happened: {events:?}");
+        // Of the 28 kinds of events, a few are too rare for every range of seeds.
+        assert!(events.len() >= 25, "only these events happened: {events:?}");
     }
 }
 
@@ -119,7 +125,11 @@ fn each_mutant_fails_exactly_its_checker() {
         let is_caught = (first_seed..).step_by(4).take(MUTANT_SEEDS).any(|seed| {
             let found = violations(&run(Config {
                 mutant: Some(mutant),
-                ..Config::of_seed(seed)
+                ..if mutant.needs_cards() {
+                    Config::with_cards(seed)
+                } else {
+                    Config::of_seed(seed)
+                }
             }));
             let other = found.iter().find(|(by, _)| *by != checker);
             assert_eq!(other, None, "another checker caught {mutant:?} with seed {seed}");

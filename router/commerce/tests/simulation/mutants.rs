@@ -1,7 +1,7 @@
 //! Bugs that the simulated cluster injects, so that production code needs no hooks.
 
 use crate::checkers::Checker;
-use commerce::orders::model::{Event, Order, Role};
+use commerce::orders::model::{Event, Order, Role, TransferKind};
 use marketplace::record::{Change, RecordCommit, RecordWrite};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +20,10 @@ pub(crate) enum Mutant {
     PostingDropped,
     /// The provider makes a repeated transfer again.
     ProviderIgnoresKeys,
+    /// A payment page can still be paid after the order has closed it.
+    PageLeftOpen,
+    /// A refund after the payout takes nothing back from the seller.
+    ReversalDropped,
     /// The commit of a shipment has no webhook jobs.
     WebhookJobsDropped,
     /// A failed delivery counts as accepted.
@@ -37,7 +41,7 @@ pub(crate) enum Mutant {
 }
 
 /// Each mutant, the only checker that may catch it, a part of that checker's message, and the first seed to try.
-pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 14] = [
+pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 16] = [
     (Mutant::HandoverRepeats, Checker::Sales, "has the offers", 0),
     (Mutant::MigrationSkipped, Checker::Sales, "has no order", 2),
     (Mutant::CommitSplit, Checker::Actions, "without an event", 0),
@@ -45,6 +49,8 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 14] = [
     (Mutant::ConflictHidden, Checker::Actions, "never committed", 0),
     (Mutant::PostingDropped, Checker::Ledger, "the orders imply", 0),
     (Mutant::ProviderIgnoresKeys, Checker::Ledger, "the provider has", 1),
+    (Mutant::PageLeftOpen, Checker::Ledger, "and its order None", 0),
+    (Mutant::ReversalDropped, Checker::Ledger, "the provider has", 0),
     (Mutant::WebhookJobsDropped, Checker::Webhooks, "never received", 0),
     (Mutant::WebhookNotRetried, Checker::Webhooks, "never received", 0),
     (Mutant::DeferredErasureForgotten, Checker::Erasure, "still holds", 0),
@@ -80,6 +86,10 @@ fn drop_conditions(writes: &mut [RecordWrite], kind: &str) {
 }
 
 impl Mutant {
+    pub(crate) fn needs_cards(self) -> bool {
+        matches!(self, Mutant::PageLeftOpen | Mutant::ReversalDropped)
+    }
+
     pub(crate) fn hides_conflict(self, commit: &RecordCommit) -> bool {
         self == Mutant::ConflictHidden && events(commit).any(|event| event.actor.role != Role::System)
     }
@@ -103,6 +113,13 @@ impl Mutant {
             Mutant::PushJobDropped => writes.retain(|write| !write.name.starts_with("announcements/")),
             Mutant::RequestIdsForgotten => edit_orders(writes, |order| order.requests.clear()),
             Mutant::DeferredErasureForgotten => edit_orders(writes, |order| order.is_erasure_pending = false),
+            Mutant::ReversalDropped => edit_orders(writes, |order| {
+                let reversals = order
+                    .transfers
+                    .iter_mut()
+                    .filter(|made| made.kind == TransferKind::Reversal);
+                reversals.for_each(|reversal| (reversal.is_done, reversal.is_skipped) = (true, true));
+            }),
             Mutant::CommitSplit if !kinds.is_empty() => {
                 let history = RecordCommit {
                     writes: writes.extract_if(.., |write| write.kind == "order_event").collect(),

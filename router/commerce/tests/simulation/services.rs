@@ -1,10 +1,11 @@
 //! Unreliable outside services: a payment provider with its own books, two webhook endpoints, and Web Push.
 
-use crate::{checkers::decode, mutants::Mutant, node::Node, world::sleep_ms};
+use crate::{cards::Intent, checkers::decode, mutants::Mutant, node::Node, world::sleep_ms};
 use async_trait::async_trait;
 use auction::{Id, Money};
 use commerce::ports::{
-    DeliveryResult, Endpoint, Notification, Notifier, Payments, WebhookSender,
+    CardProcessor, DeliveryResult, Endpoint, Notification, Notifier, Payments, WebhookSender,
+    cards::Chargeback,
     payments::{AuthorizeRequest, PaymentError, TransferRequest},
 };
 use commerce::shows::Show;
@@ -26,6 +27,8 @@ pub(crate) struct Hold {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProviderBooks {
     pub(crate) holds: BTreeMap<String, Hold>,
+    /// The card processor's prepared charges. One that has succeeded has a hold of the same name.
+    pub(crate) intents: BTreeMap<String, Intent>,
     /// The arguments that each idempotency key came with.
     keys: BTreeMap<String, String>,
     /// The keys that came again with other arguments.
@@ -37,7 +40,7 @@ pub(crate) fn hold_id(key: &str) -> String {
 }
 
 impl ProviderBooks {
-    fn is_new(&mut self, key: &str, arguments: String) -> bool {
+    pub(crate) fn is_new(&mut self, key: &str, arguments: String) -> bool {
         let earlier = self.keys.insert(key.into(), arguments.clone());
         if earlier.as_ref().is_some_and(|earlier| *earlier != arguments) {
             self.reused_keys.push(key.into());
@@ -56,7 +59,7 @@ pub(crate) struct Delivery {
 
 impl Node {
     /// Calls a service. `None` if the call failed, before or after it took effect.
-    async fn call_service<T>(&self, serve: impl FnOnce() -> T) -> Option<T> {
+    pub(crate) async fn call_service<T>(&self, serve: impl FnOnce() -> T) -> Option<T> {
         self.crash_point().await;
         if self.world.fault("service error", 8) {
             return None;
@@ -70,17 +73,27 @@ impl Node {
         (!self.world.fault("lost service response", 8)).then_some(response)
     }
 
-    async fn transfer(&self, request: &TransferRequest<'_>, book: fn(&mut Hold) -> &mut Money) -> ProviderResult {
+    /// Makes a transfer once per key. The card processor refuses a new refund of a charge that a bank holds.
+    async fn transfer(
+        &self,
+        request: &TransferRequest<'_>,
+        is_refund: bool,
+        book: impl FnOnce(&mut Hold),
+    ) -> ProviderResult {
         let forgets_keys = self.world.config.mutant == Some(Mutant::ProviderIgnoresKeys);
         let transfer = || {
             let books = &mut self.world.state().provider;
-            if books.is_new(request.key, format!("{request:?}")) || forgets_keys {
-                let hold = books.holds.entry(request.hold.into()).or_default();
-                *book(hold) += request.amount;
-                hold.commission += request.commission;
+            let chargeback = books.intents.get(request.hold).and_then(|intent| intent.chargeback);
+            let is_with_bank = matches!(chargeback, Some(Chargeback::Open | Chargeback::Lost));
+            if is_refund && is_with_bank && !books.keys.contains_key(request.key) {
+                return Err(PaymentError::Declined);
             }
+            if books.is_new(request.key, format!("{request:?}")) || forgets_keys {
+                book(books.holds.entry(request.hold.into()).or_default());
+            }
+            Ok(())
         };
-        self.call_service(transfer).await.ok_or(PaymentError::Unavailable)
+        self.call_service(transfer).await.ok_or(PaymentError::Unavailable)?
     }
 }
 
@@ -90,6 +103,10 @@ type ProviderResult<T = ()> = Result<T, PaymentError>;
 impl Payments for Node {
     fn is_direct(&self) -> bool {
         !self.world.config.has_provider
+    }
+
+    fn cards(&self) -> Option<&dyn CardProcessor> {
+        self.world.config.has_cards.then_some(self)
     }
 
     async fn authorize(&self, request: &AuthorizeRequest<'_>) -> ProviderResult<String> {
@@ -108,11 +125,30 @@ impl Payments for Node {
     }
 
     async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult {
-        self.transfer(request, |hold| &mut hold.paid_out).await
+        assert_eq!(
+            request.destination.is_empty(),
+            !self.world.config.has_cards,
+            "{request:?}"
+        );
+        let book = |hold: &mut Hold| {
+            hold.paid_out += request.amount;
+            hold.commission += request.commission;
+        };
+        self.transfer(request, false, book).await
+    }
+
+    async fn reverse_payout(&self, request: &TransferRequest<'_>) -> ProviderResult {
+        // Only a mutant can take back more than was paid out.
+        let book = |hold: &mut Hold| {
+            hold.paid_out = hold.paid_out.wrapping_sub(request.amount);
+            hold.commission = hold.commission.wrapping_sub(request.commission);
+        };
+        self.transfer(request, false, book).await
     }
 
     async fn refund(&self, request: &TransferRequest<'_>) -> ProviderResult {
-        self.transfer(request, |hold| &mut hold.refunded).await
+        self.transfer(request, true, |hold| hold.refunded += request.amount)
+            .await
     }
 
     async fn capture(&self, _: &str) -> ProviderResult {

@@ -31,7 +31,14 @@ pub(crate) fn run(config: Config) -> Arc<World> {
         plan.change_accounts();
         plan.upgrade(LEAD_MS);
         plan.run_clients(lots);
+        if world.config.has_cards {
+            plan.use_cards(world, SELLERS, &BIDDERS[..3], LEAD_MS);
+        }
         plan.run_with_faults(LEAD_MS, FAULTS_MS).await;
+        if world.config.has_provider {
+            sleep_ms(SETTLE_MS).await;
+            clients::close_disputes(world).await;
+        }
         sleep_ms(SETTLE_MS).await;
     })
 }

@@ -64,11 +64,14 @@ pub(crate) fn shard_of(partition: &Id) -> usize {
 pub(crate) struct Config {
     pub(crate) seed: u64,
     pub(crate) has_provider: bool,
+    /// The provider is a card processor.
+    pub(crate) has_cards: bool,
     /// The cluster starts at version 5.
     pub(crate) upgrades: bool,
     /// The one-way latency between two nodes.
     pub(crate) hop_ms: RangeInclusive<u64>,
     pub(crate) payment_period_ms: u64,
+    pub(crate) payout_delay_ms: u64,
     pub(crate) mutant: Option<Mutant>,
 }
 
@@ -78,10 +81,22 @@ impl Config {
         Config {
             seed,
             has_provider: seed & 1 == 1,
+            has_cards: false,
             upgrades: seed & 2 == 2,
             hop_ms: 2..=40,
             payment_period_ms: 45_000,
+            payout_delay_ms: 15_000,
             mutant: None,
+        }
+    }
+
+    /// A cluster with a card processor. Releases without the outbox had none.
+    pub(crate) fn with_cards(seed: u64) -> Config {
+        Config {
+            has_provider: true,
+            has_cards: true,
+            upgrades: false,
+            ..Config::of_seed(seed)
         }
     }
 
@@ -90,6 +105,7 @@ impl Config {
         Config {
             hop_ms: hop_ms..=hop_ms,
             payment_period_ms: 3_600_000,
+            payout_delay_ms: 0,
             ..Config::of_seed(0)
         }
     }
@@ -341,6 +357,7 @@ impl World {
         };
         let options = Options {
             payment_period_ms: self.config.payment_period_ms,
+            payout_delay_ms: self.config.payout_delay_ms,
             commission_bps: COMMISSION_BPS,
             webhook_retry_ms: 50,
             ..Options::default()

@@ -88,7 +88,7 @@ impl Browser {
 async fn setup() -> (TestEdge, Browser) {
     let (origin, received) = service().await;
     let kit = TestEdge::with(Options {
-        push_services: vec![origin.clone()],
+        push: router::PushOptions::allowing([origin.as_str()]),
         intervals: router::TaskIntervals {
             push_poll_ms: 10,
             ..Default::default()
@@ -197,7 +197,7 @@ async fn the_next_bidder_is_notified_of_an_offer() {
 }
 
 #[tokio::test]
-async fn a_run_of_messages_notifies_once_and_without_their_text() {
+async fn a_buyer_is_notified_once_of_a_run_of_messages_and_when_the_seller_reports_delivery() {
     let (kit, mut browser) = setup().await;
     kit.fake.run_jobs();
     let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
@@ -224,6 +224,20 @@ async fn a_run_of_messages_notifies_once_and_without_their_text() {
         json!({"kind": "message", "auction": "tea", "offer": 1, "title": "A teapot"})
     );
     assert!(browser.received.try_recv().is_err());
+
+    let steps = [
+        (&ann, json!({"step": "pay", "method": "card"})),
+        (&seller, json!({"step": "settle"})),
+    ];
+    for (who, step) in steps {
+        let taken = kit.call(Method::POST, "/api/v1/auctions/tea/order", Some(who), step);
+        assert_eq!(taken.await.0, 200);
+        kit.fake.finish_jobs().await;
+    }
+    assert_eq!(
+        browser.next().await,
+        json!({"kind": "delivered", "auction": "tea", "offer": 1, "title": "A teapot"})
+    );
 }
 
 #[tokio::test]

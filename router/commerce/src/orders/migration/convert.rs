@@ -114,14 +114,10 @@ pub(super) fn append(order: &mut Order, sales: &[StoredSale]) {
         });
         add_payment(order, first + position, sale);
         if state.is_unpaid() && stored.is_fee_final {
-            order.transfers.push(Transfer {
-                kind: TransferKind::Void,
-                line: first + position,
-                hold: Fulfillment::name(&sale.line.auction, sale.line.offer),
-                amount: 0,
-                commission: 0,
-                is_done: false,
-            });
+            let key = Fulfillment::name(&sale.line.auction, sale.line.offer);
+            order
+                .transfers
+                .push(Transfer::new(TransferKind::Void, first + position, &key, 0));
         }
         if !stored.guest_name.is_empty() {
             order.guest_name.clone_from(&stored.guest_name);
@@ -142,7 +138,7 @@ fn add_payment(order: &mut Order, line: usize, sale: &StoredSale) {
     });
     order.payments[at].amount += amount;
     if status != PaymentStatus::Failed {
-        order.lines[line].funding = vec![Funding { payment: at, amount }];
+        order.lines[line].funding = vec![Funding::new(at, amount)];
     }
 }
 

@@ -1,7 +1,10 @@
 //! The inputs and outputs of the order model: who acts, what they do, and what follows.
 
 use super::order::{Address, CancelReason};
-use crate::ids::system_actor;
+use crate::{
+    ids::system_actor,
+    ports::cards::{ChargeOutcome, ChargeSource, Chargeback, PreparedCharge},
+};
 use auction::{AuctionId, Id, Money};
 use serde::{Deserialize, Serialize};
 
@@ -88,6 +91,13 @@ pub enum Action {
         /// The amount that the buyer saw.
         amount: Option<Money>,
     },
+    /// Pays the parcel's unpaid lots through the card processor.
+    Charge {
+        /// How they are paid.
+        source: ChargeSource,
+        /// The amount that the buyer saw.
+        amount: Option<Money>,
+    },
     /// The `pay` step of the first order API: pays or reports a payment, even before checkout.
     PayWithoutCheckout {
         /// The provider's id of the payment method.
@@ -135,6 +145,13 @@ pub enum Action {
     EndOverdue,
     /// Ends a sale whose payment the seller has, or accepts as reported.
     Refund,
+    /// As `Refund`, but also after the delivery.
+    RefundInFull,
+    /// Returns part of the money for this lot. Unlike other actions, repeating it does it again.
+    RefundPart {
+        /// How much.
+        amount: Money,
+    },
     /// The buyer has been refunded outside the payment provider.
     ConfirmRefund,
     /// Moves the payment deadline.
@@ -155,6 +172,51 @@ pub enum Action {
         payment: usize,
         /// The response.
         result: Authorization,
+    },
+    /// Checks out a lot that has just been won with the buyer's saved address, and starts its charge.
+    CheckOutWin {
+        /// The saved address.
+        address: Address,
+        /// The saved card.
+        source: Option<ChargeSource>,
+    },
+    /// Stores the object that the card processor has created for a payment.
+    StorePreparedCharge {
+        /// The index of the payment.
+        payment: usize,
+        /// The object.
+        prepared: PreparedCharge,
+    },
+    /// Stores the outcome of a card payment.
+    FinishCharge {
+        /// The index of the payment.
+        payment: usize,
+        /// The object that has this outcome. `None` if the payment fails before it has one.
+        prepared: Option<PreparedCharge>,
+        /// The outcome.
+        outcome: ChargeOutcome,
+    },
+    /// Stores the state of a payment's chargeback.
+    RecordChargeback {
+        /// The index of the payment.
+        payment: usize,
+        /// The state.
+        status: Chargeback,
+    },
+    /// Requests the payouts that are due.
+    ReleasePayouts {
+        /// The seller's account at the card processor. Empty for another provider.
+        destination: String,
+    },
+    /// A refund is unnecessary, because a chargeback has returned the money.
+    CoverByChargeback {
+        /// The index of the transfer.
+        transfer: usize,
+    },
+    /// The provider has refused a transfer.
+    RecordRefusal {
+        /// The index of the transfer.
+        transfer: usize,
     },
     /// The provider has made a transfer.
     FinishTransfer {
@@ -198,6 +260,8 @@ pub enum ActionName {
     Decline,
     EndOverdue,
     Refund,
+    RefundInFull,
+    RefundPart,
     ConfirmRefund,
     SetDeadline,
     OpenDispute,
@@ -221,6 +285,8 @@ impl ActionName {
             | Self::Settle
             | Self::EndOverdue
             | Self::Refund
+            | Self::RefundInFull
+            | Self::RefundPart
             | Self::ConfirmRefund
             | Self::SetDeadline => &[Seller, Operator],
             Self::MarkPaid => &[Operator],
@@ -237,7 +303,7 @@ impl Action {
         match self {
             Action::Checkout { .. } => ActionName::Checkout,
             Action::CorrectAddress { .. } => ActionName::CorrectAddress,
-            Action::Pay { .. } | Action::PayWithoutCheckout { .. } => ActionName::Pay,
+            Action::Pay { .. } | Action::Charge { .. } | Action::PayWithoutCheckout { .. } => ActionName::Pay,
             Action::ReportPayment { .. } => ActionName::ReportPayment,
             Action::ConfirmPayment { .. } => ActionName::ConfirmPayment,
             Action::MarkPaid { .. } => ActionName::MarkPaid,
@@ -249,11 +315,20 @@ impl Action {
             Action::Decline => ActionName::Decline,
             Action::EndOverdue => ActionName::EndOverdue,
             Action::Refund => ActionName::Refund,
+            Action::RefundInFull => ActionName::RefundInFull,
+            Action::RefundPart { .. } => ActionName::RefundPart,
             Action::ConfirmRefund => ActionName::ConfirmRefund,
             Action::SetDeadline { .. } => ActionName::SetDeadline,
             Action::OpenDispute => ActionName::OpenDispute,
             Action::ResolveDispute { .. } => ActionName::ResolveDispute,
             Action::FinishAuthorization { .. }
+            | Action::CheckOutWin { .. }
+            | Action::StorePreparedCharge { .. }
+            | Action::FinishCharge { .. }
+            | Action::RecordChargeback { .. }
+            | Action::ReleasePayouts { .. }
+            | Action::CoverByChargeback { .. }
+            | Action::RecordRefusal { .. }
             | Action::FinishTransfer { .. }
             | Action::Expire
             | Action::CancelUnpaid { .. }
@@ -265,7 +340,7 @@ impl Action {
 
     /// One instance of each action that an order's page can offer. No stored parcel has their empty address or carrier,
     /// so none of them counts as a repeat.
-    pub(super) fn examples(amount_due: Money) -> [Action; 12] {
+    pub(super) fn examples(amount_due: Money) -> [Action; 14] {
         let (amount, text) = (Some(amount_due), String::new);
         [
             Action::Checkout {
@@ -288,6 +363,8 @@ impl Action {
             Action::CorrectAddress {
                 address: Address::default(),
             },
+            Action::RefundInFull,
+            Action::RefundPart { amount: 1 },
             Action::ConfirmRefund,
             Action::OpenDispute,
             Action::ResolveDispute { refund: false },
@@ -315,6 +392,8 @@ pub enum EventKind {
     PaymentStarted,
     /// The provider declined it.
     PaymentDeclined,
+    /// A payment page was closed unpaid.
+    PaymentAbandoned,
     /// The buyer reported a direct payment.
     PaymentReported,
     /// The seller did not receive it.
@@ -327,8 +406,20 @@ pub enum EventKind {
     TrackingChanged,
     /// The lots arrived.
     Delivered,
+    /// The buyer or an operator confirmed a delivery that the seller had reported.
+    DeliveryAccepted,
     /// The provider paid the seller.
     PaidOut,
+    /// The provider took part or all of a payout back.
+    PayoutReversed,
+    /// A partial refund was granted.
+    PartlyRefunded,
+    /// The provider returned part of the money.
+    RefundSent,
+    /// The buyer disputed the payment with their bank.
+    ChargebackOpened,
+    /// The bank decided.
+    ChargebackClosed,
     /// The sale ended. If it was paid, a refund is due.
     Canceled,
     /// The buyer got the money back.
@@ -350,7 +441,7 @@ pub struct Event {
     pub kind: EventKind,
     /// The indexes of the lines that it happened to.
     pub lines: Vec<usize>,
-    /// The sum of their totals.
+    /// The sum of their totals, or the amount of a partial refund or a reversal.
     pub amount: Money,
     /// Who caused it.
     pub actor: Actor,
@@ -367,8 +458,12 @@ pub enum Effect {
     IndexLine(usize),
     /// Apply `Action::Expire` at this Unix time, instead of any earlier one.
     SetDeadline(Option<u64>),
-    /// Make the order's pending authorizations and transfers.
-    CallProvider,
+    /// Apply `Action::ReleasePayouts` at this Unix time, instead of any earlier one.
+    SetPayoutTime(Option<u64>),
+    /// Collect the order's pending payments from the provider.
+    Collect,
+    /// Make the order's ready transfers.
+    Transfer,
     /// The start of the personal data's retention period has changed.
     MoveRetention {
         /// The old start.

@@ -2,10 +2,8 @@
 
 use super::{
     CancelReason, Draft, EventKind, Funding, Line, LineState, Order, Payment, PaymentMethod, PaymentMode,
-    PaymentStatus, Role, TransferKind,
-    checkout::reset_parcels_without_base_fee,
-    delivery::{accept_pay_step, add_transfers},
-    payment, wrong_state,
+    PaymentStatus, Role, TransferKind, checkout::reset_parcels_without_base_fee, delivery::accept_pay_step, payment,
+    refunds::check_no_chargeback, transfers, wrong_state,
 };
 use crate::error::{Error, Result};
 use marketplace::order::PAYMENT_PERIOD_MS;
@@ -40,13 +38,18 @@ fn end_unpaid(draft: &mut Draft<'_>, lines: &[usize], reason: CancelReason) {
     reset_parcels_without_base_fee(draft);
 }
 
-fn end_paid(draft: &mut Draft<'_>, at: usize, reason: CancelReason) {
+pub(super) fn end_paid(draft: &mut Draft<'_>, at: usize, reason: CancelReason) {
     if draft.order.lines[at].state == LineState::Paid {
         pass_on_base_fee(&mut draft.order, at);
     }
     let line = &mut draft.order.lines[at];
     (line.state, line.cancel_reason) = (LineState::RefundDue, Some(reason));
-    add_transfers(&mut draft.order, at, TransferKind::Refund);
+    line.payout_due_ms = None;
+    let mut commission = line.commission();
+    for funding in line.funding.clone() {
+        let commission = std::mem::take(&mut commission);
+        transfers::add_refund(&mut draft.order, at, funding.payment, funding.remainder(), commission);
+    }
     draft.record(EventKind::Canceled, &[at]);
     reset_parcels_without_base_fee(draft);
 }
@@ -56,7 +59,9 @@ fn end_paid(draft: &mut Draft<'_>, at: usize, reason: CancelReason) {
 fn pass_on_base_fee(order: &mut Order, from: usize) {
     let paid = order.parcel_lines(from, |other| other.state == LineState::Paid);
     let successor = paid.into_iter().find(|other| *other != from);
-    let Some(to) = successor.filter(|_| order.lines[from].has_base_fee) else {
+    // A lot that was partly refunded may no longer have the fee.
+    let has_fee = order.lines[from].has_base_fee && order.lines[from].refunded() == 0;
+    let Some(to) = successor.filter(|_| has_fee) else {
         return;
     };
     let mut missing = order.lines[to]
@@ -74,7 +79,7 @@ fn pass_on_base_fee(order: &mut Order, from: usize) {
         let funding = &mut order.lines[to].funding;
         match funding.iter_mut().find(|funding| funding.payment == payment) {
             Some(same) => same.amount += amount,
-            None if amount > 0 => funding.push(Funding { payment, amount }),
+            None if amount > 0 => funding.push(Funding::new(payment, amount)),
             None => {}
         }
     }
@@ -125,10 +130,19 @@ pub(super) fn cancel_all_unpaid(draft: &mut Draft<'_>, reason: CancelReason) -> 
 }
 
 fn check_no_authorization(order: &Order) -> Result<()> {
-    match order.pending_authorization() {
-        Some(_) => Err(Error::Unavailable("a payment is in progress".into())),
-        None => Ok(()),
+    if order.pending_authorizations().is_empty() {
+        return Ok(());
     }
+    Err(Error::Unavailable("a payment is in progress".into()))
+}
+
+/// Like [`refund`], but also after the delivery.
+pub(super) fn refund_in_full(draft: &mut Draft<'_>, line: usize) -> Result<()> {
+    if draft.order.lines[line].state != LineState::Delivered {
+        return refund(draft, line);
+    }
+    end_paid(draft, line, reason_of(draft.actor.role));
+    Ok(())
 }
 
 pub(super) fn refund(draft: &mut Draft<'_>, line: usize) -> Result<()> {
@@ -147,19 +161,26 @@ pub(super) fn confirm_refund(draft: &mut Draft<'_>, line: usize) -> Result<()> {
     let is_external = order
         .payment_of(line)
         .is_some_and(|payment| payment.method == PaymentMethod::External);
-    let is_transfer_pending = order
-        .transfers
-        .iter()
-        .any(|transfer| transfer.line == line && !transfer.is_done);
+    let is_pending = |at: &usize| {
+        let transfer = &order.transfers[*at];
+        (transfer.kind, transfer.line) == (TransferKind::Refund, line) && !transfer.is_done
+    };
+    let pending: Vec<usize> = (0..order.transfers.len()).filter(is_pending).collect();
+    let is_by_hand = match pending.is_empty() {
+        true => order.has_funding_outside_provider(line),
+        false => draft.actor.role == Role::Operator && pending.iter().all(|at| order.transfers[*at].is_refused),
+    };
     match own.state {
         LineState::Refunded => Ok(()),
-        LineState::RefundDue if is_transfer_pending || !order.has_funding_outside_provider(line) => {
-            Err(Error::WrongState("the payment provider makes this refund".into()))
-        }
+        LineState::RefundDue if !is_by_hand => Err(Error::WrongState("the payment provider makes this refund".into())),
         LineState::RefundDue if is_external && draft.actor.role != Role::Operator => Err(Error::Forbidden(
             "the operator received this payment, and confirms its refund".into(),
         )),
         LineState::RefundDue => {
+            for at in pending {
+                let refused = &mut draft.order.transfers[at];
+                (refused.is_done, refused.is_skipped) = (true, true);
+            }
             draft.order.lines[line].state = LineState::Refunded;
             draft.record(EventKind::Refunded, &[line]);
             Ok(())
@@ -181,10 +202,19 @@ pub(super) fn set_deadline(draft: &mut Draft<'_>, line: usize, for_ms: u64) -> R
     Ok(())
 }
 
-fn dispute(draft: &mut Draft<'_>, at: usize) {
+pub(super) fn dispute(draft: &mut Draft<'_>, at: usize) {
     let line = &mut draft.order.lines[at];
     line.disputed_from = Some(std::mem::replace(&mut line.state, LineState::Disputed));
     draft.record(EventKind::Disputed, &[at]);
+}
+
+/// Returns a line to the state from which it was disputed, if it was.
+pub(super) fn end_dispute(draft: &mut Draft<'_>, at: usize) {
+    let line = &mut draft.order.lines[at];
+    if let Some(state) = line.disputed_from.take() {
+        (line.state, line.is_disputed_by_bank) = (state, false);
+        draft.record(EventKind::DisputeResolved, &[at]);
+    }
 }
 
 pub(super) fn open_dispute(draft: &mut Draft<'_>, line: usize) -> Result<()> {
@@ -208,13 +238,12 @@ pub(super) fn resolve_dispute(draft: &mut Draft<'_>, line: usize, refund: bool) 
     if (refund || is_sold_twice) && draft.actor.role != Role::Operator {
         return Err(Error::Forbidden("only an operator can decide a dispute".into()));
     }
-    let own = &mut draft.order.lines[line];
-    let Some(state) = own.disputed_from.take() else {
+    let Some(state) = own.disputed_from else {
         let is_repeat = refund == matches!(own.state, LineState::RefundDue | LineState::Refunded);
         return is_repeat.then_some(()).ok_or_else(|| wrong_state(own));
     };
-    own.state = state;
-    draft.record(EventKind::DisputeResolved, &[line]);
+    check_no_chargeback(&draft.order, line)?;
+    end_dispute(draft, line);
     if refund {
         if state == LineState::Canceled {
             record_missed_payment(draft, line);
@@ -227,7 +256,7 @@ pub(super) fn resolve_dispute(draft: &mut Draft<'_>, line: usize, refund: bool) 
 /// Records that the seller did receive the money for a cancelled lot.
 fn record_missed_payment(draft: &mut Draft<'_>, line: usize) {
     let (payment, amount) = (draft.order.payments.len(), draft.order.lines[line].total());
-    draft.order.lines[line].funding = vec![Funding { payment, amount }];
+    draft.order.lines[line].funding = vec![Funding::new(payment, amount)];
     draft.order.payments.push(Payment {
         received_ms: Some(draft.now_ms),
         status: PaymentStatus::Received,
@@ -244,9 +273,7 @@ pub(super) fn supersede(draft: &mut Draft<'_>, line: usize) -> Result<()> {
         payment::fail(draft, reported, EventKind::PaymentRejected);
     }
     if draft.order.lines[line].disputed_from == Some(LineState::Paid) {
-        let own = &mut draft.order.lines[line];
-        (own.state, own.disputed_from) = (LineState::Paid, None);
-        draft.record(EventKind::DisputeResolved, &[line]);
+        end_dispute(draft, line);
     }
     match draft.order.lines[line].state {
         state if state.is_unpaid() => end_unpaid(draft, &[line], CancelReason::Superseded),

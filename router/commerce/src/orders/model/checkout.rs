@@ -28,7 +28,7 @@ impl Order {
         !self.lines[line].is_payable() && self.address_of(line).is_some()
     }
 
-    fn address_of(&self, line: usize) -> Option<&Address> {
+    pub(super) fn address_of(&self, line: usize) -> Option<&Address> {
         self.parcel_of(line)?.address.as_ref()
     }
 

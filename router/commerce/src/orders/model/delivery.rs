@@ -1,7 +1,7 @@
-//! Shipping, delivery, and the transfers that pay sellers and refund buyers.
+//! Shipping and delivery. A delivery starts the wait for the payout, which only the buyer or an operator can cut short.
 
 use super::{
-    Draft, EventKind, Funding, LineState, Order, Parcel, Payment, PaymentMethod, Transfer, TransferKind,
+    Draft, EventKind, Funding, LineState, Order, Parcel, Payment, PaymentMethod, Role,
     checkout::reset_parcels_without_base_fee, payment, wrong_state,
 };
 use crate::error::{Error, Result};
@@ -71,7 +71,8 @@ fn separate(order: &mut Order, lines: &[usize]) -> usize {
 
 pub(super) fn confirm(draft: &mut Draft<'_>, line: usize) -> Result<()> {
     match draft.order.lines[line].state {
-        LineState::Delivered => {}
+        LineState::Delivered if draft.actor.role == Role::Seller => {}
+        LineState::Delivered => accept(draft, line),
         LineState::Shipped => {
             let lines = draft
                 .order
@@ -110,73 +111,37 @@ pub(super) fn accept_pay_step(draft: &mut Draft<'_>, line: usize) {
         let share = order.payments[payment].clone();
         order.payments.push(Payment { amount, ..share });
         payment = order.payments.len() - 1;
-        order.lines[line].funding = vec![Funding { payment, amount }];
+        order.lines[line].funding = vec![Funding::new(payment, amount)];
     }
     payment::receive(draft, payment);
 }
 
 fn deliver(draft: &mut Draft<'_>, lines: &[usize]) {
+    let (order, now_ms) = (&mut draft.order, draft.now_ms);
     for at in lines {
-        let line = &mut draft.order.lines[*at];
-        (line.state, line.delivered_ms) = (LineState::Delivered, Some(draft.now_ms));
-        add_transfers(&mut draft.order, *at, TransferKind::Payout);
+        let line = &mut order.lines[*at];
+        (line.state, line.delivered_ms) = (LineState::Delivered, Some(now_ms));
+        let delay_ms = if draft.actor.role == Role::Seller {
+            line.terms.payout_delay_ms
+        } else {
+            0
+        };
+        let is_held = |funding: &Funding| order.payments[funding.payment].method == PaymentMethod::Provider;
+        line.payout_due_ms = line.funding.iter().any(is_held).then_some(now_ms + delay_ms);
     }
     draft.record(EventKind::Delivered, lines);
 }
 
-/// Moves whatever the provider holds for a line. The commission comes out of the line's own payment.
-pub(super) fn add_transfers(order: &mut Order, line: usize, kind: TransferKind) {
-    let own = &order.lines[line];
-    for (position, funding) in own.funding.iter().enumerate() {
-        let payment = &order.payments[funding.payment];
-        if payment.method == PaymentMethod::Provider {
-            let takes_commission = kind == TransferKind::Payout && position == 0;
-            order.transfers.push(Transfer {
-                kind,
-                line,
-                hold: payment.reference.clone(),
-                amount: funding.amount,
-                commission: if takes_commission { own.commission() } else { 0 },
-                is_done: false,
-            });
-        }
-    }
-}
-
-pub(super) fn finish_transfer(draft: &mut Draft<'_>, transfer: usize) -> Result<()> {
-    let order = &mut draft.order;
-    let made = order.transfers.get_mut(transfer);
-    let made = made.ok_or_else(|| Error::NotFound("the order has no such transfer".into()))?;
-    let (kind, at) = (made.kind, made.line);
-    if std::mem::replace(&mut made.is_done, true) {
-        return Ok(());
-    }
-    let mut transfers = order.transfers.iter();
-    if transfers.any(|other| (other.kind, other.line) == (kind, at) && !other.is_done) {
-        return Ok(());
-    }
-    let is_all_held = !order.has_funding_outside_provider(at);
-    let line = &mut order.lines[at];
-    match kind {
-        TransferKind::Void => draft.record(EventKind::HoldReleased, &[at]),
-        TransferKind::Payout => {
-            line.is_paid_out = true;
-            draft.record(EventKind::PaidOut, &[at]);
-        }
-        TransferKind::Refund if is_all_held => {
-            line.state = LineState::Refunded;
-            draft.record(EventKind::Refunded, &[at]);
-        }
-        // The rest is returned by hand, and confirmed with `Action::ConfirmRefund`.
-        TransferKind::Refund => {}
-    }
-    Ok(())
-}
-
-impl Order {
-    /// Whether some of a line's money did not pass through the payment provider.
-    pub(super) fn has_funding_outside_provider(&self, line: usize) -> bool {
-        let mut funding = self.lines[line].funding.iter();
-        funding.any(|funding| self.payments[funding.payment].method != PaymentMethod::Provider)
+/// Confirms a delivery that the seller has reported, so that the payout need not wait.
+fn accept(draft: &mut Draft<'_>, line: usize) {
+    let now_ms = draft.now_ms;
+    let waiting = draft.order.parcel_lines(line, |other| {
+        other.state == LineState::Delivered && other.payout_due_ms.is_some_and(|due_ms| due_ms > now_ms)
+    });
+    if !waiting.is_empty() {
+        waiting
+            .iter()
+            .for_each(|at| draft.order.lines[*at].payout_due_ms = Some(now_ms));
+        draft.record(EventKind::DeliveryAccepted, &waiting);
     }
 }

@@ -3,7 +3,7 @@
 //! No rule posts an entry. A line's state determines its position in every account, and an entry is the difference
 //! between two positions.
 
-use super::{Line, LineState, Order, PaymentMethod};
+use super::{Funding, LineState, Order, PaymentMethod, TransferKind};
 use auction::Money;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub enum Account {
     Commission,
     /// The part of it that the operator has not collected.
     CommissionOwed,
-    /// The totals of the sales that ended after payment.
+    /// Partial refunds, and the totals of the sales that ended after payment.
     Refunds,
     /// The part of them that buyers have not got back.
     RefundsOwed,
@@ -87,13 +87,31 @@ impl Balances {
 #[must_use]
 pub fn position(order: &Order) -> Balances {
     let mut balances = Balances::default();
-    for line in &order.lines {
+    for line in 0..order.lines.len() {
         post_line(&mut balances, order, line);
     }
     balances
 }
 
-fn post_line(balances: &mut Balances, order: &Order, line: &Line) {
+/// The part of a payment for a line that the buyer has got back.
+fn returned(order: &Order, at: usize, funding: &Funding) -> Money {
+    let payment = &order.payments[funding.payment];
+    if order.lines[at].state == LineState::Refunded {
+        return funding.amount;
+    }
+    if payment.method != PaymentMethod::Provider {
+        return funding.refunded;
+    }
+    let done = order
+        .transfers
+        .iter()
+        .filter(|transfer| transfer.is_done && transfer.line == at);
+    let refunds = done.filter(|transfer| transfer.kind == TransferKind::Refund && transfer.hold == payment.reference);
+    refunds.map(|refund| refund.amount).sum()
+}
+
+fn post_line(balances: &mut Balances, order: &Order, at: usize) {
+    let line = &order.lines[at];
     let state = line.undisputed_state();
     if state == LineState::Canceled {
         return;
@@ -111,13 +129,12 @@ fn post_line(balances: &mut Balances, order: &Order, line: &Line) {
             PaymentMethod::Provider | PaymentMethod::External => Account::Escrow,
         };
         balances.post(holder, Account::Receivable, funding.amount);
-        if state == LineState::Refunded {
-            balances.post(Account::RefundsOwed, holder, funding.amount);
-        }
+        balances.post(Account::RefundsOwed, holder, returned(order, at, funding));
     }
     if state.is_ended() {
         return balances.post(Account::Refunds, Account::RefundsOwed, line.total());
     }
+    balances.post(Account::Refunds, Account::RefundsOwed, line.refunded());
     balances.post(Account::Commission, Account::CommissionOwed, line.commission());
     if line.is_paid_out && line.payment().map(method_of) == Some(PaymentMethod::Provider) {
         balances.post(Account::CommissionOwed, Account::SellerCash, line.commission());

@@ -8,12 +8,12 @@
 //!   disputed: entered from paid, shipped, delivered or canceled; left for the same state or for refund_due
 //! ```
 //!
-//! The rules in `checkout`, `payment`, `delivery`, `cancellation` and `privacy` only change the order and name the
-//! event. Postings and effects are derived here from the difference between the old and the new order, so no rule can
-//! forget them.
+//! The rules in the submodules only change the order and name the event. Postings and effects are derived here from the
+//! difference between the old and the new order, so no rule can forget them.
 
 mod action;
 mod cancellation;
+mod cards;
 mod checkout;
 mod delivery;
 pub mod ledger;
@@ -21,17 +21,24 @@ mod order;
 mod payment;
 pub mod pricing;
 mod privacy;
+mod refunds;
 #[cfg(test)]
 mod tests;
+mod transfers;
 
 pub use action::{Action, ActionName, Actor, Authorization, Effect, Event, EventKind, PaymentMode, Role};
 pub use checkout::Quote;
 pub use order::{
-    Address, CancelReason, Funding, Line, LineState, MAX_LINES, Order, Parcel, Payment, PaymentMethod, PaymentStatus,
-    SaleTerms, Transfer, TransferKind,
+    Address, CancelReason, Charge, Funding, Line, LineState, MAX_LINES, Order, Parcel, Payment, PaymentMethod,
+    PaymentStatus, SaleTerms,
 };
+pub use transfers::{ExpectedCharge, Transfer, TransferKind};
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    ports::cards::{ChargeSource, DeclineReason},
+};
+use auction::Money;
 use ledger::Balances;
 
 /// Request ids that an order remembers.
@@ -68,6 +75,7 @@ pub struct Transition {
 }
 
 /// An order that a rule is changing.
+#[derive(Clone)]
 struct Draft<'a> {
     order: Order,
     events: Vec<Event>,
@@ -93,6 +101,14 @@ impl Draft<'_> {
         });
     }
 
+    /// Records an event about part of a line's money.
+    fn record_amount(&mut self, kind: EventKind, line: usize, amount: Money) {
+        self.record(kind, &[line]);
+        if let Some(event) = self.events.last_mut() {
+            event.amount = amount;
+        }
+    }
+
     /// Derives everything that follows from the change.
     fn finish(mut self, before: &Order) -> Transition {
         privacy::erase_if_due(&mut self);
@@ -101,9 +117,15 @@ impl Draft<'_> {
         if order.next_deadline_ms() != before.next_deadline_ms() {
             effects.push(Effect::SetDeadline(order.next_deadline_ms()));
         }
-        if order.has_provider_call() && !events.is_empty() {
-            effects.push(Effect::CallProvider);
+        if order.next_payout_ms() != before.next_payout_ms() {
+            effects.push(Effect::SetPayoutTime(order.next_payout_ms()));
         }
+        let has_new = |calls: fn(&Order) -> Vec<usize>| {
+            let known = calls(before);
+            calls(&order).iter().any(|call| !known.contains(call))
+        };
+        effects.extend(has_new(Order::pending_authorizations).then_some(Effect::Collect));
+        effects.extend(has_new(Order::ready_transfers).then_some(Effect::Transfer));
         if order.personal_data_ms != before.personal_data_ms {
             effects.push(Effect::MoveRetention {
                 from_ms: before.personal_data_ms,
@@ -182,6 +204,9 @@ pub fn apply(order: &Order, request: &Request) -> Result<Transition> {
         now_ms: request.now_ms,
     };
     if request.id.as_ref().is_none_or(|id| !order.requests.contains(id)) {
+        if needs_page_closed(&draft, *line, action) {
+            return Err(Error::PaymentPageOpen);
+        }
         dispatch(&mut draft, *line, action)?;
     }
     if let Some(id) = request.id.as_ref().filter(|_| !draft.events.is_empty()) {
@@ -190,6 +215,25 @@ pub fn apply(order: &Order, request: &Request) -> Result<Transition> {
         requests.drain(..requests.len().saturating_sub(REMEMBERED_REQUESTS));
     }
     Ok(draft.finish(order))
+}
+
+/// Whether an action would succeed, were it not for a payment page that is open for its line.
+fn needs_page_closed(draft: &Draft<'_>, line: usize, action: &Action) -> bool {
+    let page = draft.order.lines[line]
+        .payment()
+        .filter(|at| draft.order.payments[*at].is_on_page());
+    let replaces_page = match action {
+        Action::Charge { source, .. } => *source != ChargeSource::PaymentPage,
+        Action::Checkout { .. } | Action::MarkPaid { .. } | Action::Cancel | Action::Decline | Action::EndOverdue => {
+            true
+        }
+        _ => false,
+    };
+    page.filter(|_| replaces_page).is_some_and(|page| {
+        let mut closed = draft.clone();
+        cards::fail(&mut closed, page, DeclineReason::Abandoned);
+        dispatch(&mut closed, line, action).is_ok()
+    })
 }
 
 fn dispatch(draft: &mut Draft<'_>, line: usize, action: &Action) -> Result<()> {
@@ -202,6 +246,7 @@ fn dispatch(draft: &mut Draft<'_>, line: usize, action: &Action) -> Result<()> {
         } => checkout::check_out(draft, line, address, lots, *total, guest_name),
         Action::CorrectAddress { address } => checkout::correct_address(draft, line, address),
         Action::Pay { method, amount } => payment::pay(draft, line, method, *amount),
+        Action::Charge { source, amount } => cards::begin(draft, line, source, *amount),
         Action::PayWithoutCheckout { method } => payment::pay_without_checkout(draft, line, method),
         Action::ReportPayment { note, amount } => payment::report(draft, line, note, *amount),
         Action::ConfirmPayment { amount } => payment::confirm(draft, line, *amount),
@@ -215,11 +260,27 @@ fn dispatch(draft: &mut Draft<'_>, line: usize, action: &Action) -> Result<()> {
         } => delivery::ship(draft, line, carrier, tracking_number, lots),
         Action::ConfirmDelivery => delivery::confirm(draft, line),
         Action::Settle => delivery::settle(draft, line),
-        Action::FinishTransfer { transfer } => delivery::finish_transfer(draft, *transfer),
+        Action::CheckOutWin { address, source } => cards::check_out_win(draft, line, address, source.as_ref()),
+        Action::StorePreparedCharge { payment, prepared } => cards::store_prepared(draft, *payment, prepared),
+        Action::FinishCharge {
+            payment,
+            prepared,
+            outcome,
+        } => cards::finish(draft, *payment, prepared.as_ref(), outcome),
+        Action::RecordChargeback { payment, status } => cards::record_chargeback(draft, *payment, *status),
+        Action::ReleasePayouts { destination } => {
+            transfers::release_payouts(draft, destination);
+            Ok(())
+        }
+        Action::FinishTransfer { transfer } => transfers::finish(draft, *transfer, false),
+        Action::RecordRefusal { transfer } => transfers::record_refusal(draft, *transfer),
+        Action::CoverByChargeback { transfer } => transfers::finish(draft, *transfer, true),
         Action::Cancel => cancellation::cancel(draft, line),
         Action::Decline => cancellation::cancel_unpaid(draft, line),
         Action::EndOverdue => cancellation::end_overdue(draft, line),
         Action::Refund => cancellation::refund(draft, line),
+        Action::RefundInFull => cancellation::refund_in_full(draft, line),
+        Action::RefundPart { amount } => refunds::refund_part(draft, line, *amount),
         Action::ConfirmRefund => cancellation::confirm_refund(draft, line),
         Action::SetDeadline { for_ms } => cancellation::set_deadline(draft, line, *for_ms),
         Action::OpenDispute => cancellation::open_dispute(draft, line),
@@ -242,20 +303,28 @@ fn dispatch(draft: &mut Draft<'_>, line: usize, action: &Action) -> Result<()> {
 }
 
 /// The actions that would change a line if `actor` took them now. They are found by trying each one, so the list cannot
-/// disagree with the rules.
+/// disagree with the rules. An open payment page hides none, because a request closes it if necessary.
 #[must_use]
 pub fn available_actions(order: &Order, line: usize, actor: &Actor, mode: PaymentMode, now_ms: u64) -> Vec<ActionName> {
+    let mut current = Draft {
+        order: order.clone(),
+        events: Vec::new(),
+        actor,
+        mode,
+        now_ms,
+    };
+    if let Some(page) = order.lines[line]
+        .payment()
+        .filter(|at| order.payments[*at].is_on_page())
+    {
+        cards::fail(&mut current, page, DeclineReason::Abandoned);
+        current.events.clear();
+    }
     let changes_order = |action: &Action| {
-        let mut draft = Draft {
-            order: order.clone(),
-            events: Vec::new(),
-            actor,
-            mode,
-            now_ms,
-        };
+        let mut draft = current.clone();
         dispatch(&mut draft, line, action).is_ok() && !draft.events.is_empty()
     };
-    let examples = Action::examples(order.amount_due(line)).into_iter();
+    let examples = Action::examples(current.order.amount_due(line)).into_iter();
     let permitted = examples.filter(|action| action.name().is_for(actor.role));
     permitted.filter(changes_order).map(|action| action.name()).collect()
 }

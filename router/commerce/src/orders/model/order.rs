@@ -2,15 +2,19 @@
 //!
 //! Lines, parcels, payments and transfers refer to each other by index, and are never removed.
 
+use super::transfers::Transfer;
 pub use crate::address::Address;
-use crate::ids::ShowId;
+use crate::{
+    ids::ShowId,
+    ports::cards::{ChargeSource, Chargeback, DeclineReason, PreparedCharge},
+};
 use auction::{AuctionId, Currency, Id, Money};
 use serde::{Deserialize, Serialize};
 
 /// Lots in one order. A buyer's further wins start another.
 pub const MAX_LINES: usize = 100;
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -31,7 +35,7 @@ pub struct Order {
     pub parcels: Vec<Parcel>,
     /// Every attempt to pay.
     pub payments: Vec<Payment>,
-    /// Payouts and refunds through the payment provider, which are made in this order.
+    /// Payouts and refunds through the payment provider.
     #[serde(default, skip_serializing_if = "is_default")]
     pub transfers: Vec<Transfer>,
     /// The buyer's display name, if the buyer is a guest.
@@ -56,6 +60,9 @@ pub struct SaleTerms {
     pub additional_fee: Money,
     /// The operator's share of the price, in hundredths of a percent.
     pub commission_bps: u32,
+    /// How long the payout waits after a delivery that only the seller has confirmed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub payout_delay_ms: u64,
 }
 
 /// A line's progress.
@@ -143,6 +150,8 @@ pub enum CancelReason {
     SellerUnavailable,
     /// A restore rewound the auction, and it closed differently.
     Superseded,
+    /// The buyer's bank has reversed the charge.
+    Chargeback,
 }
 
 /// An amount that one payment contributes to a line.
@@ -152,6 +161,27 @@ pub struct Funding {
     pub payment: usize,
     /// The amount.
     pub amount: Money,
+    /// The part of it that partial refunds return.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub refunded: Money,
+}
+
+impl Funding {
+    /// An amount of which nothing has been refunded.
+    #[must_use]
+    pub fn new(payment: usize, amount: Money) -> Funding {
+        Funding {
+            payment,
+            amount,
+            refunded: 0,
+        }
+    }
+
+    /// What is left after partial refunds.
+    #[must_use]
+    pub fn remainder(&self) -> Money {
+        self.amount - self.refunded
+    }
 }
 
 /// One lot of an order.
@@ -178,6 +208,9 @@ pub struct Line {
     /// While it is disputed: the state that it was in.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disputed_from: Option<LineState>,
+    /// A chargeback opened its dispute, so the bank's decision ends it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_disputed_by_bank: bool,
     /// Its share of the shipping fee. 0 before checkout or payment.
     pub shipping_fee: Money,
     /// Whether that share is its parcel's base fee.
@@ -197,6 +230,12 @@ pub struct Line {
     /// When the buyer had the lot.
     #[serde(default, skip_serializing_if = "is_default")]
     pub delivered_ms: Option<u64>,
+    /// From the delivery until the payout is requested: the earliest time for that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub payout_due_ms: Option<u64>,
+    /// Why its last card payment failed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub decline_reason: Option<DeclineReason>,
     /// Whether the payment provider has paid the seller.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_paid_out: bool,
@@ -226,6 +265,7 @@ impl Line {
             created_ms: 0,
             state: LineState::AwaitingCheckout,
             disputed_from: None,
+            is_disputed_by_bank: false,
             shipping_fee: 0,
             has_base_fee: false,
             parcel: None,
@@ -234,6 +274,8 @@ impl Line {
             expires: false,
             amount_raised_ms: None,
             delivered_ms: None,
+            payout_due_ms: None,
+            decline_reason: None,
             is_paid_out: false,
             cancel_reason: None,
             is_replaced: false,
@@ -247,10 +289,18 @@ impl Line {
         self.price + self.shipping_fee
     }
 
-    /// The operator's share, rounded down.
+    /// The sum of its partial refunds.
+    #[must_use]
+    pub fn refunded(&self) -> Money {
+        self.funding.iter().map(|funding| funding.refunded).sum()
+    }
+
+    /// The operator's share, rounded down. A partial refund counts as a lower price.
     #[must_use]
     pub fn commission(&self) -> Money {
-        (u128::from(self.price) * u128::from(self.terms.commission_bps.min(10_000)) / 10_000) as Money
+        let refunded = self.funding.first().map_or(0, |own| own.refunded);
+        let price = self.price.saturating_sub(refunded);
+        (u128::from(price) * u128::from(self.terms.commission_bps.min(10_000)) / 10_000) as Money
     }
 
     /// The state, looking through a dispute.
@@ -326,6 +376,15 @@ pub enum PaymentStatus {
     Failed,
 }
 
+/// A payment through the card processor, while it is pending.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Charge {
+    /// How it is paid.
+    pub source: ChargeSource,
+    /// The only object at the processor that may be collected for it. It is set once.
+    pub prepared: Option<PreparedCharge>,
+}
+
 /// One attempt to pay. Its amount never rises.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
@@ -349,6 +408,12 @@ pub struct Payment {
     /// It came through the `pay` step of the first order API, which shows even a reported payment as `held`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_pay_step: bool,
+    /// The progress of a pending card payment.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub charge: Option<Charge>,
+    /// The buyer has disputed it with their bank.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub chargeback: Option<Chargeback>,
 }
 
 impl Payment {
@@ -364,37 +429,18 @@ impl Payment {
             reported_ms: None,
             received_ms: None,
             is_pay_step: false,
+            charge: None,
+            chargeback: None,
         }
     }
-}
 
-/// What a transfer does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TransferKind {
-    /// Pays part of a hold to the seller.
-    Payout,
-    /// Returns part of a hold to the buyer.
-    Refund,
-    /// Releases a hold that an older release may have made without recording it.
-    Void,
-}
-
-/// A call that the payment provider must get.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Transfer {
-    /// What it does.
-    pub kind: TransferKind,
-    /// The index of its line.
-    pub line: usize,
-    /// The provider's id of the hold. For a void, the idempotency key of the authorization.
-    pub hold: String,
-    /// The amount that leaves the hold.
-    pub amount: Money,
-    /// The part of a payout that the operator keeps.
-    pub commission: Money,
-    /// Whether the provider has confirmed it.
-    pub is_done: bool,
+    /// Whether it is waiting for the buyer on a payment page.
+    #[must_use]
+    pub fn is_on_page(&self) -> bool {
+        self.charge
+            .as_ref()
+            .is_some_and(|charge| charge.source == ChargeSource::PaymentPage)
+    }
 }
 
 impl Order {
@@ -473,31 +519,36 @@ impl Order {
         expiring.filter_map(|line| line.due_ms).min()
     }
 
-    /// The index of a payment that the provider has yet to authorize or decline.
+    /// The indexes of the payments that the provider has yet to accept or decline.
     #[must_use]
-    pub fn pending_authorization(&self) -> Option<usize> {
-        let mut payments = self.payments.iter();
-        payments
-            .position(|payment| payment.method == PaymentMethod::Provider && payment.status == PaymentStatus::Pending)
+    pub fn pending_authorizations(&self) -> Vec<usize> {
+        let is_pending = |at: &usize| {
+            let payment = &self.payments[*at];
+            payment.method == PaymentMethod::Provider && payment.status == PaymentStatus::Pending
+        };
+        (0..self.payments.len()).filter(is_pending).collect()
     }
 
-    /// The index of the next transfer to make.
-    #[must_use]
-    pub fn pending_transfer(&self) -> Option<usize> {
-        self.transfers.iter().position(|transfer| !transfer.is_done)
+    /// The number of attempts to pay that have failed.
+    pub(super) fn failed_payments(&self) -> usize {
+        self.payments
+            .iter()
+            .filter(|payment| payment.status == PaymentStatus::Failed)
+            .count()
     }
 
-    /// Whether the payment provider must be called.
+    /// Whether the payment provider must be called, now or after a dispute.
     #[must_use]
     pub fn has_provider_call(&self) -> bool {
-        self.pending_authorization().is_some() || self.pending_transfer().is_some()
+        !self.pending_authorizations().is_empty() || self.transfers.iter().any(|transfer| !transfer.is_done)
     }
 
     /// Whether the seller, the buyer, an operator or the provider still has something to do.
     #[must_use]
     pub fn is_open(&self) -> bool {
         use LineState::{Canceled, Delivered, Refunded};
-        let is_finished = |line: &Line| matches!(line.state, Delivered | Canceled | Refunded);
+        let is_finished =
+            |line: &Line| matches!(line.state, Delivered | Canceled | Refunded) && line.payout_due_ms.is_none();
         self.has_provider_call() || !self.lines.iter().all(is_finished)
     }
 }

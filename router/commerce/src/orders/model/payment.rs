@@ -46,7 +46,7 @@ fn begin(draft: &mut Draft<'_>, line: usize, method: PaymentMethod) -> usize {
             (line.shipping_fee, line.has_base_fee) = (line.terms.base_fee, true);
         }
         let amount = line.total();
-        line.funding = vec![Funding { payment, amount }];
+        line.funding = vec![Funding::new(payment, amount)];
     }
     order.payments.push(Payment::pending(method, amount));
     payment
@@ -84,7 +84,12 @@ pub(super) fn fail(draft: &mut Draft<'_>, payment: usize, event: EventKind) {
 }
 
 /// The buyer's side of a payment in the site's mode. Returns the new payment's index, or `None` for a repeat.
-fn begin_by_buyer(draft: &mut Draft<'_>, line: usize, text: &str, amount: Option<Money>) -> Result<Option<usize>> {
+pub(super) fn begin_by_buyer(
+    draft: &mut Draft<'_>,
+    line: usize,
+    text: &str,
+    amount: Option<Money>,
+) -> Result<Option<usize>> {
     let own = &draft.order.lines[line];
     if own.state.is_paid() || (own.state.is_unshipped() && !own.is_payable()) {
         return Ok(None);
@@ -93,12 +98,7 @@ fn begin_by_buyer(draft: &mut Draft<'_>, line: usize, text: &str, amount: Option
         return Err(wrong_state(own));
     }
     check_amount(draft, line, amount)?;
-    let failed = draft
-        .order
-        .payments
-        .iter()
-        .filter(|payment| payment.status == PaymentStatus::Failed);
-    if failed.count() >= MAX_FAILED_PAYMENTS {
+    if draft.order.failed_payments() >= MAX_FAILED_PAYMENTS {
         return Err(Error::Limit("too many payments for this order have failed".into()));
     }
     if draft.mode == PaymentMode::Provider {
@@ -117,7 +117,7 @@ fn begin_by_buyer(draft: &mut Draft<'_>, line: usize, text: &str, amount: Option
     Ok(Some(payment))
 }
 
-fn check_mode_and_checkout(draft: &Draft<'_>, line: usize, mode: PaymentMode) -> Result<()> {
+pub(super) fn check_mode_and_checkout(draft: &Draft<'_>, line: usize, mode: PaymentMode) -> Result<()> {
     let own = &draft.order.lines[line];
     match (own.is_payable(), mode) {
         (true, _) if own.state == LineState::AwaitingCheckout => Err(wrong_state(own)),
@@ -213,7 +213,8 @@ pub(super) fn reject(draft: &mut Draft<'_>, line: usize) -> Result<()> {
 pub(super) fn finish_authorization(draft: &mut Draft<'_>, payment: usize, result: &Authorization) -> Result<()> {
     let attempt = draft.order.payments.get_mut(payment);
     let attempt = attempt.ok_or_else(|| Error::NotFound("the order has no such payment".into()))?;
-    if (attempt.method, attempt.status) != (PaymentMethod::Provider, PaymentStatus::Pending) {
+    if (attempt.method, attempt.status) != (PaymentMethod::Provider, PaymentStatus::Pending) || attempt.charge.is_some()
+    {
         return Ok(());
     }
     match result {

@@ -55,7 +55,8 @@ fn is_allowed(from: LineState, to: LineState) -> bool {
         PaymentReported => &[AwaitingCheckout, AwaitingPayment, Paid, Delivered, RefundDue],
         Paid => &[Shipped, Delivered, RefundDue, Disputed],
         Shipped => &[Delivered, RefundDue, Disputed],
-        Delivered | Canceled => &[Disputed],
+        Delivered => &[Disputed, RefundDue],
+        Canceled => &[Disputed],
         Disputed => &[Paid, Shipped, Delivered, Canceled, RefundDue],
         RefundDue => &[Refunded],
         Refunded => &[],
@@ -145,7 +146,10 @@ fn shows_effect(order: &Order, at: usize, action: &Action) -> bool {
         }
         Action::ConfirmDelivery | Action::Settle => line.state == Delivered,
         Action::Cancel | Action::Decline => has_ended(line),
-        Action::Refund | Action::ResolveDispute { refund: true } => matches!(line.state, RefundDue | Refunded),
+        Action::Refund | Action::RefundInFull | Action::ResolveDispute { refund: true } => {
+            matches!(line.state, RefundDue | Refunded)
+        }
+        Action::RefundPart { amount } => line.funding.iter().map(|part| part.refunded).sum::<u64>() >= *amount,
         Action::ConfirmRefund => line.state == Refunded,
         Action::SetDeadline { for_ms } => line.due_ms == Some(line.changed_ms + for_ms),
         Action::OpenDispute => line.state == Disputed,

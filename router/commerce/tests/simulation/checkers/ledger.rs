@@ -4,6 +4,7 @@ use super::{decode, has_ended, underlying_state};
 use crate::{services::Hold, world::State};
 use auction::Id;
 use commerce::orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus};
+use commerce::ports::cards::Chargeback;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -57,7 +58,12 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
         ));
     }
     for name in holds.keys().chain(state.provider.holds.keys()) {
-        let (booked, expected) = (state.provider.holds.get(name), holds.get(name));
+        let (mut booked, expected) = (state.provider.holds.get(name).copied(), holds.get(name).copied());
+        // A lost chargeback returns whatever has not been refunded.
+        let chargeback = state.provider.intents.get(name).and_then(|intent| intent.chargeback);
+        if let Some(booked) = booked.as_mut().filter(|_| chargeback == Some(Chargeback::Lost)) {
+            booked.refunded = booked.refunded.max(booked.authorized);
+        }
         if booked != expected {
             found.push(format!(
                 "the provider has {booked:?} for {name}, and its order {expected:?}"
@@ -69,7 +75,8 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
 }
 
 fn commission(line: &Line) -> u64 {
-    line.price * u64::from(line.terms.commission_bps) / 10_000
+    let refunded = line.funding.first().map_or(0, |own| own.refunded);
+    line.price.saturating_sub(refunded) * u64::from(line.terms.commission_bps) / 10_000
 }
 
 /// Cash comes from the payments and income from the lines, so the sum is zero only if the two agree.
@@ -95,27 +102,22 @@ fn add_order(order: &Order, add: &mut impl FnMut(&str, i64)) {
         add("shipping", -fee);
         for (position, part) in line.funding.iter().enumerate() {
             let (method, amount) = (order.payments[part.payment].method, part.amount as i64);
-            let is_paid_out = method == PaymentMethod::Provider && line.delivered_ms.is_some();
-            if line.state == Refunded {
-                add(holder(method), -amount);
-            } else if is_paid_out {
-                let withheld = if position == 0 && !has_ended(line) {
-                    commission
-                } else {
-                    0
-                };
-                add("escrow", -amount);
-                add("seller_cash", amount - withheld);
+            let is_held = method == PaymentMethod::Provider;
+            let is_returned = line.state == Refunded || (is_held && has_ended(line));
+            let returned = if is_returned { amount } else { part.refunded as i64 };
+            add(holder(method), -returned);
+            add("refunds", if has_ended(line) { amount } else { returned });
+            add("refunds_owed", if has_ended(line) { returned - amount } else { 0 });
+            if is_held && line.delivered_ms.is_some() && !has_ended(line) {
+                let withheld = if position == 0 { commission } else { 0 };
+                add("escrow", returned - amount);
+                add("seller_cash", amount - returned - withheld);
                 add("commission_owed", withheld);
             }
         }
         match underlying_state(line) {
             AwaitingCheckout | AwaitingPayment | PaymentReported => add("receivable", price + fee),
-            Refunded => add("refunds", price + fee),
-            RefundDue => {
-                add("refunds", price + fee);
-                add("refunds_owed", -price - fee);
-            }
+            RefundDue | Refunded => {}
             _ => {
                 add("commission", commission);
                 add("commission_owed", -commission);
@@ -136,12 +138,11 @@ fn add_holds(order: &Order, holds: &mut BTreeMap<String, Hold>) {
             let Some(position) = line.funding.iter().position(|part| part.payment == index) else {
                 continue;
             };
-            if line.delivered_ms.is_some() {
-                hold.paid_out += line.funding[position].amount;
+            let part = line.funding[position];
+            hold.refunded += if has_ended(line) { part.amount } else { part.refunded };
+            if line.delivered_ms.is_some() && !has_ended(line) {
+                hold.paid_out += part.amount - part.refunded;
                 hold.commission += if position == 0 { commission(line) } else { 0 };
-            }
-            if has_ended(line) {
-                hold.refunded += line.funding[position].amount;
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Tests of the order model. Prices are 10,000 a lot, and shipping is 3,000 and 500 for each further lot.
 #![allow(clippy::unwrap_used)]
 
+mod cards;
 mod properties;
 mod rules;
 
@@ -13,6 +14,7 @@ const TERMS: SaleTerms = SaleTerms {
     base_fee: 3_000,
     additional_fee: 500,
     commission_bps: 1_000,
+    payout_delay_ms: 24 * HOUR_MS,
 };
 
 fn lot(line: usize) -> Id {
@@ -52,6 +54,11 @@ fn ship(tracking_number: &str, others: Option<&[usize]>) -> Action {
         tracking_number: tracking_number.into(),
         lots: others.map(|others| others.iter().copied().map(lot).collect()),
     }
+}
+
+fn release() -> Action {
+    let destination = "account".into();
+    Action::ReleasePayouts { destination }
 }
 
 /// An order, and the ledger that its transitions add up to.

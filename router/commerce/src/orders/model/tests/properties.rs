@@ -1,6 +1,7 @@
 //! Invariants that hold after any sequence of actions by any roles.
 
 use super::*;
+use crate::ports::cards::Chargeback;
 use proptest::prelude::*;
 
 const LOTS: usize = 3;
@@ -8,7 +9,7 @@ const LOTS: usize = 3;
 fn action() -> impl Strategy<Value = (Role, Action)> {
     use Role::{Buyer, Operator, Seller, System};
     let others = proptest::sample::subsequence(Vec::from_iter(0..LOTS), 0..=LOTS);
-    (others, 0..3_usize, any::<bool>(), 0..25_usize).prop_map(|(others, index, flag, choice)| {
+    (others, 0..3_usize, any::<bool>(), 0..32_usize).prop_map(|(others, index, flag, choice)| {
         let (method, reference, amount) = ("card".to_owned(), "tx".to_owned(), None);
         let result = if flag {
             Authorization::Held(format!("hold{index}"))
@@ -33,6 +34,25 @@ fn action() -> impl Strategy<Value = (Role, Action)> {
             18..=20 => (System, Action::FinishAuthorization { payment: index, result }),
             21 | 22 => (System, Action::FinishTransfer { transfer: index }),
             23 => (System, if flag { Action::Expire } else { Action::Supersede }),
+            24 | 25 => (System, release()),
+            26 => (System, Action::FinishTransfer { transfer: index + 3 }),
+            27 | 28 => (
+                Operator,
+                Action::RefundPart {
+                    amount: [700, 6_000, 10_200][index],
+                },
+            ),
+            29 => (Seller, Action::RefundInFull),
+            30 => {
+                let status = [Chargeback::Open, Chargeback::Won, Chargeback::Lost][index];
+                (
+                    System,
+                    Action::RecordChargeback {
+                        payment: usize::from(flag),
+                        status,
+                    },
+                )
+            }
             _ => (System, Action::ErasePersonalData { is_deferrable: flag }),
         }
     })
@@ -76,6 +96,14 @@ fn check_invariants(shop: &Shop) {
                 "line {at}: {kind:?}"
             );
         }
+        let sum = |kind| {
+            let own = order
+                .transfers
+                .iter()
+                .filter(|made| (made.line, made.kind) == (at, kind));
+            own.map(|made| made.amount - made.commission).sum::<Money>()
+        };
+        assert!(sum(TransferKind::Reversal) <= sum(TransferKind::Payout), "line {at}");
         if line.is_payable() && line.state == LineState::AwaitingPayment {
             let has_base_fee = !order.parcel_lines(at, |other| other.has_base_fee).is_empty();
             assert!(has_base_fee, "line {at} would ship for the additional fee");
@@ -106,8 +134,9 @@ proptest! {
                 continue;
             }
             check_invariants(&shop);
-            // A tracking number that a pending erasure removed at once is entered again by the repeat.
-            if !matches!(action, Action::Ship { .. }) {
+            // A tracking number that a pending erasure removed at once is entered again by the repeat. A partial
+            // refund is recognized only by its request id.
+            if !matches!(action, Action::Ship { .. } | Action::RefundPart { .. }) {
                 let mut repeated = shop.clone();
                 let events = repeated.act(role, line, action.clone()).unwrap_or_default();
                 prop_assert_eq!((events, &repeated.order), (vec![], &shop.order), "{:?}", action);

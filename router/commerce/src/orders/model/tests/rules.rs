@@ -138,6 +138,8 @@ fn the_provider_pays_out_and_refunds_each_lot_from_one_hold() {
     shop.ok(System, 0, Action::FinishAuthorization { payment: 0, result });
     shop.ok(Seller, 1, Action::Cancel);
     shop.ok(Seller, 0, Action::Settle);
+    shop.now_ms += shop.order.lines[0].terms.payout_delay_ms;
+    shop.ok(System, 0, release());
     let transfers = shop
         .order
         .transfers
