@@ -45,7 +45,7 @@ test('the highest maximum leads, at one step above the next', { timeout: 120_000
   await leads(cho);
   // Each reads of themselves in words of their own.
   assert.match(await bob.page.textContent(b.at('log')), /Ann.*’s max bid outbid you at ₩31,000/);
-  assert.match(await ann.page.textContent(b.at('log')), /Your max bid outbid Bob.* at ₩31,000/);
+  assert.match(await ann.page.textContent(b.at('log')), /Your max bid outbid Guest Bob.* at ₩31,000/);
   await act.details(cho);
   assert.match(await cho.page.textContent(b.at('log')), /님이 입찰해 86,000원으로 자동 입찰했어요.*자동 입찰 한도를 올렸어요/);
   const told = await cluster.api(act.node(cluster, 2), `/api/v1/auctions/${auction.id}/events?after=0&limit=50`);
