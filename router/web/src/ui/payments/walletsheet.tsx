@@ -12,11 +12,11 @@ import { renew } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { useLooks } from '../../state/looks';
 import { useOnReturn } from '../../state/returning';
+import { announce } from '../announce';
 import { CreditCard, Shield, Truck } from '../icons';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows } from '../kit/states';
-import { toast } from '../kit/toast';
 import { AddressEditor } from '../orders/address';
 import { SimulatedNotice, Waiting } from './parts';
 
@@ -38,7 +38,8 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
   useEffect(() => {
     if (!isComplete) return;
     void renew(true).then(() => {
-      toast(t('wallet.ready'));
+      // A toast would cover the price, and the bid button that appears says the same.
+      announce(t('wallet.ready'));
       return onDone();
     });
   }, [isComplete]);
