@@ -306,6 +306,7 @@ FITTING = {
     "POST /api/v1/shows/{id}/lots/{lot}/requeue": skipped,
     "POST /api/v1/shows/{id}/lots/{lot}/relist": unsold,
     "POST /api/v1/shows/{id}/next": queued,
+    "POST /api/v1/shows/{id}/stream-key": queued,
     "PUT /api/v1/shows/{id}/bidders/{who}": queued,
     "POST /api/v1/admin/reports/{case}/resolve": reported,
     "PUT /api/v1/me/following/{id}": lambda house: {"id": house.needed[0]},
