@@ -19,7 +19,7 @@ fn example(schemas: &Value, schema: &Value) -> Value {
         return example(schemas, variants.iter().find(|one| one["type"] != "null").unwrap());
     }
     match schema["type"].as_str().or(schema["type"][0].as_str()) {
-        Some("string") => json!("text"),
+        Some("string") => schema["enum"].get(0).cloned().unwrap_or_else(|| json!("text")),
         Some("integer") => json!(7),
         Some("boolean") => json!(true),
         Some("array") => {
