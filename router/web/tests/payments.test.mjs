@@ -114,6 +114,8 @@ async function payAfterDecline(buyer) {
   await page.click('[data-card=success]');
   await awaitStatus(page, 'paid');
   await page.close();
+  // Under Playwright every tab stays visible and focused, so the room would not notice the buyer's return.
+  await buyer.page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
   await buyer.page.waitForSelector(`${b.at('wins')}[data-failed=false]`);
 }
 

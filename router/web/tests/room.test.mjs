@@ -144,7 +144,7 @@ test('translated pages stay current, and the bid button sends the amount that it
 
   assert.equal(await page.textContent(b.at('bid-now')), 'Bid ₩91,000');
   assert.match(await page.textContent('.dock-lot'), /2 bids.*₩90,000.*Cho.*₩92,000₩95,000₩100,000/);
-  assert.match(await host.page.textContent('.desk-lot'), /₩90,000Cho.* 2 bids$/);
+  assert.match(await host.page.textContent('.desk-lot'), /₩90,000Guest Cho.* 2 bids$/);
   assert.equal(await page.textContent(`${b.at('custom-bid')} > font`), 'Custom', 'static text is translated');
   const time = await page.textContent(b.at('countdown'));
   await page.waitForFunction((shown) => document.querySelector('[data-testid=countdown]').textContent !== shown, time);
