@@ -214,16 +214,6 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     }
   });
 }
-
-test('a node says what it goes on without', { skip: isMock, timeout: 60_000 }, async () => {
-  stage.provider.stop();
-  const { page, context } = await b.person(stage.chrome);
-  await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/cluster`);
-  const missing = await page.waitForSelector(b.at('missing'));
-  assert.match(await missing.innerText(), /Test ID/);
-  await context.close();
-});
-
 test('a guest is limited, labelled and banned, and a stricter lot leads them to an account and an address', { timeout: 120_000, skip: isMock }, async () => {
   const people = await Promise.all([{}, { width: 390, height: 844 }, {}].map((how) => b.person(stage.chrome, how)));
   const [sora, eve, olga] = people;
@@ -274,4 +264,14 @@ test('a guest is limited, labelled and banned, and a stricter lot leads them to 
     assert.deepEqual(errors, []);
     await context.close();
   }
+});
+
+
+test('a node says what it goes on without', { skip: isMock, timeout: 60_000 }, async () => {
+  stage.provider.stop();
+  const { page, context } = await b.person(stage.chrome);
+  await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/cluster`);
+  const missing = await page.waitForSelector(b.at('missing'));
+  assert.match(await missing.innerText(), /Test ID/);
+  await context.close();
 });
