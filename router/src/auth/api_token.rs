@@ -55,7 +55,10 @@ pub const API_SCOPES: [(&str, &str); 9] = [
     (AUDIT_READ, "Read the audit log and the list of API tokens"),
     (USERS_READ, "Read accounts"),
     (USERS_WRITE, "Also ban accounts and grant any role, including operator"),
-    (ORDERS_READ, "List all orders, and reconcile them with the card processor"),
+    (
+        ORDERS_READ,
+        "List all orders, and reconcile them with the card processor",
+    ),
     (ORDERS_MARK_PAID, "Mark orders as paid"),
 ];
 
