@@ -55,6 +55,8 @@ pub struct RaftOptions {
     pub cold_after: Duration,
     /// Log kept behind a snapshot, so that slightly lagging followers need no snapshot transfer.
     pub keep_bytes: u64,
+    /// How long an entry that is not backed up yet may delay a purge that frees memory, disk space or erased data.
+    pub backup_hold: Duration,
     /// Memory for the logs of all groups together. Above it, the largest logs are compacted early.
     pub log_memory_bytes: u64,
     /// Memory for decoded cold auctions, divided equally among the groups.
@@ -120,6 +122,7 @@ impl Default for RaftOptions {
             erase_within: Duration::from_secs(24 * 3600),
             cold_after: Duration::from_secs(60),
             keep_bytes: 4 * 1024 * 1024,
+            backup_hold: Duration::from_secs(20),
             log_memory_bytes: 64 * 1024 * 1024,
             cold_cache_bytes: 16 * 1024 * 1024,
             append_entries_max: 256,

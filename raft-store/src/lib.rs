@@ -14,8 +14,8 @@
 //! The modules form layers, and each imports only from those above it in this list:
 //!
 //! - `error`, `config`, `metrics`, `types`: shared definitions.
-//! - `codec`, `storage`, `state`: encodings, files, and the replicated state machine.
-//! - `health`, `clock`, `proposer`: timestamping, admission control and batching on a shard's leader.
+//! - `codec`, `storage`, `health`, `clock`: encodings, files, and the node's health and clocks.
+//! - `state`, `proposer`: the replicated state machine; timestamping, admission control and batching on a shard's leader.
 //! - `transport`, `group`: connections to peers, and one Raft replica on top of them.
 //! - `liveness`, `server`: heartbeats, elections and quiescence, and the gRPC server for peers.
 //! - `bootstrap`, `rebalance`, `recovery`: creating a cluster, moving replicas, and restoring shards.
@@ -44,14 +44,18 @@ pub mod testing;
 pub mod transport;
 pub mod types;
 
+pub use clock::HybridClock;
 pub use config::RaftOptions;
 pub use error::{DIVERGED, HealthProblem, OpenError, ReadError};
+pub use group::BackupPosition;
 pub use host::{
-    CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, NodeVersion, Options, PendingChanges,
-    ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
+    ArmError, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, LogBatch,
+    NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource,
+    Role, ShardLog,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};
+pub use recovery::replay::ShardReplay;
 pub use server::RaftService;
 pub use state::backlog_audit::EpochBacklog;
 pub use state::replicated_log::{Leadership, ProposeError, ReplicatedLog};

@@ -133,12 +133,18 @@ impl fmt::Display for ApplyResponse {
 
 /// A payload together with its bytes. Cheap to clone: the log cache, the disk and every follower share one.
 #[derive(Clone)]
-pub struct EncodedPayload(Arc<(Payload, Bytes)>);
+pub struct EncodedPayload(Arc<(Payload, Bytes, u64)>);
 
 impl EncodedPayload {
-    /// Pairs a payload with its encoding from `codec`.
-    pub(crate) fn new(payload: Payload, bytes: Bytes) -> EncodedPayload {
-        EncodedPayload(Arc::new((payload, bytes)))
+    /// Pairs a payload and its timestamp with their encoding from `codec`.
+    pub(crate) fn new(payload: Payload, bytes: Bytes, timestamp_us: u64) -> EncodedPayload {
+        EncodedPayload(Arc::new((payload, bytes, timestamp_us)))
+    }
+
+    /// The leader's hybrid logical clock when it proposed the entry, in microseconds. 0 if an older build did.
+    #[must_use]
+    pub fn timestamp(&self) -> u64 {
+        self.0.2
     }
 
     /// The decoded payload.

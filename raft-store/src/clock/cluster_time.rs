@@ -17,6 +17,7 @@
 //! `skew` has the arithmetic, and `host::health_monitor` transfers the leaderships.
 
 use super::{
+    hybrid::HybridClock,
     skew::{ClockFault, ClockPair, ClockSample, SampleEcho, SkewDetector, SkewOptions},
     source::NodeTime,
 };
@@ -78,6 +79,7 @@ pub(crate) struct ClusterTime {
     health: Arc<NodeHealth>,
     median: Mutex<MedianOffsets>,
     faults: Mutex<ClockFaults>,
+    pub(crate) hybrid: HybridClock,
 }
 
 impl ClusterTime {
@@ -98,6 +100,7 @@ impl ClusterTime {
             health,
             median: Mutex::new(median),
             faults: Mutex::default(),
+            hybrid: HybridClock::default(),
         }
     }
 
@@ -130,12 +133,14 @@ impl ClusterTime {
             echo_us: echo.map_or(0, |echo| echo.mono),
             held_us: echo.map(|echo| echo.held_us),
             echo_life: echo.map_or(0, |echo| echo.incarnation),
+            timestamp_us: self.hybrid.latest(),
         }
     }
 
     /// Records a peer's clock sample.
     pub(crate) fn record_sample(&self, node: NodeId, incarnation: u64, sample: Option<pb::ClockSample>) {
         if let Some(sample) = sample {
+            self.hybrid.observe(sample.timestamp_us);
             let clocks = ClockPair {
                 mono: sample.mono_us,
                 wall: sample.wall_us,
@@ -158,16 +163,27 @@ impl ClusterTime {
 
     /// The cluster's median wall time.
     pub(crate) fn wall(&self) -> WallTime {
+        let (us, error_us) = self.wall_us();
+        WallTime {
+            ms: us / 1_000,
+            error_ms: error_us.div_ceil(1_000),
+        }
+    }
+
+    /// Issues a timestamp of the hybrid logical clock.
+    pub(crate) fn timestamp_us(&self) -> u64 {
+        self.hybrid.issue(self.wall_us().0)
+    }
+
+    /// The median wall time and its error.
+    fn wall_us(&self) -> (u64, u64) {
         let now = self.clocks();
         let median = *self.median.lock();
         let us = now
             .mono
             .saturating_add_signed(median.from_mono)
             .min(now.wall.saturating_add_signed(median.from_wall));
-        WallTime {
-            ms: us / 1_000,
-            error_ms: median.error.div_ceil(1_000),
-        }
+        (us, median.error)
     }
 
     /// Recomputes the median and the faults. `at` is the caller's time in milliseconds, used only to expire faults.
@@ -322,6 +338,7 @@ mod tests {
                     echo_us: echo,
                     held_us: Some(0),
                     echo_life: cluster_time.incarnation(),
+                    timestamp_us: 0,
                 };
                 cluster_time.record_sample(NodeId(node), 1, Some(sample));
             }

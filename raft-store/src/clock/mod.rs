@@ -5,7 +5,7 @@
 //! with it, and `Shard::apply` in `auction` applies those timestamps. The `node` crate interpolates it on edges.
 //!
 //! `source` provides a node's own clocks. `skew` compares them with the peers', and `cluster_time` derives the median
-//! wall time and reports a faulty clock to `health`.
+//! wall time and reports a faulty clock to `health`. `hybrid` orders the entries of different shards for backups.
 //!
 //! The table lists each invariant, its code, and the tests that fail without it.
 //!
@@ -39,11 +39,13 @@
 //! | The code and the reference model produce the same history | `auction/src/shard/mod.rs` | `simulated_model_clusters_match`, `generated_logs_match_the_model`, `each_model_mutant_is_detected` |
 
 pub(crate) mod cluster_time;
+mod hybrid;
 mod leader_clock;
 pub mod skew;
 pub mod source;
 
 pub use cluster_time::ClockStatus;
+pub use hybrid::HybridClock;
 #[cfg(test)]
 pub(crate) use leader_clock::ClockMutant;
 pub use leader_clock::{ClockOptions, LeaderClock};

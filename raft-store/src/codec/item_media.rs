@@ -49,6 +49,8 @@ impl ProtoCodec for MediaCommand {
                 progress_ppm,
             } => Pb::Go(work(id, node, lease_ms, progress_ppm)),
             MediaAction::Postpone { id, node } => Pb::PutOff(work(id, node, 0, 0)),
+            MediaAction::MarkLost { id, node } => Pb::MarkLost(work(id, node, 0, 0)),
+            MediaAction::MarkFound { id, node } => Pb::MarkFound(work(id, node, 0, 0)),
             MediaAction::Complete { id, node, detail } => Pb::Ready(Fail {
                 id: (&id).into(),
                 node,
@@ -104,6 +106,14 @@ impl ProtoCodec for MediaCommand {
                 progress_ppm: work.done_ppm,
             },
             Pb::PutOff(work) => MediaAction::Postpone {
+                id: of(&work.id)?,
+                node: work.node,
+            },
+            Pb::MarkLost(work) => MediaAction::MarkLost {
+                id: of(&work.id)?,
+                node: work.node,
+            },
+            Pb::MarkFound(work) => MediaAction::MarkFound {
                 id: of(&work.id)?,
                 node: work.node,
             },
@@ -230,6 +240,8 @@ mod tests {
                 node,
                 detail: "{}".into(),
             },
+            MediaAction::MarkLost { id: of(), node },
+            MediaAction::MarkFound { id: of(), node },
             MediaAction::Reorder {
                 ids: vec![of(), id("b")],
             },

@@ -55,6 +55,7 @@ impl ProtoCodec for ClusterMap {
             placement: placement.collect(),
             replica_ids: self.last_replica_id,
             steering: Some(self.rebalance.to_proto()),
+            cluster_id: self.cluster_id,
         }
     }
 
@@ -82,6 +83,7 @@ impl ProtoCodec for ClusterMap {
                 .map(RebalanceState::from_proto)
                 .transpose()?
                 .unwrap_or_default(),
+            cluster_id: proto.cluster_id,
         })
     }
 }

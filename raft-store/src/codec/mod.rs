@@ -150,18 +150,19 @@ impl EncodedPayload {
     /// Encodes a locally proposed payload in entry format 1.
     #[must_use]
     pub fn encode(payload: Payload) -> EncodedPayload {
-        EncodedPayload::encode_in_format(payload, 1)
+        EncodedPayload::encode_in_format(payload, 1, 0)
     }
 
     /// Encodes a payload in `format`, which every replica must support (see `state::cluster_version`).
-    pub(crate) fn encode_in_format(payload: Payload, format: u32) -> EncodedPayload {
+    pub(crate) fn encode_in_format(payload: Payload, format: u32, timestamp_us: u64) -> EncodedPayload {
         let mut proto = payload.to_proto();
+        proto.timestamp_us = timestamp_us;
         if format >= 2 {
             proto.format = format;
             toggle_relative_arrival(&mut proto);
         }
         let bytes = Bytes::from(proto.encode_to_vec());
-        EncodedPayload::new(payload, bytes)
+        EncodedPayload::new(payload, bytes, timestamp_us)
     }
 
     /// Decodes a payload from the disk or a peer, and keeps its original bytes.
@@ -169,7 +170,9 @@ impl EncodedPayload {
     /// # Errors
     /// If the bytes are not a payload that this build supports.
     pub fn decode(bytes: Bytes) -> Result<EncodedPayload, DecodeError> {
-        Ok(EncodedPayload::new(Payload::from_bytes(bytes.clone())?, bytes))
+        let proto = pb::Payload::decode(bytes.clone())?;
+        let timestamp_us = proto.timestamp_us;
+        Ok(EncodedPayload::new(Payload::from_proto(proto)?, bytes, timestamp_us))
     }
 }
 
@@ -189,6 +192,7 @@ impl ProtoCodec for Payload {
         };
         pb::Payload {
             kind: Some(kind),
+            timestamp_us: 0,
             format: 0,
         }
     }

@@ -150,18 +150,18 @@ impl EncodedPayload {
     /// Like `encode_in_format`, but copies `commands`, the encodings of the entry's commands in order, into the result.
     /// They are then dropped, so the log cache never pins a request's buffer. Without them, or in a format other than
     /// 1, the payload is encoded from its value.
-    pub(crate) fn splice(payload: Payload, commands: Vec<Bytes>, format: u32) -> EncodedPayload {
+    pub(crate) fn splice(payload: Payload, commands: Vec<Bytes>, format: u32, timestamp_us: u64) -> EncodedPayload {
         let bytes = match &payload {
             Payload::Entry { entry, traces } if format < 2 && commands.len() == entry.commands.len() => {
-                splice_entry(entry, traces, commands)
+                splice_entry(entry, traces, commands, timestamp_us)
             }
-            _ => return EncodedPayload::encode_in_format(payload, format),
+            _ => return EncodedPayload::encode_in_format(payload, format, timestamp_us),
         };
-        EncodedPayload::new(payload, bytes)
+        EncodedPayload::new(payload, bytes, timestamp_us)
     }
 }
 
-fn splice_entry(entry: &ShardEntry, traces: &[(u32, TraceContext)], commands: Vec<Bytes>) -> Bytes {
+fn splice_entry(entry: &ShardEntry, traces: &[(u32, TraceContext)], commands: Vec<Bytes>, timestamp_us: u64) -> Bytes {
     let mut head = entry_header_to_proto(entry);
     let commands = entry
         .commands
@@ -183,9 +183,14 @@ fn splice_entry(entry: &ShardEntry, traces: &[(u32, TraceContext)], commands: Ve
     }
     // The entry is field 1 of `log.v1.Payload`.
     let len = head.encoded_len() + tail.encoded_len();
-    let mut out = Vec::with_capacity(field_len(1, len));
+    let timestamp = pb::Payload {
+        timestamp_us,
+        ..pb::Payload::default()
+    };
+    let mut out = Vec::with_capacity(field_len(1, len) + timestamp.encoded_len());
     put_prefix(1, len, &mut out);
     head.encode_raw(&mut out);
     tail.encode_raw(&mut out);
+    timestamp.encode_raw(&mut out);
     Bytes::from(out)
 }

@@ -9,6 +9,7 @@
 
 use super::{Proposal, RaftHandle};
 use crate::{
+    clock::cluster_time::ClusterTime,
     group::quiescence::Quiescence,
     metrics,
     state::cluster_version::ClusterVersion,
@@ -93,8 +94,13 @@ impl LeaseKeeper {
     }
 }
 
-/// Submits proposals to openraft in order, until the group is dropped.
-pub(super) async fn forward_proposals(lease_keeper: LeaseKeeper, id: u64, mut waiting: mpsc::Receiver<Proposal>) {
+/// Timestamps proposals and submits them to openraft in order, until the group is dropped.
+pub(super) async fn forward_proposals(
+    lease_keeper: LeaseKeeper,
+    time: Arc<ClusterTime>,
+    id: u64,
+    mut waiting: mpsc::Receiver<Proposal>,
+) {
     let raft = lease_keeper.raft.clone();
     while let Some(Proposal {
         term,
@@ -111,6 +117,7 @@ pub(super) async fn forward_proposals(lease_keeper: LeaseKeeper, id: u64, mut wa
                 payload,
                 commands,
                 lease_keeper.cluster_version.entry_format(),
+                time.timestamp_us(),
             ))
             .with_leader(leader)
             .responder(responder)

@@ -22,6 +22,7 @@
 //!
 //! Lease reads are not used, and `liveness` replaces openraft's heartbeat and election timers.
 
+mod backup_progress;
 pub(crate) mod compaction;
 mod forwarder;
 mod local_replica;
@@ -33,10 +34,13 @@ mod registry;
 pub(crate) mod shard_upgrade;
 mod vote_log_hints;
 
+pub use backup_progress::BackupPosition;
+pub(crate) use backup_progress::{BackupPositions, BackupProgress};
 pub(crate) use local_replica::LocalReplica;
 pub(crate) use registry::GroupRegistry;
 
 use crate::{
+    clock::cluster_time::ClusterTime,
     config::RaftOptions,
     error::ReadError,
     group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
@@ -115,6 +119,8 @@ pub(crate) struct GroupContext {
     pub(crate) failed: watch::Sender<Option<String>>,
     /// The active cluster version.
     pub(crate) cluster_version: Arc<ClusterVersion>,
+    pub(crate) cluster_time: Arc<ClusterTime>,
+    pub(crate) backup_progress: Arc<BackupProgress>,
     /// The host's start time, and the origin of all replicas' timers.
     pub(crate) started_at: tokio::time::Instant,
     /// Incremented on each leadership change in any group.
@@ -135,6 +141,7 @@ pub(crate) struct Group {
     pub(crate) log: LogStore,
     pub(crate) replica: Arc<AppliedReplica>,
     pub(crate) quiescence: Arc<Quiescence>,
+    backup_progress: Arc<BackupProgress>,
     snapshot_file: SnapshotFile,
     /// The directory for incoming snapshots, which must leave `low_water_bytes` bytes free.
     pub(crate) snapshots: SnapshotDir,
@@ -190,7 +197,8 @@ impl Group {
         let (log, cold) = open_storage(context, shard, id, recovered).await?;
         let (limits, machine_log, machine_file) = (context.limits, log.clone(), file.clone());
         let machine = run_blocking(move || StateMachine::open(machine_log, machine_file, limits, cold)).await;
-        let machine = machine.map_err(|error| error.to_string())?;
+        let mut machine = machine.map_err(|error| error.to_string())?;
+        machine.clock = context.cluster_time.hybrid.clone();
         let replica = machine.replica();
         let config = Arc::new(openraft_config(&context.raft)?);
         let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
@@ -220,6 +228,7 @@ impl Group {
             log,
             replica,
             quiescence,
+            backup_progress: context.backup_progress.clone(),
             snapshot_file: file,
             snapshots: context.snapshots.clone(),
             low_water_bytes: context.low_water_bytes,
@@ -232,7 +241,12 @@ impl Group {
             failed: context.failed.clone(),
         };
         let group = Arc::new(group);
-        tokio::spawn(forward_proposals(lease_keeper, id, waiting));
+        tokio::spawn(forward_proposals(
+            lease_keeper,
+            context.cluster_time.clone(),
+            id,
+            waiting,
+        ));
         tokio::spawn(publish_leadership(
             group.clone(),
             context.leadership_changes.clone(),

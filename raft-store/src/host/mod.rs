@@ -25,13 +25,14 @@ mod types;
 
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
+pub use backup::{ArmError, CAPTURE_LEASE, LogBatch, ShardLog};
 pub use contact::CONTACT_LEASE;
 pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
 use crate::{
-    clock::ClockStatus,
+    clock::{ClockStatus, HybridClock},
     codec::EncodedCommand,
     error::{HealthProblem, OpenError, ReadError},
     group::{Group, GroupContext, GroupRegistry, LocalReplica},
@@ -197,6 +198,18 @@ impl Host {
     #[must_use]
     pub fn clock_status(&self) -> ClockStatus {
         self.inner.liveness.cluster_time().status()
+    }
+
+    /// This node's hybrid logical clock, to send and observe with the node's other messages.
+    #[must_use]
+    pub fn hybrid_clock(&self) -> HybridClock {
+        self.inner.context.cluster_time.hybrid.clone()
+    }
+
+    /// Issues a timestamp of that clock, in microseconds since the Unix epoch.
+    #[must_use]
+    pub fn timestamp_us(&self) -> u64 {
+        self.inner.context.cluster_time.timestamp_us()
     }
 
     /// Whether the node has a cluster map and each of its groups has a known leader, which may be unreachable.

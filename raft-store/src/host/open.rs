@@ -88,7 +88,11 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let peers = Arc::new(PeerConnections::new(options.raft.clone(), options.connector.clone()));
     peers.set_addresses(options.initial_members.iter().map(|node| (node.id, node.grpc.clone())));
     let failed = watch::channel(None).0;
+    let health = Arc::new(NodeHealth::default());
+    let cluster_time = ClusterTime::new(options.time.clone(), skew_options(&options), health.clone());
     let context = GroupContext {
+        cluster_time: Arc::new(cluster_time),
+        backup_progress: Arc::new(crate::group::BackupProgress::new(options.raft.backup_hold)),
         wal,
         peers,
         snapshots,
@@ -105,9 +109,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         corruptions: watch::channel(0).0,
     };
     let registry = GroupRegistry::default();
-    let health = Arc::new(NodeHealth::default());
-    let cluster_time = ClusterTime::new(options.time.clone(), skew_options(&options), health.clone());
-    let liveness = NodeLiveness::new(options.node, &context, registry.clone(), cluster_time);
+    let liveness = NodeLiveness::new(options.node, &context, registry.clone());
     let inner = Arc::new(HostInner {
         rounds: Arc::new(Rounds::new(options.max_linger)),
         options,

@@ -277,6 +277,7 @@ impl HostInner {
         drop(closed_log);
         NodeReport {
             closed,
+            backup: self.context.backup_progress.all(),
             map_version: version,
             led: led.collect(),
             max_cluster_version: cluster_version::MAX_CLUSTER_VERSION,

@@ -81,7 +81,7 @@ pub(crate) struct NodeLiveness {
     groups: GroupRegistry,
     cluster_version: Arc<ClusterVersion>,
     detector: Mutex<FailureDetector>,
-    cluster_time: ClusterTime,
+    cluster_time: Arc<ClusterTime>,
     /// Nodes that appeared, returned or restarted since the last tick.
     newly_alive: Mutex<BTreeSet<NodeId>>,
     /// Responses to quiesce requests since the last tick.
@@ -93,12 +93,7 @@ pub(crate) struct NodeLiveness {
 }
 
 impl NodeLiveness {
-    pub(crate) fn new(
-        me: NodeId,
-        context: &GroupContext,
-        groups: GroupRegistry,
-        cluster_time: ClusterTime,
-    ) -> NodeLiveness {
+    pub(crate) fn new(me: NodeId, context: &GroupContext, groups: GroupRegistry) -> NodeLiveness {
         let raft = &context.raft;
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let options = TimerOptions {
@@ -122,7 +117,7 @@ impl NodeLiveness {
             groups,
             cluster_version: context.cluster_version.clone(),
             detector: Mutex::new(FailureDetector::new(options.heartbeat_ms, options.lease_ms, 0)),
-            cluster_time,
+            cluster_time: context.cluster_time.clone(),
             newly_alive: Mutex::default(),
             quiesce_responses: Mutex::default(),
             leaving: AtomicBool::new(false),

@@ -17,7 +17,7 @@ pub use admission::request_rejoin;
 
 use crate::{
     codec::{DecodeError, ProtoCodec},
-    group::membership::LedGroup,
+    group::{BackupPosition, BackupPositions, membership::LedGroup},
     transport::peers::{CallError, PeerConnections, TrafficClass},
     types::{LeaderId, LogId},
 };
@@ -50,6 +50,7 @@ pub(crate) struct NodeReport {
     pub(crate) tails: BTreeMap<ShardId, (u64, u64)>,
     /// Closed replicas and their last term and index. They serve no RPCs, but may have the newest entries.
     pub(crate) closed: BTreeMap<ShardId, (ReplicaId, (u64, u64))>,
+    pub(crate) backup: BackupPositions,
 }
 
 /// Why a map wasn't stored.
@@ -270,7 +271,10 @@ fn report_to(report: &NodeReport) -> pb::ObserveReply {
             term: *term,
             last: *last,
         });
+    let positions = report.backup.shards.iter();
     pb::ObserveReply {
+        backup_store: report.backup.store,
+        backup_positions: positions.map(|(shard, position)| position.to_proto(*shard)).collect(),
         version: report.map_version,
         seats: open.collect(),
         closed: closed.collect(),
@@ -308,6 +312,10 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
         )
     });
     Ok(NodeReport {
+        backup: BackupPositions {
+            store: proto.backup_store,
+            shards: proto.backup_positions.iter().map(BackupPosition::from_proto).collect(),
+        },
         map_version: proto.version,
         replicas: proto
             .seats

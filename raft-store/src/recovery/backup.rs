@@ -23,6 +23,8 @@ use std::io;
 pub struct VerifiedBackup {
     /// The last log index that it includes.
     pub index: u64,
+    /// The feed epoch, which changes when the shard is restored.
+    pub epoch: u64,
     /// The shard clock at that index.
     pub top: u64,
     /// The number of auctions.
@@ -55,22 +57,28 @@ pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
 /// Like `verify_backup`, but also returns the decoded state.
 pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
     let state = snapshot::decode(body, auction::RejectionLimits::default())?;
+    Ok((verify_state(&state)?, state))
+}
+
+/// Verifies every auction of a state that is wholly in memory.
+pub(super) fn verify_state(state: &ReplicatedState) -> io::Result<VerifiedBackup> {
     if state.shard.cold().count > 0 {
         let message = "the backup omits the shard's cold auctions";
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
     let mut verified = VerifiedBackup {
         index: state.applied,
+        epoch: state.feed_epoch,
         top: state.shard.time().0,
         auctions: 0,
         events: 0,
         digest: state.digest(),
     };
     for view in state.shard.views() {
-        verified.events += verify_auction(&state, &view)?;
+        verified.events += verify_auction(state, &view)?;
         verified.auctions += 1;
     }
-    Ok((verified, state))
+    Ok(verified)
 }
 
 fn verify_auction(state: &ReplicatedState, view: &auction::AuctionView) -> io::Result<u64> {

@@ -1,4 +1,6 @@
 //! Restore from a backup and unsafe recovery on real hosts.
 
+pub(crate) mod as_of;
 pub(crate) mod crash_steps;
+pub(crate) mod log_backup;
 pub(crate) mod restore;

@@ -48,6 +48,8 @@ pub struct ClusterMap {
     pub last_replica_id: u64,
     /// The rebalancing state: target placement and moves in progress.
     pub rebalance: RebalanceState,
+    /// Names the cluster in a backup store. 0 until continuous backup first runs.
+    pub cluster_id: u64,
 }
 
 impl ClusterMap {

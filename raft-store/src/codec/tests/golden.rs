@@ -450,7 +450,7 @@ fn render(entry_format: u32, scenarios: &[Vec<Payload>]) -> String {
     for scenario in scenarios.iter().cloned() {
         let mut state = ReplicatedState::new(RejectionLimits::default());
         for payload in scenario {
-            let logged = EncodedPayload::encode_in_format(payload, entry_format);
+            let logged = EncodedPayload::encode_in_format(payload, entry_format, 0);
             state.apply(logged.payload());
             state.applied += 1;
             let _ = writeln!(text, "{} {}", hex(logged.bytes()), hex(&state.digest()));
@@ -501,7 +501,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
                 "{name}, line {n}: the state after {logged}"
             );
             // Re-encoding must keep the payload.
-            let again = EncodedPayload::encode_in_format(logged.payload().clone(), entry_format);
+            let again = EncodedPayload::encode_in_format(logged.payload().clone(), entry_format, 0);
             assert_eq!(
                 again.payload().to_proto(),
                 logged.payload().to_proto(),

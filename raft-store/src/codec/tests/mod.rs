@@ -301,11 +301,11 @@ proptest! {
     #[test]
     fn known_formats_round_trip_and_newer_ones_are_refused(payload in payloads()) {
         for format in 1..=MAX_ENTRY_FORMAT {
-            let logged = EncodedPayload::encode_in_format(payload.clone(), format);
+            let logged = EncodedPayload::encode_in_format(payload.clone(), format, 0);
             let read = EncodedPayload::decode(logged.bytes().clone()).unwrap();
             prop_assert_eq!(read.payload(), &payload, "format {}", format);
         }
-        let newer = EncodedPayload::encode_in_format(payload, MAX_ENTRY_FORMAT + 1);
+        let newer = EncodedPayload::encode_in_format(payload, MAX_ENTRY_FORMAT + 1, 0);
         let refused = EncodedPayload::decode(newer.bytes().clone()).unwrap_err();
         let (found, known) = (MAX_ENTRY_FORMAT + 1, MAX_ENTRY_FORMAT);
         prop_assert_eq!(&refused, &DecodeError::Newer { what: "the entry format", found, known });

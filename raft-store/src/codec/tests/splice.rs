@@ -10,6 +10,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use prost::Message;
 
+const TIMESTAMP_US: u64 = 1_700_000_000_000_001;
+
 /// A bid of 5 on auction `a` by `b`, field by field.
 const AUCTION: &[u8] = b"\x0a\x01a";
 const ACTOR: &[u8] = b"\x12\x03\x0a\x01b";
@@ -36,7 +38,7 @@ fn log(request: Bytes) -> EncodedPayload {
         commands: vec![TimedCommand { arrived, command }],
         ..ShardEntry::default()
     };
-    EncodedPayload::splice(Payload::entry(entry), vec![bytes], 1)
+    EncodedPayload::splice(Payload::entry(entry), vec![bytes], 1, 0)
 }
 
 proptest! {
@@ -54,9 +56,10 @@ proptest! {
         let Payload::Entry { entry, .. } = &payload else { unreachable!("`payloads` yields entries") };
         let encoded: Vec<Bytes> = entry.commands.iter().map(|timed| timed.command.to_bytes()).collect();
         for format in 1..=MAX_ENTRY_FORMAT {
-            let expected = EncodedPayload::encode_in_format(payload.clone(), format);
+            let expected = EncodedPayload::encode_in_format(payload.clone(), format, TIMESTAMP_US);
+            prop_assert_eq!(EncodedPayload::decode(expected.bytes().clone()).unwrap().timestamp(), TIMESTAMP_US);
             for given in [encoded.clone(), Vec::new()] {
-                let spliced = EncodedPayload::splice(payload.clone(), given, format);
+                let spliced = EncodedPayload::splice(payload.clone(), given, format, TIMESTAMP_US);
                 prop_assert_eq!(spliced.bytes(), expected.bytes());
             }
         }

@@ -13,6 +13,8 @@
 //! Live entries are in memory, so the logs of all groups also share a memory budget (`budget`). The same poll trims the
 //! caches of cold auctions.
 //!
+//! A purge keeps the entries that continuous backup has not stored yet, within the limits in `backup_progress`.
+//!
 //! It polls once a second, which is enough to bound space.
 
 mod budget;
@@ -124,7 +126,10 @@ async fn compact_group(
         Some(_) => options.keep_bytes.min(log.encoded_bytes / TAIL_DIVISOR),
         None => options.keep_bytes,
     };
-    if let Some(snapshot) = snapshot
+    let last_unheld = group
+        .backup_hold(pins || step.is_some())
+        .map(|held| held.checked_sub(1));
+    if let Some(snapshot) = last_unheld.map_or(snapshot, |last| snapshot.min(last))
         && let Some(upto) = group.log.purgeable_index(snapshot, keep)
         && Some(upto) > purged
     {

@@ -159,6 +159,8 @@ async fn purge(group: &Group, index: u64) -> io::Result<()> {
         // openraft ignores either request while an earlier one is in progress.
         let requested = if snapshot < Some(index) {
             group.raft.trigger().snapshot().await
+        } else if group.backup_hold(true).is_some_and(|held| held <= index) {
+            Ok(())
         } else {
             group.raft.trigger().purge_log(index).await
         };

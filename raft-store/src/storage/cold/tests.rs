@@ -210,7 +210,7 @@ async fn apply_pages_in_the_auctions_that_an_entry_names() {
             leader_id: LeaderId::new(1, 1),
             index: 10 + index as u64,
         };
-        let payload = LogPayload::Normal(EncodedPayload::new(Payload::entry(entry), bytes::Bytes::new()));
+        let payload = LogPayload::Normal(EncodedPayload::new(Payload::entry(entry), bytes::Bytes::new(), 0));
         let entries = futures_util::stream::iter([Ok((LogEntry { log_id, payload }, None))]);
         machine.apply(entries).await.unwrap();
         let replica = machine.replica();

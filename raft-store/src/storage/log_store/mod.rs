@@ -367,6 +367,11 @@ impl LogStore {
         wal.write(vec![tombstone]).await
     }
 
+    /// The index of the oldest entry that is not purged.
+    pub(crate) fn first_index(&self) -> u64 {
+        self.memory.lock().first
+    }
+
     /// When the entry at `index` was appended on this node. `None` if it is no longer in the log.
     pub(crate) fn appended_at(&self, index: u64) -> Option<Instant> {
         self.memory.lock().get(index).map(|cached| cached.appended_at)
@@ -434,7 +439,8 @@ impl LogStore {
         WalRecord::new(self.group, kind, payload, Bytes::new())
     }
 
-    fn range(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Vec<LogEntry> {
+    /// The entries of `range` that the log has, up to `bytes_max` bytes but at least one.
+    pub(crate) fn range(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Vec<LogEntry> {
         let memory = self.memory.lock();
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
