@@ -8,11 +8,13 @@
 //!                    '--- cards: sales that are charged through a stand-in for Stripe
 //!                    '--- video: a WHIP publisher, and WHEP viewers at every edge
 //!   finally: heal, wait for all closes, dump every replica's log, read every seller's books, restore every backup
+//!   or, with a disaster: destroy all nodes and disks, restore from continuous backup, and finish there
 //! ```
 //!
 //! The main thread owns the testbed and runs the nemesis. Clients are tasks. They only record what happens, and leave
 //! its evaluation to the checkers.
 
+mod disaster;
 mod dump;
 mod marketplace;
 mod nemesis;
@@ -25,6 +27,7 @@ mod role_log;
 mod rolling_upgrade;
 mod schedule;
 mod testbed;
+mod trade;
 mod video;
 mod viewers;
 mod workload;
@@ -34,28 +37,23 @@ pub(crate) use recorder::Recorder;
 
 use crate::harness::{clock, cluster};
 use anyhow::{Context as _, Result, bail};
-use client::{Api, ApiOptions};
+use disaster::{BackOffice, Disaster};
 use judge::{
     check::{Status, check},
     history::{End, History, Record},
 };
-use marketplace::{
-    CardSales, CardServices, Marketplace, ORDER_GUARANTEES_VERSION, SellerOrders, WebhookReceiver, read_books,
-};
-use nemesis::{Backup, Nemesis};
-use role_log::RoleLog;
+use marketplace::{CardSales, CardServices, WebhookReceiver};
+use nemesis::Nemesis;
 use rolling_upgrade::{NEXT_RULES_VERSION, RulesProbe};
 use std::{
     cell::{Cell, RefCell},
     fmt::Write as _,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 use testbed::{Environment, Testbed, sandbox};
-use tokio_util::sync::CancellationToken;
-use viewers::EventViewers;
-use workload::{Seller, SharedAuctions};
+use trade::{Trade, api_options};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -130,12 +128,28 @@ impl Services {
 
     async fn start_card_sales(
         &self,
+        plan: &Plan,
         nodes: &[String],
         recorder: &Arc<Recorder>,
         seed: u64,
     ) -> Result<Option<CardSales>> {
         match &self.cards {
-            Some(cards) => CardSales::start(cards, nodes, recorder, seed).await.map(Some),
+            Some(cards) => CardSales::start(cards, nodes, recorder, seed, plan.disaster.is_some())
+                .await
+                .map(Some),
+            None => Ok(None),
+        }
+    }
+
+    async fn start_back_office(
+        &self,
+        plan: &Plan,
+        testbed: &Testbed,
+        recorder: &Arc<Recorder>,
+        seed: u64,
+    ) -> Result<Option<BackOffice>> {
+        match plan.disaster.as_ref().zip(self.cards.as_ref()) {
+            Some((spec, cards)) => BackOffice::start(spec, seed, testbed, cards, recorder).await.map(Some),
             None => Ok(None),
         }
     }
@@ -203,6 +217,9 @@ async fn record_history(plan: &Plan, seed: u64, testbed: &Testbed, services: &Se
     recorder.write(&Record::Meta(
         plan.meta(seed, |kind| !testbed.environment.skipped.contains_key(&kind)),
     ));
+    if plan.disaster.is_some() {
+        recorder.track_writes();
+    }
     let mut errors = Vec::new();
     if let Err(error) = execute(plan, seed, testbed, services, &recorder, &mut errors).await {
         errors.push(error);
@@ -217,14 +234,6 @@ async fn record_history(plan: &Plan, seed: u64, testbed: &Testbed, services: &Se
     Ok(errors.iter().map(|error| format!("{error:#}")).collect())
 }
 
-/// Two clients with one seed would generate the same idempotency keys.
-fn api_options(seed: u64, salt: u64) -> ApiOptions {
-    ApiOptions {
-        seed: seed ^ salt,
-        ..ApiOptions::default()
-    }
-}
-
 /// Runs the workload and faults, and collects the final state. After a step has failed, the rest still runs if it can,
 /// so that the checkers can tell whether anything was lost.
 async fn execute(
@@ -235,114 +244,60 @@ async fn execute(
     recorder: &Arc<Recorder>,
     errors: &mut Vec<anyhow::Error>,
 ) -> Result<()> {
-    let api = testbed.api(&plan.nodes.client_nodes(), api_options(seed, u64::MAX))?;
-    let (edges, stop) = (api.nodes(), CancellationToken::new());
+    let api = testbed.api(&plan.nodes.client_nodes(), api_options(seed, 1 << 62))?;
     let broadcast = match &plan.video {
         Some(video) => Some(video::start(plan, video, seed, &api, recorder).await?),
         None => None,
     };
-    let cards = services.start_card_sales(edges, recorder, seed).await?;
-    let auctions = Arc::new(SharedAuctions::new(plan.rule.min_inc));
-    let viewers = EventViewers::new(plan, &auctions, edges, recorder, seed, &stop);
-    let seller = Seller::open(plan, edges, &auctions, &viewers, recorder, seed).await?;
-    let (token, seller) = (seller.token.clone(), tokio::spawn(seller.relist_until(stop.clone())));
+    let cards = services.start_card_sales(plan, api.nodes(), recorder, seed).await?;
     let shard_api = testbed.api(&testbed.member_ids(), api_options(seed, 1 << 63))?;
     let rules_probe = match plan.upgrade_to {
         Some(NEXT_RULES_VERSION) => Some(RulesProbe::open(&shard_api, seed).await?),
         _ => None,
     };
-    let role_log = RoleLog::start(testbed, &auctions, recorder)?;
-    let clients = workload::start(plan, &auctions, &api, recorder, seed, &stop).await?;
-    let marketplace = Marketplace::start(plan, edges, recorder, &testbed.cluster_version, seed, &stop).await?;
+    let trade = Trade::start(plan, seed, testbed, recorder, &[]).await?;
+    let back_office = services.start_back_office(plan, testbed, recorder, seed).await?;
     let backups = RefCell::default();
     let nemesis = Nemesis {
         plan,
         testbed,
-        auctions: &auctions,
+        auctions: &trade.auctions,
         broadcast: broadcast.as_ref(),
-        role_log: &role_log,
+        role_log: &trade.role_log,
         recorder,
         backups: &backups,
         steps_started: Cell::new(0),
     };
     let probes = readiness_log::start(testbed, recorder)?;
-    let is_selling = || cards.as_ref().is_some_and(|cards| !cards.finished.is_cancelled());
+    let is_selling = || plan.disaster.is_none() && cards.as_ref().is_some_and(|it| !it.finished.is_cancelled());
     errors.extend(nemesis.run(seed, is_selling).await.err());
     drop(probes);
     if let Some(broadcast) = broadcast {
         broadcast.finish().await;
     }
-    stop.cancel();
-    clients.wait().await;
-    errors.extend(seller.await?.err());
-    let sellers = marketplace.finish().await.map_err(|error| errors.push(error));
-    tracing::info!("workload stopped; waiting for the last close");
-    let timeout = Duration::from_secs(plan.close_seconds);
-    errors.extend(auctions.wait_until_closed(&api, timeout).await.err());
-    drop(role_log);
-    errors.extend(dump::dump_logs(&auctions, testbed, recorder).await.err());
-    viewers.finish().await;
+    if let Some(back_office) = back_office {
+        let disaster = Disaster::new(plan, seed, testbed, services, recorder)?;
+        let cards = cards.context("the plan has no card payments")?;
+        return Box::pin(disaster.strike(trade, cards, back_office, errors)).await;
+    }
+    let trade = trade.finish(plan, testbed, errors).await?;
     if let Some(cards) = cards {
         errors.extend(cards.finish().await.err());
     }
-    let (sellers, webhooks) = (sellers.unwrap_or_default(), &services.webhooks);
-    let final_state = FinalState {
-        testbed,
-        recorder,
-        auctions: auctions.ids(),
-    };
-    errors.extend(final_state.record_orders(&api, &token, &sellers, webhooks).await.err());
+    errors.extend(trade.record_orders(testbed, &services.webhooks, recorder).await.err());
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(&shard_api).await?;
     }
-    final_state.finish(plan, backups.take(), &sellers).await
-}
-
-/// The cluster after the workload has ended.
-struct FinalState<'a> {
-    testbed: &'a Testbed,
-    recorder: &'a Recorder,
-    /// The auctions outside shows.
-    auctions: Vec<String>,
-}
-
-impl FinalState<'_> {
-    /// Records the webhooks, and the books of the shows' sellers and of the other auctions' seller, who has `token`.
-    async fn record_orders(
-        &self,
-        api: &Api,
-        token: &str,
-        sellers: &[SellerOrders],
-        webhooks: &WebhookReceiver,
-    ) -> Result<()> {
-        if *self.testbed.cluster_version.borrow() < ORDER_GUARANTEES_VERSION {
-            return Ok(());
-        }
-        let actions: Vec<_> = sellers.iter().flat_map(|seller| &seller.actions).collect();
-        webhooks.finish(&actions, self.recorder).await;
-        let hosts = sellers.iter().map(|seller| (seller.token.as_str(), &seller.auctions));
-        for (token, auctions) in hosts.chain([(token, &self.auctions)]) {
-            let books = read_books(api, token, auctions)
-                .await
-                .context("reading a seller's books")?;
-            self.recorder.write(&Record::SellerBooks(books));
-        }
-        Ok(())
+    if plan.upgrade_to.is_some() {
+        rolling_upgrade::check_downgrade_refused(testbed).await?;
     }
-
-    /// Tries the old build after an upgrade, and then stops the cluster and restores each backup.
-    async fn finish(self, plan: &Plan, backups: Vec<Backup>, sellers: &[SellerOrders]) -> Result<()> {
-        if plan.upgrade_to.is_some() {
-            rolling_upgrade::check_downgrade_refused(self.testbed).await?;
-        }
-        self.testbed.shut_down();
-        for backup in backups {
-            tracing::info!("restoring {}", backup.name);
-            let restored = restore::restore(&backup, &self.testbed.options, &self.auctions, sellers).await;
-            self.recorder.write(&Record::RestoredBackup(restored));
-        }
-        Ok(())
+    testbed.shut_down();
+    for backup in backups.take() {
+        tracing::info!("restoring {}", backup.name);
+        let restored = restore::restore(&backup, &testbed.options, &trade.auctions, &trade.hosts).await;
+        recorder.write(&Record::RestoredBackup(restored));
     }
+    Ok(())
 }
 
 /// Checks the history, writes the reports and appends a summary to `out`.

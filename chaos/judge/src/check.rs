@@ -1,7 +1,7 @@
 //! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> HistoryIndex --> c01 … c21 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c22 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
@@ -92,7 +92,7 @@ pub struct Finding {
 /// The result of one checker.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// `C1` to `C21`.
+    /// `C1` to `C22`.
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,
@@ -229,29 +229,33 @@ impl Report {
 
 /// Runs every checker.
 pub fn check(history: &History) -> Report {
-    let index = HistoryIndex::of(history);
+    let whole = HistoryIndex::of(history);
+    let surviving = marketplace::rollback::surviving(history, &whole);
+    let surviving = surviving.as_ref().map(HistoryIndex::of);
+    let index = surviving.as_ref().unwrap_or(&whole);
     let results = vec![
-        c01_well_formed::check(history, &index),
-        c02_replicas::check(&index),
-        c03_durability::check(&index),
-        c04_no_phantoms::check(&index),
-        c05_idempotency::check(&index),
-        c06_rules::check(&index),
-        c07_linearizability::check(&index),
-        c08_close::check(&index),
-        c09_clock::check(&index),
-        c10_streams::check(&index),
-        c11_chat::check(&index),
-        c12_gaps::check(&index),
-        c13_coverage::check(&index),
-        c14_neighbours::check(&index),
-        marketplace::c15_backups::check(&index),
-        marketplace::c16_proxy_bids::check(&index),
-        marketplace::c17_shows::check(&index),
-        marketplace::c18_orders::check(&index),
-        c19_readiness::check(&index),
-        marketplace::c20_order_guarantees::check(&index),
-        marketplace::c21_payments::check(&index),
+        c01_well_formed::check(history, &whole),
+        c02_replicas::check(index),
+        c03_durability::check(index),
+        c04_no_phantoms::check(index),
+        c05_idempotency::check(index),
+        c06_rules::check(index),
+        c07_linearizability::check(index),
+        c08_close::check(index),
+        c09_clock::check(index),
+        c10_streams::check(index),
+        c11_chat::check(index),
+        c12_gaps::check(&whole),
+        c13_coverage::check(&whole),
+        c14_neighbours::check(index),
+        marketplace::c15_backups::check(index),
+        marketplace::c16_proxy_bids::check(index),
+        marketplace::c17_shows::check(index),
+        marketplace::c18_orders::check(index),
+        c19_readiness::check(&whole),
+        marketplace::c20_order_guarantees::check(index),
+        marketplace::c21_payments::check(index),
+        marketplace::c22_disaster::check(&whole),
     ];
     Report { results }
 }

@@ -4,10 +4,14 @@
 //! Fields that do not apply are omitted, and readers ignore unknown ones. Each record keeps its file and line number,
 //! so that a violation can be reported with the lines that show it.
 
+mod disaster;
 mod marketplace;
 mod payments;
 mod readiness;
 
+pub use disaster::{
+    AcknowledgedWrite, CommandResult, Destruction, ExternalEffects, RESTORE_TOLERANCE, RestoredCluster,
+};
 pub use marketplace::{
     BookedOrder, ORDER_STATUSES, OrderAction, OrderState, OrderWebhook, ParcelState, Postings, ProxyBid,
     RestoredBackup, Sale, SellerBooks, ShowState,
@@ -468,6 +472,21 @@ pub enum Record {
     /// See [`RestoredBackup`].
     #[serde(rename = "backup")]
     RestoredBackup(RestoredBackup),
+    /// See [`AcknowledgedWrite`].
+    #[serde(rename = "write")]
+    AcknowledgedWrite(AcknowledgedWrite),
+    /// See [`Destruction`].
+    #[serde(rename = "destroy")]
+    Destruction(Destruction),
+    /// See [`RestoredCluster`].
+    #[serde(rename = "restore")]
+    RestoredCluster(RestoredCluster),
+    /// See [`CommandResult`].
+    #[serde(rename = "cmd")]
+    CommandResult(CommandResult),
+    /// See [`ExternalEffects`].
+    #[serde(rename = "effects")]
+    ExternalEffects(ExternalEffects),
     /// See [`ReadinessProbe`].
     #[serde(rename = "ready")]
     ReadinessProbe(ReadinessProbe),
@@ -622,7 +641,7 @@ mod tests {
     fn every_record_type_keeps_its_tag() {
         for tag in [
             "meta", "inv", "ret", "evt", "sub", "log", "nem", "role", "med", "held", "behind", "max", "sale", "show",
-            "order", "backup", "ready", "cut", "end",
+            "order", "backup", "write", "destroy", "restore", "cmd", "effects", "ready", "cut", "end",
         ] {
             let record: Record = serde_json::from_value(serde_json::json!({ "k": tag })).unwrap();
             assert_eq!(serde_json::to_value(record).unwrap()["k"], tag);

@@ -4,10 +4,10 @@
 //! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
 
 use crate::history::{
-    Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockStall, Completion, End, FaultEvent, History, Invocation,
-    Isolation, Located, Location, Log, Meta, Nanos, OrderAction, OrderState, OrderWebhook, ParcelState, ProviderCharge,
-    ProviderFaults, ProxyBid, ReadinessProbe, Record, RestoredBackup, Role, Sale, SellerBooks, ShowState, Subscription,
-    VideoFrame, ViewerEvent,
+    AcknowledgedWrite, Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockStall, CommandResult, Completion,
+    Destruction, End, ExternalEffects, FaultEvent, History, Invocation, Isolation, Located, Location, Log, Meta, Nanos,
+    OrderAction, OrderState, OrderWebhook, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, ReadinessProbe,
+    Record, RestoredBackup, RestoredCluster, Role, Sale, SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -93,6 +93,16 @@ pub(crate) struct PaymentRecords<'h> {
     pub(crate) faults: Option<&'h ProviderFaults>,
 }
 
+/// The records of a disaster and its restores.
+#[derive(Debug, Default)]
+pub(crate) struct DisasterRecords<'h> {
+    pub(crate) writes: Vec<(&'h AcknowledgedWrite, Location)>,
+    pub(crate) destruction: Option<(&'h Destruction, Location)>,
+    pub(crate) restores: Vec<(&'h RestoredCluster, Location)>,
+    pub(crate) commands: Vec<(&'h CommandResult, Location)>,
+    pub(crate) effects: Option<&'h ExternalEffects>,
+}
+
 /// A history's records, grouped by type and linked to each other.
 #[derive(Debug, Default)]
 pub(crate) struct HistoryIndex<'h> {
@@ -127,6 +137,7 @@ pub(crate) struct HistoryIndex<'h> {
     pub(crate) books: Vec<(&'h SellerBooks, Location)>,
     pub(crate) payments: PaymentRecords<'h>,
     pub(crate) backups: Vec<(&'h RestoredBackup, Location)>,
+    pub(crate) disaster: DisasterRecords<'h>,
     /// Sorted by time.
     pub(crate) probes: Vec<(&'h ReadinessProbe, Location)>,
     pub(crate) isolations: Vec<(&'h Isolation, Location)>,
@@ -209,6 +220,11 @@ impl<'h> HistoryIndex<'h> {
             Record::ProviderCharge(charge) => self.payments.charges.push((charge, at.location)),
             Record::ProviderFaults(faults) => self.payments.faults = Some(faults),
             Record::RestoredBackup(backup) => self.backups.push((backup, at.location)),
+            Record::AcknowledgedWrite(write) => self.disaster.writes.push((write, at.location)),
+            Record::Destruction(destruction) => self.disaster.destruction = Some((destruction, at.location)),
+            Record::RestoredCluster(restored) => self.disaster.restores.push((restored, at.location)),
+            Record::CommandResult(command) => self.disaster.commands.push((command, at.location)),
+            Record::ExternalEffects(effects) => self.disaster.effects = Some(effects),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),
             Record::Log(log) if log.ty != "chat" => {

@@ -11,6 +11,11 @@ pub(crate) fn now() -> Nanos {
     time.tv_sec * 1_000_000_000 + time.tv_nsec
 }
 
+/// The wall clock, in Unix milliseconds.
+pub(crate) fn wall_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
 /// Converts an `Instant` to history time.
 pub(crate) fn at(instant: Instant) -> Nanos {
     static ANCHOR: OnceLock<(Instant, Nanos)> = OnceLock::new();

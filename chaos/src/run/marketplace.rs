@@ -9,18 +9,18 @@ mod fulfilment;
 mod orders;
 mod webhooks;
 
-pub(crate) use books::read_books;
+pub(crate) use books::{items, read_books, read_pages, text};
 pub(crate) use cards::{CardSales, CardServices};
-pub(crate) use orders::OrderClient;
+pub(crate) use orders::{OrderClient, OrderRequest};
 pub(crate) use webhooks::WebhookReceiver;
 
 use super::{Plan, Recorder, testbed::retry};
-use anyhow::{Context as _, Result, ensure};
+use crate::harness::clock;
+use anyhow::{Context as _, Error, Result, ensure};
 use client::{Api, ApiError, ApiOptions, LotStatus, NewShow, Role, SeededRng, Session, Show, wire::NewAuction};
 use fulfilment::{FinishedParcel, Fulfilment};
 use futures_util::future::try_join_all;
 use judge::history::{OrderAction, ProxyBid, Record, Sale, ShowState};
-use orders::OrderRequest;
 use reqwest::Method;
 use serde_json::json;
 use std::{sync::Arc, time::Duration};
@@ -38,7 +38,10 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The tasks of all sellers.
-pub(crate) struct Marketplace(JoinSet<Result<SellerOrders>>);
+pub(crate) struct Marketplace {
+    tasks: JoinSet<Result<SellerOrders>>,
+    tokens: Vec<String>,
+}
 
 /// What one seller has sold.
 pub(crate) struct SellerOrders {
@@ -58,7 +61,7 @@ impl Marketplace {
         seed: u64,
         stop: &CancellationToken,
     ) -> Result<Marketplace> {
-        let mut tasks = JoinSet::new();
+        let (mut tasks, mut tokens) = (JoinSet::new(), Vec::new());
         for n in 0..plan.people.shows {
             let mut rng = SeededRng::new(seed).fork(0x5409 + n);
             let api = Api::new(ApiOptions {
@@ -74,23 +77,34 @@ impl Marketplace {
                 bidders.push(api.guest(&format!("buyer{n}x{bidder}"), Role::Bidder).await?);
             }
             let token = api.guest(&format!("host{n}"), Role::Seller).await?.token;
+            tokens.push(token.clone());
             let host = ShowHost {
                 api: api.with_token(&token),
                 orders: OrderClient::new(nodes)?,
                 token,
                 bidders,
                 prices: (plan.rule.start_price, plan.rule.min_inc),
+                pays_directly: plan.payments.is_none(),
                 recorder: recorder.clone(),
                 cluster_version: cluster_version.subscribe(),
             };
             tasks.spawn(host.run(rng, stop.clone()));
         }
-        Ok(Marketplace(tasks))
+        Ok(Marketplace { tasks, tokens })
     }
 
     /// Waits until every seller has finished its current lot and all its orders.
     pub(crate) async fn finish(self) -> Result<Vec<SellerOrders>> {
-        self.0.join_all().await.into_iter().collect()
+        self.tasks.join_all().await.into_iter().collect()
+    }
+
+    /// Ends the sellers at once, reports those that had failed before, and returns their tokens.
+    pub(crate) async fn abort(mut self, errors: &mut Vec<Error>) -> Vec<String> {
+        self.tasks.abort_all();
+        while let Some(result) = self.tasks.join_next().await {
+            errors.extend(result.ok().and_then(Result::err));
+        }
+        self.tokens
     }
 }
 
@@ -102,6 +116,7 @@ struct ShowHost {
     bidders: Vec<Session>,
     /// The start price and the increment.
     prices: (u64, u64),
+    pays_directly: bool,
     recorder: Arc<Recorder>,
     cluster_version: watch::Receiver<u32>,
 }
@@ -162,6 +177,7 @@ impl ShowHost {
                 cluster_version: &self.cluster_version,
                 buyer: &buyer.token,
                 seller: &self.token,
+                pays_directly: self.pays_directly,
                 lots: won.map(|sale| sale.a.clone()).collect(),
             }
         });
@@ -177,17 +193,23 @@ impl ShowHost {
             title: "Chaos".into(),
             ..NewShow::default()
         };
+        let began = clock::now();
         let id = self.api.create_show(&details).await.context("creating a show")?.id;
+        self.recorder.acknowledge(began, format!("show {id}"));
         let (mut lots, mut sales) = (Vec::new(), Vec::new());
         for _ in 0..LOTS_PER_SHOW {
             let lot = self.create_lot(rng).await.context("creating a lot")?;
+            let began = clock::now();
             self.api.add_lot(&id, &lot, None).await.context("queueing a lot")?;
+            self.recorder.acknowledge(began, format!("queued {lot} {id}"));
             lots.push(lot);
         }
         for (n, lot) in lots.iter().enumerate().take_while(|_| !stop.is_cancelled()) {
             let previous = n.checked_sub(1).map(|n| lots[n].as_str());
-            let started = self.api.next_lot(&id, previous).await;
-            self.record_show(&started.context("starting a lot")?, &lots, n + 1);
+            let began = clock::now();
+            let started = self.api.next_lot(&id, previous).await.context("starting a lot")?;
+            self.recorder.acknowledge(began, format!("started {lot} {id}"));
+            self.record_show(&started, &lots, n + 1);
             let sale = self.sell(lot, rng).await.with_context(|| format!("selling {lot}"))?;
             let is_idle = || async {
                 Some(self.api.show(&id).await?)
@@ -202,11 +224,15 @@ impl ShowHost {
             self.record_show(&self.api.show(&id).await?, &lots, n + 1);
             if !sale.winner.is_empty() {
                 let order = self.orders.read(&self.token, lot, 0).await?;
+                let bought = outcome(Some(&order.buyer), order.amount);
+                self.recorder.observe(format!("ordered {lot} {bought}"));
                 self.recorder.write(&Record::OrderState(order));
                 sales.push(sale);
             }
         }
+        let began = clock::now();
         self.api.end_show(&id).await.context("ending a show")?;
+        self.recorder.acknowledge(began, format!("ended {id}"));
         Ok(sales)
     }
 
@@ -221,7 +247,10 @@ impl ShowHost {
             guests: Some(true),
             ..NewAuction::default()
         };
-        Ok(self.api.create(&lot).await?.id)
+        let began = clock::now();
+        let a = self.api.create(&lot).await?.id;
+        self.recorder.acknowledge_lot(began, &a, &self.token);
+        Ok(a)
     }
 
     fn record_show(&self, show: &Show, queued: &[String], requested: usize) {
@@ -256,6 +285,8 @@ impl ShowHost {
                 .context("no close")
         };
         let lot = retry(TIMEOUT, POLL_INTERVAL, closed).await?;
+        let result = outcome(lot.leader.as_deref(), lot.price);
+        self.recorder.observe(format!("closed {a} {result}"));
         let sale = Sale {
             a: a.into(),
             winner: lot.leader.unwrap_or_default(),
@@ -271,14 +302,21 @@ impl ShowHost {
             tokio::time::sleep(Duration::from_millis(rng.below(LOT_DURATION_MS / 3))).await;
             // Few distinct values make ties likely, and half steps put maximums less than an increment apart.
             max += rng.between(1, 8) * increment / 2;
-            let verdict = unless_refused(api.max_bid(a, max, &rng.id("m-")).await)?;
+            let (key, began) = (rng.id("m-"), clock::now());
+            let verdict = unless_refused(api.max_bid(a, max, &key).await)?;
             if let Some(verdict) = verdict.filter(|verdict| verdict.ok) {
+                self.recorder.acknowledge(began, format!("bid {a} {key}"));
                 let (a, bidder, seq) = (a.into(), bidder.user.id.clone(), verdict.seq);
                 self.recorder.write(&Record::ProxyBid(ProxyBid { a, bidder, max, seq }));
             }
         }
         Ok(())
     }
+}
+
+/// The detail of a fact about a close or its order.
+pub(crate) fn outcome(winner: Option<&str>, price: u64) -> String {
+    winner.map_or("unsold".into(), |winner| format!("{winner} {price}"))
 }
 
 /// A refusal is a known outcome. Any other error is not.

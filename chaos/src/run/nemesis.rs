@@ -142,6 +142,7 @@ impl Nemesis<'_> {
             Kind::PowerLoss => disk::lose_power(testbed, step, targets).await,
             Kind::ClockStep => environment::step_clock(testbed, step, first()?).await,
             Kind::HangRedis | Kind::HangArchive => environment::hang_service(testbed, step).await,
+            Kind::HangBackup => environment::hang_backup_store(testbed, step).await,
             Kind::Join => operations::join(testbed, self.role_log, first()?).await,
             Kind::Drain => operations::drain(testbed, first()?).await,
             Kind::Rebalance => operations::rebalance(testbed, self.auctions.hot_shard(), first()?).await,

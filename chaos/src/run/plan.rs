@@ -56,6 +56,8 @@ pub(crate) struct Plan {
     pub(crate) video: Option<Video>,
     /// Without it buyers pay sellers directly.
     pub(crate) payments: Option<Payments>,
+    /// With it the cluster has continuous backup, and is destroyed after `seconds`.
+    pub(crate) disaster: Option<DisasterSpec>,
     #[serde(default, rename = "fault")]
     pub(crate) faults: Vec<Fault>,
     /// Faults that the seed chooses. They follow the written ones.
@@ -96,8 +98,12 @@ impl Plan {
             }
         }
         ensure!(
-            plan.payments.is_none() || plan.people.shows == 0,
-            "`shows` need direct payments, and so a plan without [payments]"
+            plan.disaster.is_some() || !has(&[FaultKind::HangBackup]),
+            "`hang-backup` needs a [disaster] section"
+        );
+        ensure!(
+            plan.disaster.is_none() || (plan.people.relist && plan.payments.as_ref().is_some_and(|it| it.sellers > 1)),
+            "[disaster] needs `relist`, and [payments] with at least two sellers"
         );
         plan.payments.as_ref().map_or(Ok(()), Payments::validate)?;
         plan.random.as_ref().map_or(Ok(()), RandomSchedule::validate)?;
@@ -158,6 +164,16 @@ impl Plan {
             canary: None,
         }
     }
+}
+
+/// The restores that follow the destruction of the cluster.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DisasterSpec {
+    /// The point of the second restore, from the start of the workload.
+    pub(crate) earlier_ms: u64,
+    /// Duration of the workload after the first restore.
+    pub(crate) resume_seconds: u64,
 }
 
 /// Rounds of one fault each, some of them during an operation.
@@ -289,6 +305,7 @@ mod tests {
             (fault("f = 'kill'\nfor_ms = 9999999"), "outlasts"),
             (fault("f = 'kill-edge'\nfor_ms = 2"), "an edge without the shard role"),
             (fault("f = 'upgrade'\nfor_ms = 2"), "upgrade_to"),
+            (fault("f = 'hang-backup'\nfor_ms = 2"), "[disaster]"),
             (format!("nodes = []\n{plan}"), "at least one shard node"),
             (
                 format!("{plan}\n[random]\nfaults = ['join']\nfor_ms = [1, 1]\npause_ms = [1, 1]"),

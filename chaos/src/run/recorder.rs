@@ -1,10 +1,10 @@
 //! Appends records to the history from any task, and allocates process, operation and connection ids.
 
 use crate::harness::clock;
-use judge::history::{Backlog, ClockStall, Completion, Invocation, Record, Writer};
+use judge::history::{AcknowledgedWrite, Backlog, ClockStall, Completion, Invocation, Nanos, Record, Writer};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::Path,
     sync::atomic::{AtomicU64, Ordering},
 };
@@ -19,6 +19,25 @@ pub(crate) struct Recorder {
     stalls: Mutex<BTreeSet<(u32, u64)>>,
     /// Backlogs already recorded, by (node, shard, leader epoch, auction).
     backlogs: Mutex<BTreeSet<(u64, u32, (u64, u32), String)>>,
+    /// Present while writes are tracked for a disaster.
+    inventory: Mutex<Option<Inventory>>,
+}
+
+/// What the clients have written, so that a restored cluster can be searched for it.
+#[derive(Default)]
+pub(crate) struct Inventory {
+    /// The seller's token for each auction.
+    pub(crate) sellers: BTreeMap<String, String>,
+    facts: Vec<String>,
+}
+
+impl Inventory {
+    /// The subjects of the facts of one kind.
+    pub(crate) fn subjects(&self, kind: &str) -> BTreeSet<&str> {
+        let facts = self.facts.iter().filter_map(|fact| fact.split_once(' '));
+        let of_kind = facts.filter(|(other, _)| *other == kind);
+        of_kind.filter_map(|(_, rest)| rest.split(' ').next()).collect()
+    }
 }
 
 /// An operation whose invocation is recorded and whose completion is not.
@@ -38,6 +57,7 @@ impl Recorder {
             connections,
             stalls: Mutex::default(),
             backlogs: Mutex::default(),
+            inventory: Mutex::default(),
         })
     }
 
@@ -98,6 +118,42 @@ impl Recorder {
         let key = (backlog.node, backlog.shard, epoch, backlog.a.clone());
         if self.backlogs.lock().insert(key) {
             self.write(&Record::Backlog(backlog));
+        }
+    }
+
+    /// Starts to record `write` records.
+    pub(crate) fn track_writes(&self) {
+        *self.inventory.lock() = Some(Inventory::default());
+    }
+
+    /// Stops recording `write` records.
+    pub(crate) fn take_inventory(&self) -> Inventory {
+        self.inventory.lock().take().unwrap_or_default()
+    }
+
+    /// Records that a request has made `fact` true. Call it just after parsing the response.
+    pub(crate) fn acknowledge(&self, began: Nanos, fact: String) {
+        self.record_write(Some(began), fact);
+    }
+
+    /// Records that the seller with `token` has created the auction `a`.
+    pub(crate) fn acknowledge_lot(&self, began: Nanos, a: &str, token: &str) {
+        self.acknowledge(began, format!("created {a}"));
+        if let Some(inventory) = self.inventory.lock().as_mut() {
+            inventory.sellers.insert(a.into(), token.into());
+        }
+    }
+
+    /// Records a fact that the cluster has made true by itself, such as a close.
+    pub(crate) fn observe(&self, fact: String) {
+        self.record_write(None, fact);
+    }
+
+    fn record_write(&self, t: Option<Nanos>, fact: String) {
+        if let Some(inventory) = self.inventory.lock().as_mut() {
+            inventory.facts.push(fact.clone());
+            let until = clock::now();
+            self.write(&Record::AcknowledgedWrite(AcknowledgedWrite { t, until, fact }));
         }
     }
 

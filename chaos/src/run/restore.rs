@@ -42,19 +42,7 @@ async fn restore_and_read(
 ) -> Result<()> {
     let topology = Topology::try_from(Topology::default().nodes()[..1].to_vec())?;
     let testbed = Testbed::start(options, &topology, Environment::without_faults()).await?;
-    // Release 0.1.0 has no `restore --all`.
-    for shard in (1..=testbed.options.shards).map(|shard| shard.to_string()) {
-        let args = [
-            "restore",
-            "--from",
-            &backup.url,
-            "--shard",
-            &shard,
-            "--force",
-            "a drill",
-        ];
-        testbed.admin(&args).await?;
-    }
+    restore_shards(&testbed, &backup.url).await?;
     testbed.wait_until_ready(1).await?;
     let api = testbed.api(&[1], ApiOptions::default())?;
     for a in auctions {
@@ -69,6 +57,20 @@ async fn restore_and_read(
             let order = client.read(&seller.token, a, 0).await?;
             restored.orders.push((order.a, order.status));
         }
+    }
+    Ok(())
+}
+
+/// A restore ends by repairing what its shards disagree on, so all of them must be restored at once. Release 0.1.0
+/// cannot do that, and repairs nothing.
+async fn restore_shards(testbed: &Testbed, url: &str) -> Result<()> {
+    let restore = ["restore", "--from", url, "--force", "a drill"];
+    let help = testbed.admin(&["restore", "--help"]).await?;
+    if String::from_utf8_lossy(&help.stdout).contains("--all") {
+        return testbed.admin(&[&restore[..], &["--all"]].concat()).await.map(drop);
+    }
+    for shard in (1..=testbed.options.shards).map(|shard| shard.to_string()) {
+        testbed.admin(&[&restore[..], &["--shard", &shard]].concat()).await?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ pub(crate) mod sandbox;
 pub(crate) mod storage;
 
 pub(crate) use admin::Placement;
-pub(crate) use environment::Environment;
+pub(crate) use environment::{BACKUP_PREFIX, Environment};
 
 use super::plan::{NodeSpec, Role, Topology};
 use crate::harness::cluster::{self, PORT_RANGE};
@@ -275,7 +275,7 @@ pub(crate) fn clear_output(dir: &Path) -> Result<()> {
     let is_earlier_run = dir.join("node1/node.toml").exists();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        let is_ours = ["tls", "backups", "restores", "services"]
+        let is_ours = ["tls", "backups", "restores", "services", "items"]
             .map(|name| dir.join(name))
             .contains(&path);
         if path.join("node.toml").exists() || (is_earlier_run && is_ours) {

@@ -125,6 +125,9 @@ impl Client {
                 // The operation may still take effect, so its process id must not be reused.
                 self.p = self.recorder.new_process();
                 self.n += 1;
+                if self.stop.is_cancelled() {
+                    break;
+                }
             }
         }
     }

@@ -37,6 +37,9 @@ pub struct CardSale {
     pub refunds: Vec<i64>,
     /// The seller cancelled it or refunded it in full.
     pub ended: bool,
+    /// A disaster struck before it had finished, and it was taken up again. This replaces its earlier record.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub interrupted: bool,
 }
 
 /// A row of a seller's final list of orders.

@@ -38,7 +38,7 @@ pub(crate) async fn read_books(api: &Api, token: &str, auctions: &[String]) -> R
 }
 
 /// Returns at least one page.
-pub(super) async fn read_pages(client: &OrderClient, token: &str, path: &str) -> Result<Vec<Value>> {
+pub(crate) async fn read_pages(client: &OrderClient, token: &str, path: &str) -> Result<Vec<Value>> {
     let (mut pages, mut next) = (Vec::new(), Some(path.to_owned()));
     while let Some(url) = next {
         let page = client.call(&OrderRequest::get(url, token), pages.len()).await?;
@@ -48,11 +48,11 @@ pub(super) async fn read_pages(client: &OrderClient, token: &str, path: &str) ->
     Ok(pages)
 }
 
-pub(super) fn items(pages: &[Value]) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(pages: &[Value]) -> impl Iterator<Item = &Value> {
     pages.iter().filter_map(|page| page["items"].as_array()).flatten()
 }
 
-pub(super) fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().into()
 }
 

@@ -5,15 +5,17 @@ mod people;
 mod sale;
 
 use super::orders::OrderClient;
+use crate::harness::clock;
 use crate::run::{Recorder, plan::Payments, testbed::Environment};
-use anyhow::{Context as _, Result};
-use client::{Api, ApiOptions, SeededRng};
+use anyhow::{Context as _, Error, Result};
+use client::{Api, ApiOptions, SeededRng, Session};
 use fake_login::FakeLogin;
-use fake_stripe::{FakeStripe, Faults, SECRET_KEY, WEBHOOK_SECRET};
-use judge::history::{CardPlan, Record};
+use fake_stripe::{Books, FakeStripe, Faults, SECRET_KEY, WEBHOOK_SECRET};
+use judge::history::{CardPlan, Nanos, RESTORE_TOLERANCE, Record};
+use parking_lot::Mutex;
 use people::People;
 use sale::Sale;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, sleep},
@@ -58,6 +60,23 @@ impl CardServices {
         Ok(CardServices { spec, stripe, login })
     }
 
+    /// Signs in through the first node of `api`, which creates the account if it is new.
+    pub(crate) async fn sign_in(&self, api: &Api, name: &str) -> Result<Session> {
+        people::sign_in(self, api, name).await
+    }
+
+    pub(crate) fn provider_books(&self) -> Books {
+        self.stripe.books()
+    }
+
+    /// Ends the provider's faults.
+    fn heal(&self) {
+        self.stripe.set_faults(Faults {
+            key_ttl_ms: self.spec.faults.key_ttl_ms,
+            ..Faults::default()
+        });
+    }
+
     /// Switches between the plan's faults and an outage, forever.
     async fn inject_faults(&self) {
         let [between, length] = self.spec.outage_ms.map(Duration::from_millis);
@@ -75,7 +94,19 @@ struct Shop {
     api: Api,
     client: OrderClient,
     recorder: Arc<Recorder>,
-    people: People,
+    people: Arc<People>,
+    rng: SeededRng,
+    /// The sales that have started, each with the time at which it finished.
+    progress: Mutex<BTreeMap<u64, Option<Nanos>>>,
+    /// The sales that a disaster has interrupted.
+    interrupted: Vec<u64>,
+}
+
+impl Shop {
+    /// The sellers before a disaster. The others sell after it, so that their books stay free of interrupted sales.
+    fn first_sellers(&self) -> Range<usize> {
+        0..self.people.sellers.len() / 2
+    }
 }
 
 /// The running workload.
@@ -86,13 +117,33 @@ pub(crate) struct CardSales {
     pub(crate) finished: CancellationToken,
 }
 
+/// The workload between the destruction of its cluster and the restore.
+pub(crate) struct InterruptedSales(Arc<Shop>);
+
+/// Clients of `nodes`, to which the provider then sends its webhooks.
+fn connect(services: &CardServices, nodes: &[String], seed: u64) -> Result<(Api, OrderClient)> {
+    let webhook_url = |node| format!("{node}/api/v1/payments/stripe/webhook");
+    services
+        .stripe
+        .set_webhook_urls(nodes.iter().map(webhook_url).collect());
+    let api = Api::new(ApiOptions {
+        nodes: nodes.into(),
+        attempt: ATTEMPT_TIMEOUT,
+        patience: super::TIMEOUT,
+        seed,
+        ..ApiOptions::default()
+    })?;
+    Ok((api, OrderClient::with_timeout(nodes, ATTEMPT_TIMEOUT)?))
+}
+
 impl CardSales {
-    /// Signs everyone up, which happens without faults, and starts the sales.
+    /// Signs everyone up, which happens without faults, and starts the sales. With `until_interrupted`, they never end.
     pub(crate) async fn start(
         services: &Arc<CardServices>,
         nodes: &[String],
         recorder: &Arc<Recorder>,
         seed: u64,
+        until_interrupted: bool,
     ) -> Result<CardSales> {
         let (spec, mut rng) = (&services.spec, SeededRng::new(seed).fork(0xca4d));
         recorder.write(&Record::CardPlan(CardPlan {
@@ -101,27 +152,27 @@ impl CardSales {
             kills: spec.sales.div_ceil(spec.sales_per_kill),
             faults: spec.required_faults.clone(),
         }));
-        let webhook_url = |node| format!("{node}/api/v1/payments/stripe/webhook");
-        services
-            .stripe
-            .set_webhook_urls(nodes.iter().map(webhook_url).collect());
-        let api = Api::new(ApiOptions {
-            nodes: nodes.into(),
-            attempt: ATTEMPT_TIMEOUT,
-            patience: super::TIMEOUT,
-            seed: rng.next_u64(),
-            ..ApiOptions::default()
-        })?;
-        let client = OrderClient::with_timeout(nodes, ATTEMPT_TIMEOUT)?;
+        let (api, client) = connect(services, nodes, rng.next_u64())?;
         let people = People::sign_up(services, &api, &client).await;
-        let shop = Arc::new(Shop {
-            people: people.context("signing up the buyers and sellers")?,
+        let shop = Shop {
+            people: Arc::new(people.context("signing up the buyers and sellers")?),
             services: services.clone(),
             api,
             client,
             recorder: recorder.clone(),
-        });
-        let finished = CancellationToken::new();
+            rng,
+            progress: Mutex::default(),
+            interrupted: Vec::new(),
+        };
+        let (numbers, sellers) = match until_interrupted {
+            true => (0..u64::MAX, shop.first_sellers()),
+            false => (0..spec.sales, 0..spec.sellers),
+        };
+        Ok(CardSales::spawn(shop, numbers, sellers))
+    }
+
+    fn spawn(shop: Shop, numbers: Range<u64>, sellers: Range<usize>) -> CardSales {
+        let (shop, finished) = (Arc::new(shop), CancellationToken::new());
         let (own, on_finish) = (shop.clone(), finished.clone().drop_guard());
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
             let _on_finish = on_finish;
@@ -129,31 +180,67 @@ impl CardSales {
                 let services = own.services.clone();
                 async move { services.inject_faults().await }
             }));
-            sell_all(&own, rng).await
+            sell_all(&own, numbers, sellers).await
         }));
-        Ok(CardSales { shop, task, finished })
+        CardSales { shop, task, finished }
     }
 
     /// Waits for the sales, heals the provider, lets all payments settle and records the books. They are recorded even
     /// after a failed sale, so that the checker can say what became of its money.
     pub(crate) async fn finish(self) -> Result<()> {
         let (sold, shop) = (self.task.await?, &self.shop);
-        shop.services.stripe.set_faults(Faults {
-            key_ttl_ms: shop.services.spec.faults.key_ttl_ms,
-            ..Faults::default()
-        });
+        shop.services.heal();
         shop.people.onboard_late_sellers(&shop.services, &shop.client).await?;
         books::record(shop).await.context("reading the books")?;
         sold
     }
+
+    /// Ends all sales at once, and reports a failure that had ended them before.
+    pub(crate) async fn interrupt(self, errors: &mut Vec<Error>) -> InterruptedSales {
+        self.task.abort();
+        errors.extend(self.task.await.ok().and_then(Result::err));
+        self.shop.services.heal();
+        InterruptedSales(self.shop)
+    }
+}
+
+impl InterruptedSales {
+    /// Takes up each sale that had not finished by the restore point, and starts new ones for `seconds`.
+    pub(crate) fn resume(self, nodes: &[String], restore_point: Nanos, seconds: u64) -> Result<CardSales> {
+        let (old, progress) = (&self.0, self.0.progress.lock());
+        let is_interrupted = |finished: Option<Nanos>| finished.is_none_or(|t| t > restore_point - RESTORE_TOLERANCE);
+        let interrupted = progress.iter().filter(|(_, finished)| is_interrupted(**finished));
+        let next = progress.last_key_value().map_or(0, |(number, _)| number + 1);
+        let (api, client) = connect(&old.services, nodes, old.rng.fork(u64::MAX).next_u64())?;
+        let shop = Shop {
+            services: old.services.clone(),
+            api,
+            client,
+            recorder: old.recorder.clone(),
+            people: old.people.clone(),
+            rng: old.rng.clone(),
+            progress: Mutex::default(),
+            interrupted: interrupted.map(|(number, _)| *number).collect(),
+        };
+        let spec = &old.services.spec;
+        let numbers = next..next + seconds * u64::from(spec.sales_per_second);
+        Ok(CardSales::spawn(shop, numbers, old.first_sellers().end..spec.sellers))
+    }
 }
 
 /// No sale starts after one has failed.
-async fn sell_all(shop: &Arc<Shop>, rng: SeededRng) -> Result<()> {
+async fn sell_all(shop: &Arc<Shop>, numbers: Range<u64>, sellers: Range<usize>) -> Result<()> {
     let (spec, mut running, mut result) = (&shop.services.spec, JoinSet::new(), Ok(()));
+    for number in shop.interrupted.clone() {
+        let shop = shop.clone();
+        running.spawn(async move {
+            let sale = Box::pin(Sale::new(&shop, number, shop.first_sellers()).resume());
+            sale.await.inspect_err(|error| tracing::error!("{error:#}"))
+        });
+    }
     let mut pace = tokio::time::interval(Duration::from_secs(1) / spec.sales_per_second);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for number in 0..spec.sales {
+    for number in numbers {
         pace.tick().await;
         while let Some(done) = match running.len() < spec.sales_in_flight {
             true => running.try_join_next(),
@@ -167,10 +254,12 @@ async fn sell_all(shop: &Arc<Shop>, rng: SeededRng) -> Result<()> {
         if number % PROGRESS_INTERVAL == 0 {
             tracing::info!(started = number, in_flight = running.len(), "card sales");
         }
-        let (shop, rng) = (shop.clone(), rng.fork(number));
+        let (shop, sellers) = (shop.clone(), sellers.clone());
+        shop.progress.lock().insert(number, None);
         running.spawn(async move {
-            let sale = Box::pin(Sale::new(&shop, number, rng).run());
-            sale.await.inspect_err(|error| tracing::error!("{error:#}"))
+            let result = Box::pin(Sale::new(&shop, number, sellers).run()).await;
+            shop.progress.lock().insert(number, Some(clock::now()));
+            result.inspect_err(|error| tracing::error!("{error:#}"))
         });
     }
     tracing::info!(in_flight = running.len(), "waiting for the last card sales");

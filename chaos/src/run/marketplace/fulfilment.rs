@@ -3,12 +3,14 @@
 //! From cluster version 6 on, the clients also test the guarantees of C20. They hang up on a request before they repeat
 //! it, and send it once more after the next step. The buyer watches the parcel throughout. If it has a single lot, the
 //! buyer cancels while the seller confirms the payment.
+//!
+//! With a card processor, a parcel ends at its checkout. The card workload makes the payments.
 
 use super::{
     ORDER_GUARANTEES_VERSION,
     orders::{OrderClient, OrderRequest},
 };
-use crate::run::Recorder;
+use crate::{harness::clock, run::Recorder};
 use anyhow::Result;
 use client::SeededRng;
 use judge::history::{ORDER_STATUSES, OrderAction, OrderState, ParcelState, Record};
@@ -33,6 +35,7 @@ pub(super) struct Fulfilment<'a> {
     /// The parties' tokens.
     pub(super) buyer: &'a str,
     pub(super) seller: &'a str,
+    pub(super) pays_directly: bool,
     pub(super) lots: Vec<String>,
 }
 
@@ -83,7 +86,12 @@ impl<'a> Fulfilment<'a> {
             ..FinishedParcel::default()
         };
         let (mut previous, mut latency): (Option<Step<'_>>, _) = (None, Duration::from_millis(10));
-        while parcel.steps < ORDER_STATUSES.len() - 1 && !parcel.canceled {
+        let last_step = if self.pays_directly {
+            ORDER_STATUSES.len() - 1
+        } else {
+            CHECKED_OUT
+        };
+        while parcel.steps < last_step && !parcel.canceled {
             let think = Duration::from_millis(rng.between(THINK_MS.0, THINK_MS.1));
             stop.run_until_cancelled(tokio::time::sleep(think)).await;
             let (step, node) = (self.step(parcel.steps), rng.below(1 << 16) as usize);
@@ -95,10 +103,14 @@ impl<'a> Fulfilment<'a> {
             } else {
                 // The previous step's latency spreads the disconnects over the lifetime of a request.
                 let delay = Duration::from_micros(rng.below(latency.as_micros() as u64 + 1));
+                let first_sent = clock::now();
                 let hung_up = self.client.hang_up(&step.request, node, delay).await;
                 let began = Instant::now();
                 let action = self.send(&step, node + 1, hung_up, false).await?;
                 latency = began.elapsed();
+                for a in self.lots.iter().filter(|_| action.ok) {
+                    self.recorder.acknowledge(first_sent, format!("{} {a}", step.event));
+                }
                 parcel.actions.extend(action.ok.then_some(action));
                 parcel.steps += 1;
                 if let Some(late) = previous.replace(step) {

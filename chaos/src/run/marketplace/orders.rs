@@ -10,17 +10,17 @@ use std::time::{Duration, Instant};
 
 /// A request to a route below `/api/v1`.
 #[derive(Clone)]
-pub(super) struct OrderRequest<'a> {
-    pub(super) method: Method,
-    pub(super) path: String,
-    pub(super) token: &'a str,
-    pub(super) body: Option<Value>,
+pub(crate) struct OrderRequest<'a> {
+    pub(crate) method: Method,
+    pub(crate) path: String,
+    pub(crate) token: &'a str,
+    pub(crate) body: Option<Value>,
     /// The `Idempotency-Key`.
-    pub(super) key: Option<String>,
+    pub(crate) key: Option<String>,
 }
 
 impl OrderRequest<'_> {
-    pub(super) fn get(path: String, token: &str) -> OrderRequest<'_> {
+    pub(crate) fn get(path: String, token: &str) -> OrderRequest<'_> {
         OrderRequest {
             method: Method::GET,
             path,
@@ -65,7 +65,7 @@ impl OrderClient {
     }
 
     /// Sends a request that must succeed, and returns the body of its response.
-    pub(super) async fn call(&self, request: &OrderRequest<'_>, first_node: usize) -> Result<Value> {
+    pub(crate) async fn call(&self, request: &OrderRequest<'_>, first_node: usize) -> Result<Value> {
         let (status, body) = self.send(request, first_node).await?;
         let OrderRequest { method, path, .. } = request;
         ensure!(status.is_success(), "{method} /api/v1/{path} was refused: {body}");
@@ -79,12 +79,15 @@ impl OrderClient {
     }
 
     /// `first_node` is taken modulo the number of nodes.
-    pub(super) async fn send(&self, request: &OrderRequest<'_>, first_node: usize) -> Result<(StatusCode, Value)> {
+    pub(crate) async fn send(&self, request: &OrderRequest<'_>, first_node: usize) -> Result<(StatusCode, Value)> {
         let deadline = Instant::now() + TIMEOUT;
         for node in self.nodes.iter().cycle().skip(first_node % self.nodes.len().max(1)) {
             let attempt = async {
                 let response = self.build(request, node).send().await?;
-                let (status, body) = (response.status(), response.json::<Value>().await?);
+                let (status, body) = match response.status() {
+                    status @ StatusCode::NO_CONTENT => (status, Value::Null),
+                    status => (status, response.json().await?),
+                };
                 let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
                 ensure!(!is_transient, "{status}: {body}");
                 Ok((status, body))

@@ -7,10 +7,21 @@ use axum::{Json, Router, extract::State, http::HeaderMap, routing::post};
 use judge::history::{OrderAction, OrderWebhook, Record};
 use parking_lot::Mutex;
 use serde_json::Value;
-use std::{collections::HashSet, net::Ipv4Addr, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashSet},
+    net::Ipv4Addr,
+    sync::Arc,
+};
 use tokio::{net::TcpListener, task::JoinSet};
 
-type Deliveries = Arc<Mutex<Vec<OrderWebhook>>>;
+#[derive(Default)]
+struct Received {
+    orders: Vec<OrderWebhook>,
+    /// Every distinct delivery: (id, its type and data).
+    events: BTreeSet<(String, String)>,
+}
+
+type Deliveries = Arc<Mutex<Received>>;
 
 /// Serves until it is dropped.
 pub(crate) struct WebhookReceiver {
@@ -43,7 +54,11 @@ impl WebhookReceiver {
     pub(crate) async fn finish(&self, actions: &[&OrderAction], recorder: &Recorder) {
         let is_complete = async || {
             let deliveries = self.deliveries.lock();
-            let received: HashSet<_> = deliveries.iter().map(|webhook| (&webhook.a, &webhook.event)).collect();
+            let received: HashSet<_> = deliveries
+                .orders
+                .iter()
+                .map(|webhook| (&webhook.a, &webhook.event))
+                .collect();
             let has_arrived =
                 |action: &&OrderAction| action.lots.iter().all(|a| received.contains(&(a, &action.event)));
             ensure!(actions.iter().all(has_arrived), "a webhook has not arrived");
@@ -52,17 +67,25 @@ impl WebhookReceiver {
         if let Err(error) = retry(TIMEOUT, POLL_INTERVAL, is_complete).await {
             tracing::warn!("{error:#}");
         }
-        for webhook in self.deliveries.lock().drain(..) {
+        for webhook in self.deliveries.lock().orders.drain(..) {
             recorder.write(&Record::OrderWebhook(webhook));
         }
+    }
+
+    /// Every distinct delivery so far: (id, its type and data).
+    pub(crate) fn events(&self) -> Vec<(String, String)> {
+        self.deliveries.lock().events.iter().cloned().collect()
     }
 }
 
 async fn receive(State(deliveries): State<Deliveries>, headers: HeaderMap, Json(body): Json<Value>) {
-    if let Some(event) = body["type"].as_str().and_then(|kind| kind.strip_prefix("order.")) {
-        let id = headers.get("webhook-id").and_then(|id| id.to_str().ok());
-        deliveries.lock().push(OrderWebhook {
-            id: id.unwrap_or_default().into(),
+    let id = headers.get("webhook-id").and_then(|id| id.to_str().ok());
+    let (id, kind) = (id.unwrap_or_default(), body["type"].as_str().unwrap_or_default());
+    let mut received = deliveries.lock();
+    received.events.insert((id.into(), format!("{kind} {}", body["data"])));
+    if let Some(event) = kind.strip_prefix("order.") {
+        received.orders.push(OrderWebhook {
+            id: id.into(),
             a: body["data"]["auction"].as_str().unwrap_or_default().into(),
             event: event.into(),
         });

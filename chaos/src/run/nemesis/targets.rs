@@ -39,7 +39,7 @@ impl Nemesis<'_> {
         use FaultKind as Kind;
         let (topology, members) = (&self.testbed.topology, self.testbed.member_ids());
         Ok(Some(match kind {
-            Kind::HangRedis | Kind::HangArchive | Kind::Backup => return Ok(None),
+            Kind::HangRedis | Kind::HangArchive | Kind::HangBackup | Kind::Backup => return Ok(None),
             Kind::KillLeader | Kind::PauseLeader | Kind::Rebalance => Target::Leader,
             Kind::KillFollower => Target::Follower,
             Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart | Kind::Roll | Kind::Upgrade => Target::All,

@@ -88,6 +88,8 @@ fault_kinds! {
     HangRedis = "hang-redis",
     /// SIGSTOP the archive's database.
     HangArchive = "hang-archive",
+    /// SIGSTOP the S3 server of continuous backup. The backup must catch up afterwards.
+    HangBackup = "hang-backup",
     /// Add a shard node in a new zone.
     Join = "join",
     /// Drain the target and return it to service.
@@ -114,10 +116,10 @@ impl FaultKind {
 
     /// Whether this fault leaves every shard node running and connected, so that one of them can restart meanwhile.
     pub(crate) fn allows_restarts(self) -> bool {
-        use FaultKind::{ClockStep, Delay, DrainEdge, HangArchive, HangRedis, KillEdge, PacketLoss};
+        use FaultKind::{ClockStep, Delay, DrainEdge, HangArchive, HangBackup, HangRedis, KillEdge, PacketLoss};
         matches!(
             self,
-            KillEdge | DrainEdge | PacketLoss | Delay | ClockStep | HangRedis | HangArchive
+            KillEdge | DrainEdge | PacketLoss | Delay | ClockStep | HangRedis | HangArchive | HangBackup
         )
     }
 }

@@ -61,17 +61,29 @@ impl Testbed {
                 command.arg(flag).arg(self.tls_dir().join(file));
             }
         }
+        if let Ok(store) = self.environment.backup_store() {
+            command.envs(store.credentials());
+        }
         command.stdin(Stdio::null()).kill_on_drop(true);
         Ok(command)
     }
 
     /// Runs an admin command once, and fails unless it succeeds.
     pub(crate) async fn admin(&self, args: &[&str]) -> Result<Output> {
+        self.admin_within(COMMAND_TIMEOUT, args).await
+    }
+
+    /// Like [`Testbed::admin`], with another timeout.
+    pub(crate) async fn admin_within(&self, timeout: Duration, args: &[&str]) -> Result<Output> {
         let (name, mut command) = (args.join(" "), self.admin_command()?);
-        let output = tokio::time::timeout(COMMAND_TIMEOUT, command.args(args).output()).await;
+        let output = tokio::time::timeout(timeout, command.args(args).output()).await;
         let output = output.with_context(|| format!("`admin {name}` timed out"))??;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`admin {name}` failed: {}", stderr.trim());
+        let [stderr, stdout] = [&output.stderr, &output.stdout].map(|text| String::from_utf8_lossy(text));
+        ensure!(
+            output.status.success(),
+            "`admin {name}` failed: {}",
+            (stderr + stdout).trim()
+        );
         Ok(output)
     }
 

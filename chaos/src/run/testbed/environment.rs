@@ -1,4 +1,4 @@
-//! What surrounds the nodes: namespaces, disks, fake wall clocks, Redis and Cassandra.
+//! What surrounds the nodes: namespaces, disks, fake wall clocks, Redis, Cassandra and the backup store.
 //!
 //! Each is set up only if one of the plan's faults needs it. If the machine cannot provide it, those faults are
 //! skipped, with the reason.
@@ -9,7 +9,7 @@ use super::{
     storage,
 };
 use crate::{
-    harness::services::Service,
+    harness::{backup_store::BackupStore, services::Service},
     run::plan::{FaultKind, NodeSpec, Plan, Role},
 };
 use anyhow::{Context as _, Result, ensure};
@@ -18,10 +18,13 @@ use std::{
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
+    rc::Rc,
 };
 
 /// The file in a node's directory from which libfaketime reads the offset of its wall clock.
 const CLOCK_FILE: &str = "clock-offset";
+/// The location of continuous backup within its bucket.
+pub(crate) const BACKUP_PREFIX: &str = "backup";
 
 /// The surroundings of one testbed.
 pub(crate) struct Environment {
@@ -30,6 +33,9 @@ pub(crate) struct Environment {
     faketime: Option<PathBuf>,
     slow_link: Option<[tokio::process::Child; 2]>,
     services: BTreeMap<FaultKind, Service>,
+    backup_store: Option<Rc<BackupStore>>,
+    /// The directory that all nodes share as `items.store`, if they do.
+    item_store: Option<PathBuf>,
     /// Environment variables of every node.
     variables: Vec<(String, String)>,
     /// The faults that are impossible here, with the reason.
@@ -53,13 +59,29 @@ impl Environment {
             faketime: None,
             slow_link: None,
             services: BTreeMap::new(),
+            backup_store: None,
+            item_store: None,
             variables: Vec::new(),
             skipped: BTreeMap::new(),
         }
     }
 
+    /// Plain processes on loopback, with the settings and the backup store of this environment.
+    pub(crate) fn successor(&self) -> Environment {
+        let mut successor = Environment::without_faults();
+        successor.backup_store.clone_from(&self.backup_store);
+        successor.item_store.clone_from(&self.item_store);
+        successor.variables.clone_from(&self.variables);
+        successor
+    }
+
     /// Downloads the plan's services, which is impossible inside the sandbox.
     pub(crate) fn install_services(plan: &Plan, dir: &Path) {
+        if plan.disaster.is_some()
+            && let Err(error) = BackupStore::install(&dir.join("services"))
+        {
+            tracing::warn!("cannot install s3: {error:#}");
+        }
         for service in plan.kinds().into_iter().filter_map(|kind| service(kind, dir)) {
             if let Err(error) = sandbox::run(&mut service.script("install"), "") {
                 tracing::warn!("cannot install {}: {error:#}", service.name);
@@ -75,12 +97,37 @@ impl Environment {
             sandbox::run(Command::new("mount").args(["-t", "tmpfs", "chaos", "/run"]), "")?;
             network::create_bridge()?;
         }
+        if plan.disaster.is_some() {
+            environment.start_backup(dir)?;
+        }
         for kind in plan.kinds() {
             if let Err(error) = environment.provide(kind, dir).await {
                 environment.skipped.insert(kind, format!("{error:#}"));
             }
         }
         Ok(environment)
+    }
+
+    /// Turns on encrypted continuous backup. The item media are in a directory, so that a disaster can destroy them.
+    fn start_backup(&mut self, dir: &Path) -> Result<()> {
+        let (store, items) = (BackupStore::start(&dir.join("services"))?, dir.join("items"));
+        self.variables.extend(store.node_variables(BACKUP_PREFIX));
+        self.set_variable("RUSHROOM_ITEMS_STORE", &format!("file://{}", items.display()));
+        self.set_variable("RUSHROOM_ITEMS_FREE_BYTES", "1048576");
+        std::fs::create_dir_all(&items)?;
+        (self.backup_store, self.item_store) = (Some(Rc::new(store)), Some(items));
+        Ok(())
+    }
+
+    pub(crate) fn backup_store(&self) -> Result<&BackupStore> {
+        self.backup_store.as_deref().context("the plan has no backup store")
+    }
+
+    /// Deletes every file in the shared `items.store`.
+    pub(crate) fn wipe_item_store(&self) -> Result<()> {
+        let items = self.item_store.as_ref().context("the nodes share no item store")?;
+        std::fs::remove_dir_all(items)?;
+        Ok(std::fs::create_dir(items)?)
     }
 
     /// Sets an environment variable of every node.

@@ -1,6 +1,7 @@
 //! The seller of the checked auctions. With `relist`, it replaces each auction that closes by a new one.
 
 use super::SharedAuctions;
+use crate::harness::clock;
 use crate::run::{Plan, Recorder, viewers::EventViewers};
 use anyhow::{Context as _, Result};
 use client::{
@@ -26,7 +27,7 @@ pub(crate) struct Seller {
 }
 
 impl Seller {
-    /// Creates and starts the plan's auctions, each with its viewers.
+    /// Creates and starts the plan's auctions, each with its viewers. Inherited ones that are open count among them.
     pub(crate) async fn open(
         plan: &Plan,
         nodes: &[String],
@@ -53,8 +54,8 @@ impl Seller {
             viewers: viewers.clone(),
             listed: 0,
         };
-        for slot in 0..plan.people.auctions {
-            seller.list(slot as usize).await?;
+        for slot in auctions.slot_count()..plan.people.auctions as usize {
+            seller.list(slot).await?;
         }
         Ok(seller)
     }
@@ -91,8 +92,12 @@ impl Seller {
             guests: Some(true),
             ..NewAuction::default()
         };
+        let began = clock::now();
         self.recorded("create", &a, self.api.create(&new)).await?;
+        self.recorder.acknowledge_lot(began, &a, &self.token);
+        let began = clock::now();
         let auction = self.recorded("open", &a, self.api.start(&a)).await?;
+        self.recorder.acknowledge(began, format!("opened {a}"));
         self.auctions.put(slot, auction);
         self.viewers.follow(n, &a);
         self.listed += 1;

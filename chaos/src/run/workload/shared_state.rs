@@ -53,6 +53,23 @@ impl SharedAuctions {
         }
     }
 
+    /// Adds an auction that a restore has brought back. It gets a slot unless it has closed.
+    pub(crate) fn inherit(&self, auction: &Auction) {
+        let known = KnownState {
+            shard: auction.shard,
+            ..KnownState::default()
+        };
+        self.known.lock().insert(auction.id.clone(), known);
+        self.observe_snapshot(auction);
+        if !auction.is_closed() {
+            self.slots.lock().push(auction.id.clone());
+        }
+    }
+
+    pub(crate) fn slot_count(&self) -> usize {
+        self.slots.lock().len()
+    }
+
     /// Every auction so far.
     pub(crate) fn ids(&self) -> Vec<String> {
         self.known.lock().keys().cloned().collect()

@@ -2,6 +2,9 @@
 //! provider's records. This is G19.
 //!
 //! Three sources must agree: what the clients were told, the final orders and ledgers, and the provider's books.
+//!
+//! A sale that a disaster has interrupted may have refunds and payouts that its order has lost. C22 checks that it is
+//! not charged twice. It is left out here, and so are the provider's records for its seller's ledger.
 
 use super::c20_order_guarantees::total;
 use crate::{
@@ -9,7 +12,7 @@ use crate::{
     history::{CardOrder, CardPlan, CardSale, Location, ProviderCharge, ProviderFaults},
     index::HistoryIndex,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A run must contain each of these.
 const OUTCOMES: [&str; 7] = [
@@ -36,10 +39,14 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     let mut charges = group(&records.charges, |charge| charge.amount);
     let mut expected: BTreeMap<&str, Vec<(&str, i64)>> = BTreeMap::new();
     let mut outcomes: BTreeMap<&str, u64> = BTreeMap::new();
+    let interrupted: BTreeSet<_> = interrupted_sales(index).map(|sale| &sale.a).collect();
     for (sale, at) in &records.sales {
-        out.judged += 1;
         let orders = orders.remove(sale.a.as_str()).unwrap_or_default();
         let charges = charges.remove(&sale.total).unwrap_or_default();
+        if interrupted.contains(&sale.a) {
+            continue;
+        }
+        out.judged += 1;
         let lines = orders.iter().map(|row| row.1).chain(charges.iter().map(|row| row.1));
         let verdict = match (&orders[..], &charges[..]) {
             (_, [_, _, ..]) => Err(format!("charged {} times", charges.len())),
@@ -62,6 +69,11 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     check_ledgers(index, expected, &mut out);
     check_coverage(index, plan, faults, &outcomes, &mut out);
     out
+}
+
+fn interrupted_sales<'h>(index: &HistoryIndex<'h>) -> impl Iterator<Item = &'h CardSale> {
+    let sales = index.payments.sales.iter().map(|(sale, _)| *sale);
+    sales.filter(|sale| sale.interrupted)
 }
 
 fn group<'h, T, K: Ord>(rows: &[(&'h T, Location)], key: impl Fn(&'h T) -> K) -> BTreeMap<K, Vec<(&'h T, Location)>> {
@@ -156,7 +168,11 @@ fn check_ledgers(index: &HistoryIndex<'_>, mut expected: BTreeMap<&str, Vec<(&st
         let entries = ledger.entries.iter().flatten();
         let from_entries = total(entries.map(|(account, amount)| (account.as_str(), *amount)));
         let from_provider = total(expected.remove(ledger.seller.as_str()).into_iter().flatten());
-        for (source, sums) in [("entries", from_entries), ("provider's records", from_provider)] {
+        let mut sources = vec![("entries", from_entries)];
+        if interrupted_sales(index).all(|sale| sale.seller != ledger.seller) {
+            sources.push(("provider's records", from_provider));
+        }
+        for (source, sums) in sources {
             if ledger.balances != sums {
                 let (seller, balances) = (&ledger.seller, &ledger.balances);
                 let message = format!("{seller}: the balances are {balances:?}, but the {source} give {sums:?}");

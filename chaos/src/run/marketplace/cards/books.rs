@@ -1,6 +1,6 @@
 //! Records the sellers' orders and ledgers, read through the public API, and the provider's books.
 
-use super::Shop;
+use super::{Shop, sale::auction_id};
 use crate::run::{
     marketplace::{
         books::{items, postings, read_pages, text},
@@ -44,8 +44,15 @@ pub(super) async fn record(shop: &Shop) -> Result<()> {
 
 /// Only decides when to stop waiting. A pending reversal shows nowhere in the API, so the provider is consulted too.
 async fn check_settled(shop: &Shop) -> Result<()> {
-    let mut booked = 0;
-    for seller in &shop.people.sellers {
+    let (mut booked, mut sellers) = (0, &shop.people.sellers[..]);
+    if !shop.interrupted.is_empty() {
+        let first;
+        (first, sellers) = sellers.split_at(shop.first_sellers().end);
+        for seller in first {
+            check_orders_settled(shop, &seller.token).await?;
+        }
+    }
+    for seller in sellers {
         let request = OrderRequest::get("ledger?limit=1".into(), &seller.token);
         let balances = postings(&shop.client.call(&request, 0).await?["balances"][0]["accounts"]);
         let is_pending = ["escrow", "refunds_owed"]
@@ -56,8 +63,19 @@ async fn check_settled(shop: &Shop) -> Result<()> {
     }
     let charges = shop.services.stripe.books().charges;
     let transfers = charges.iter().flat_map(|booked| charge(booked).transfers);
+    let transfers = transfers.filter(|transfer| sellers.iter().any(|seller| seller.user.id == transfer.to));
     let paid: i64 = transfers.map(|it| it.amount - it.reversals.iter().sum::<i64>()).sum();
     ensure!(paid == booked, "the sellers have received {paid}, and booked {booked}");
+    Ok(())
+}
+
+/// An interrupted sale stays in escrow, so the ledger of its seller does not show whether the other sales have settled.
+async fn check_orders_settled(shop: &Shop, token: &str) -> Result<()> {
+    for order in items(&read_pages(&shop.client, token, "me/sales?limit=50").await?).map(order) {
+        let is_settled = order.paid_out.is_some() || ["canceled", "refunded"].contains(&order.state.as_str());
+        let is_interrupted = shop.interrupted.iter().any(|number| auction_id(*number) == order.a);
+        ensure!(is_settled || is_interrupted, "{} is {}", order.a, order.state);
+    }
     Ok(())
 }
 

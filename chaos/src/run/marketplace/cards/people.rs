@@ -63,7 +63,7 @@ async fn new_buyer(services: &CardServices, api: &Api, client: &OrderClient, n: 
     sign_in(services, api, &name).await
 }
 
-async fn sign_in(services: &CardServices, api: &Api, name: &str) -> Result<Session> {
+pub(super) async fn sign_in(services: &CardServices, api: &Api, name: &str) -> Result<Session> {
     let key = services.login.sign_in(&api.nodes()[0], name, name).await?;
     let session = api.with_refresh_token(&key).await?.session();
     Ok(session.context("the login gave no session")?.borrow().clone())

@@ -3,14 +3,18 @@
 //! No step waits for the provider calls of the step before it, so refunds and chargebacks race with payouts.
 
 use super::{Shop, people::SHIPPING_FEE};
-use crate::run::marketplace::orders::OrderRequest;
+use crate::harness::clock;
+use crate::run::marketplace::{orders::OrderRequest, outcome, unless_refused};
 use anyhow::{Context as _, Result, ensure};
 use client::{SeededRng, Session, wire::NewAuction};
 use fake_stripe::{Card, DisputeStatus};
 use judge::history::{CardSale, Record};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::{
+    ops::Range,
+    time::{Duration, Instant},
+};
 use tokio::time::sleep;
 
 /// The price of sale 0. Each further sale costs one more, so that its total identifies it.
@@ -68,13 +72,18 @@ pub(super) struct Sale<'a> {
     rng: SeededRng,
 }
 
+pub(super) fn auction_id(number: u64) -> String {
+    format!("card-{number}")
+}
+
 fn is_unpaid(order: &Value) -> bool {
     order["state"] == "awaiting_payment"
 }
 
 impl<'a> Sale<'a> {
-    pub(super) fn new(shop: &'a Shop, number: u64, mut rng: SeededRng) -> Sale<'a> {
-        let (sellers, buyers) = (&shop.people.sellers, &shop.people.buyers);
+    pub(super) fn new(shop: &'a Shop, number: u64, sellers: Range<usize>) -> Sale<'a> {
+        let (sellers, buyers) = (&shop.people.sellers[sellers], &shop.people.buyers);
+        let mut rng = shop.rng.fork(number);
         let seller = &sellers[rng.below(sellers.len() as u64) as usize];
         let price = FIRST_PRICE + number;
         Sale {
@@ -83,7 +92,7 @@ impl<'a> Sale<'a> {
             buyer: &buyers[number as usize % buyers.len()],
             script: SCRIPTS[number as usize % SCRIPTS.len()],
             record: CardSale {
-                a: format!("card-{number}"),
+                a: auction_id(number),
                 seller: seller.user.id.clone(),
                 price: price as i64,
                 total: (price + SHIPPING_FEE) as i64,
@@ -101,36 +110,72 @@ impl<'a> Sale<'a> {
         result
     }
 
-    async fn auction(&mut self) -> Result<()> {
-        let (a, price) = (&self.record.a, self.record.price as u64);
-        let lot = NewAuction {
-            id: Some(a.clone()),
+    /// After a restore, the same parties repeat whatever it has undone, up to the payment. The provider may already
+    /// have charged the buyer.
+    pub(super) async fn resume(mut self) -> Result<()> {
+        self.record.interrupted = true;
+        self.shop.recorder.write(&Record::CardSale(self.record.clone()));
+        let (a, key) = (self.record.a.clone(), self.rng.id("b-"));
+        let repeat = async {
+            let seller = self.shop.api.with_token(&self.seller.token);
+            unless_refused(seller.create(&self.lot()).await)?;
+            unless_refused(seller.start(&a).await)?;
+            let buyer = self.shop.api.with_token(&self.buyer.token);
+            unless_refused(buyer.bid(&a, self.record.price as u64, &key).await)?;
+            self.pay().await
+        };
+        repeat.await.with_context(|| format!("resuming {a}"))
+    }
+
+    fn lot(&self) -> NewAuction {
+        let price = self.record.price as u64;
+        NewAuction {
+            id: Some(self.record.a.clone()),
             title: "A lot paid by card".into(),
             currency: "KRW".into(),
             start_price: price,
             buy_now: Some(price),
             duration_ms: DURATION_MS,
             ..NewAuction::default()
-        };
-        let seller = self.shop.api.with_token(&self.seller.token);
-        seller.create(&lot).await?;
+        }
+    }
+
+    async fn auction(&mut self) -> Result<()> {
+        let (a, recorder) = (&self.record.a, &self.shop.recorder);
+        let (seller, began) = (self.shop.api.with_token(&self.seller.token), clock::now());
+        seller.create(&self.lot()).await?;
+        recorder.acknowledge_lot(began, a, &self.seller.token);
+        let began = clock::now();
         seller.start(a).await?;
+        recorder.acknowledge(began, format!("opened {a}"));
         let buyer = self.shop.api.with_token(&self.buyer.token);
-        let verdict = buyer.bid(a, price, &self.rng.id("b-")).await?;
+        let (key, began) = (self.rng.id("b-"), clock::now());
+        let verdict = buyer.bid(a, self.record.price as u64, &key).await?;
         ensure!(verdict.ok, "the bid was rejected: {verdict:?}");
+        recorder.acknowledge(began, format!("bid {a} {key}"));
         Ok(())
     }
 
-    async fn pay_and_fulfil(&mut self) -> Result<()> {
+    /// Returns once the order is paid or has ended.
+    async fn pay(&mut self) -> Result<()> {
         let needs_nobody = |order: &Value| is_unpaid(order) && order["charge"]["status"] == "pending";
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while !self.record.ended && is_unpaid(&self.wait_until("charged", |it| !needs_nobody(it)).await?) {
             ensure!(Instant::now() < deadline, "the buyer cannot pay");
             self.react_to_decline().await?;
         }
+        Ok(())
+    }
+
+    async fn pay_and_fulfil(&mut self) -> Result<()> {
+        self.pay().await?;
+        let (a, recorder) = (&self.record.a, &self.shop.recorder);
+        let bought = outcome(Some(&self.buyer.user.id), self.record.price as u64);
+        recorder.observe(format!("ordered {a} {bought}"));
         if self.record.ended {
             return Ok(());
         }
+        recorder.observe(format!("paid {a}"));
         // Two refunds of a sale are equal, so that only their keys tell them apart.
         let part = self.rng.between(1, FIRST_PRICE / 4) as i64;
         for step in self.script {
@@ -194,17 +239,24 @@ impl<'a> Sale<'a> {
                 json!({ "action": "ship", "carrier": "CJ", "tracking_number": "1234567890" }),
             ),
         };
-        let request = self.action(actor, body);
+        let (request, began) = (self.action(actor, body), clock::now());
         let (status, response) = self.send(&request).await?;
         ensure!(
             status.is_success(),
             "{} was refused: {response}",
             request.body.unwrap_or_default()
         );
+        let acknowledge = |kind| {
+            self.shop
+                .recorder
+                .acknowledge(began, format!("{kind} {}", self.record.a));
+        };
         match step {
+            Step::Ship => acknowledge("shipped"),
+            Step::Deliver => acknowledge("delivered"),
             Step::RefundPart => self.record.refunds.push(part),
             Step::Refund => self.record.ended = true,
-            _ => {}
+            Step::Chargeback(_) => {}
         }
         Ok(())
     }
