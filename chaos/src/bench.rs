@@ -7,6 +7,7 @@ mod api;
 mod audience;
 mod availability;
 mod footprint;
+mod recovery;
 mod throughput;
 mod video;
 
@@ -21,6 +22,8 @@ pub(crate) use availability::maintenance::{DrainOptions, MoveOptions, drain, rep
 pub(crate) use footprint::closed_auctions::{HistoryOptions, closed_auctions};
 pub(crate) use footprint::idle::{IdleOptions, idle};
 pub(crate) use footprint::memory::{MemoryOptions, memory};
+pub(crate) use recovery::backup::{BackupOptions, backup};
+pub(crate) use recovery::restore::{RestoreOptions, restore};
 pub(crate) use throughput::auction_count::{AuctionCountOptions, auction_count};
 pub(crate) use throughput::baselines::{BaselinesOptions, baselines};
 pub(crate) use throughput::bids::{BidsOptions, bids};
@@ -36,7 +39,12 @@ use client::{
     Api, BidError, Role, SeededRng, Socket, SocketOptions,
     wire::{NewAuction, Verdict},
 };
-use std::{path::Path, time::Duration};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+use tokio::task::JoinSet;
 
 /// Clients that are set up concurrently.
 const SETUP_CONCURRENCY: usize = 32;
@@ -66,6 +74,16 @@ async fn start_cluster_with(
     shards: u32,
     more: &str,
 ) -> Result<(tempfile::TempDir, Cluster, Api)> {
+    start_cluster_with_variables(parent, shards, more, Vec::new()).await
+}
+
+/// Like [`start_cluster_with`], with environment variables for every node.
+async fn start_cluster_with_variables(
+    parent: Option<&Path>,
+    shards: u32,
+    more: &str,
+    variables: Vec<(String, String)>,
+) -> Result<(tempfile::TempDir, Cluster, Api)> {
     let binary = cluster::binary()?;
     let mut dir = parent.map_or_else(tempfile::tempdir, tempfile::tempdir_in)?;
     if std::env::var_os("CHAOS_KEEP").is_some() {
@@ -80,7 +98,7 @@ async fn start_cluster_with(
         // Raise the per-user rate limits, because a few benchmark clients stand in for many users.
         extra_config: format!("\n[limits]\nbids_per_s = 100000\nframes_per_s = 250000\n{more}"),
     };
-    let mut cluster = Cluster::start(&binary, &options)?;
+    let mut cluster = Cluster::start_with_variables(&binary, &options, variables)?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
     cluster.all_ready().await?;
     Ok((dir, cluster, api))
@@ -153,6 +171,47 @@ impl BidderPair {
         self.turn = 1 - self.turn;
         (id, verdict)
     }
+}
+
+/// Pairs of bidders, each with an auction that lasts `seconds`.
+async fn pairs_with_auctions(api: &Api, clients: usize, seconds: u64) -> Result<Vec<BidderPair>> {
+    // Each auction has its own seller, to stay under the per-user rate limit.
+    let one = |n: usize| {
+        let id = format!("bench-{n}");
+        async move {
+            let seller = api.with_token(&api.guest(&format!("s{n}"), Role::Seller).await?.token);
+            open_auction(&seller, &id, seconds).await?;
+            BidderPair::new(api, id, n).await
+        }
+    };
+    futures_util::stream::iter(0..clients)
+        .map(one)
+        .buffer_unordered(SETUP_CONCURRENCY)
+        .try_collect()
+        .await
+}
+
+/// Bids on the pairs' auctions for `time`, and returns how many bids were accepted.
+async fn bid_for(pairs: &mut Vec<BidderPair>, time: Duration) -> Result<u64> {
+    let until = Instant::now() + time;
+    let mut tasks = JoinSet::new();
+    for mut pair in pairs.drain(..) {
+        tasks.spawn(async move {
+            let mut accepted = 0;
+            while Instant::now() < until {
+                let (_, verdict) = pair.bid().await;
+                accepted += u64::from(verdict.is_ok_and(|verdict| verdict.ok));
+            }
+            (pair, accepted)
+        });
+    }
+    let mut all = 0;
+    while let Some(done) = tasks.join_next().await {
+        let (pair, accepted) = done?;
+        pairs.push(pair);
+        all += accepted;
+    }
+    Ok(all)
 }
 
 #[cfg(test)]

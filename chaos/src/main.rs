@@ -35,7 +35,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run checkers C1-C21 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
+    /// Run checkers C1-C22 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
     Check {
         /// `rushroom-history/1` files, read as one history.
         #[arg(required = true)]
@@ -54,6 +54,9 @@ enum Command {
     Bench {
         #[command(subcommand)]
         benchmark: Bench,
+        /// Accept a build with debug assertions, to try a benchmark out. The results are marked `debug_build`.
+        #[arg(long, global = true)]
+        debug_build: bool,
     },
     /// Test the checkers: each injected bug must be caught by the expected checker.
     #[command(alias = "prove")]
@@ -82,6 +85,8 @@ enum Bench {
     /// A load process of `audience`, configured through stdin.
     #[command(hide = true)]
     AudienceLoad,
+    /// CPU per bid with encrypted continuous backup to S3, relative to none. Needs age-keygen.
+    Backup(bench::BackupOptions),
     /// Durable bids per second on a three-node cluster.
     Bids(bench::BidsOptions),
     /// Chat delivery latency in a full room.
@@ -122,6 +127,8 @@ enum Bench {
     Baselines(bench::BaselinesOptions),
     /// Latency of auction, list and event reads at a fixed rate.
     Reads(bench::ReadsOptions),
+    /// Time and peak memory of `admin restore --all` with 10,000 and 100,000 finished auctions. Needs age-keygen.
+    Restore(bench::RestoreOptions),
     /// Bid latency while Redis, Cassandra, S3 or the identity provider is down. Run it with `make bench-sides`.
     #[command(alias = "sides")]
     DependencyOutage(bench::DependencyOutageOptions),
@@ -146,7 +153,7 @@ fn main() -> ExitCode {
         Command::Check { files } => check_files(&files, &mut text),
         Command::Run(options) => block_on(run::run(&options, &mut text)),
         Command::Alerts(options) => block_on(alerts::run(&options, &mut text)),
-        Command::Bench { benchmark } => bench(&benchmark, &mut text),
+        Command::Bench { benchmark, debug_build } => bench(&benchmark, debug_build, &mut text),
         Command::Mutation { seed } => mutation::run_all(seed, &mut text)
             .map(mutation::status)
             .map_err(Into::into),
@@ -176,16 +183,18 @@ fn ensure_release_build() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
+fn bench(benchmark: &Bench, debug_build: bool, out: &mut String) -> anyhow::Result<check::Status> {
     // Heap sizes do not depend on the optimisation level.
-    if !matches!(benchmark, Bench::Memory(_)) {
+    if !debug_build && !matches!(benchmark, Bench::Memory(_)) {
         ensure_release_build()?;
     }
-    let figures = match benchmark {
+    let mut figures = match benchmark {
         Bench::Core { commands, seed } => bench::state_machine(*commands, *seed),
         Bench::Archive(options) => block_on(bench::archive(options)),
         Bench::Audience(options) => block_on(bench::audience(options)),
         Bench::AudienceLoad => block_on(bench::audience_load(print_line)),
+        Bench::Backup(options) => block_on(bench::backup(options)),
+        Bench::Restore(options) => block_on(bench::restore(options)),
         Bench::Bids(options) => block_on(bench::bids(options)),
         Bench::Chat(options) => block_on(bench::chat(options)),
         Bench::Join(options) => block_on(bench::join(options)),
@@ -205,6 +214,9 @@ fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
         Bench::StormLoad => block_on(bench::hot_auction_load(print_line)),
         Bench::Failover(options) => block_on(bench::failover(options)),
     }?;
+    if debug_build {
+        figures["debug_build"] = true.into();
+    }
     write!(out, "{figures}")?;
     let count = |key: &str| figures[key].as_u64().unwrap_or(0);
     // Counters of violations. Any of them fails the benchmark.

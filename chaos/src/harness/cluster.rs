@@ -39,6 +39,8 @@ pub(crate) struct Cluster {
     binary: PathBuf,
     options: Options,
     secret: String,
+    /// Environment variables of every node.
+    variables: Vec<(String, String)>,
     /// The shard nodes, followed by the stateless ones.
     nodes: Vec<Node>,
 }
@@ -46,6 +48,15 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Writes the configuration and starts all nodes, without waiting for readiness.
     pub(crate) fn start(binary: &Path, options: &Options) -> Result<Cluster> {
+        Cluster::start_with_variables(binary, options, Vec::new())
+    }
+
+    /// Like [`Cluster::start`], with environment variables for every node.
+    pub(crate) fn start_with_variables(
+        binary: &Path,
+        options: &Options,
+        variables: Vec<(String, String)>,
+    ) -> Result<Cluster> {
         let ports = Ports::random(INITIAL_MEMBERS.len(), PORT_RANGE)?;
         let mut advertised = ports.clone();
         if let Some((id, proxy_port)) = options.proxy_port {
@@ -64,6 +75,7 @@ impl Cluster {
             binary: binary.into(),
             options: options.clone(),
             secret: format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()),
+            variables,
             nodes: Vec::new(),
         };
         for (member, ports) in INITIAL_MEMBERS.into_iter().zip(ports) {
@@ -182,6 +194,7 @@ impl Cluster {
     /// Starts a stopped node. Call it on the main thread: the parent-death signal is tied to the spawning thread.
     pub(crate) fn spawn(&mut self, id: u64) -> Result<()> {
         let mut command = Command::new(&self.binary);
+        command.envs(self.variables.iter().cloned());
         self.node(id)?
             .spawn(command.env_remove("RUSHROOM_BIN").env("RUST_BACKTRACE", "1"))
     }

@@ -126,15 +126,26 @@ pub(crate) async fn busy_percent() -> Result<f64> {
 }
 
 pub(crate) fn rss_mib(pid: u32) -> Result<f64> {
+    status_mib(pid, "VmRSS:")
+}
+
+/// The largest resident set that a process has had.
+pub(crate) fn peak_rss_mib(pid: u32) -> Result<f64> {
+    status_mib(pid, "VmHWM:")
+}
+
+fn status_mib(pid: u32, field: &str) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let kib = text.lines().find_map(|line| {
-        line.strip_prefix("VmRSS:")?
+        line.strip_prefix(field)?
             .trim()
             .strip_suffix(" kB")?
             .parse::<f64>()
             .ok()
     });
-    Ok(round1(kib.context("no VmRSS")? / 1024.0))
+    Ok(round1(
+        kib.with_context(|| format!("process {pid} has no {field}"))? / 1024.0,
+    ))
 }
 
 /// CPU seconds that a process has used so far, summed by thread name.

@@ -7,7 +7,7 @@
 //! The snapshot threshold is low, so that the measured bids trigger a snapshot without the cold auctions.
 
 use crate::{
-    bench::{BidderPair, SETUP_CONCURRENCY, open_auction, start_cluster_with},
+    bench::{BidderPair, SETUP_CONCURRENCY, bid_for, open_auction, start_cluster_with},
     harness::resource_usage::{self, round1},
 };
 use anyhow::{Result, bail, ensure};
@@ -83,7 +83,7 @@ pub(crate) async fn closed_auctions(options: &HistoryOptions) -> Result<Value> {
     }
     let groups: [&[u32]; 1] = [&nodes];
     let before = resource_usage::CpuSnapshot::now(&groups)?;
-    let accepted = bid_for(pairs, Duration::from_secs(options.seconds)).await?;
+    let accepted = bid_for(&mut pairs, Duration::from_secs(options.seconds)).await?;
     let spent = before.since(&groups)?;
     let snapshot = file_sizes(dir.path(), "snap").max();
     let cold: u64 = file_sizes(dir.path(), "cold").sum();
@@ -154,27 +154,6 @@ async fn create_closed_auctions(
     let mut all = Vec::new();
     while let Some(done) = tasks.join_next().await {
         all.push(done??);
-    }
-    Ok(all)
-}
-
-/// Bids on the pairs' auctions for `time`, and returns how many bids were accepted.
-async fn bid_for(pairs: Vec<BidderPair>, time: Duration) -> Result<u64> {
-    let until = Instant::now() + time;
-    let mut tasks = JoinSet::new();
-    for mut pair in pairs {
-        tasks.spawn(async move {
-            let mut accepted = 0;
-            while Instant::now() < until {
-                let (_, verdict) = pair.bid().await;
-                accepted += u64::from(verdict.is_ok_and(|verdict| verdict.ok));
-            }
-            accepted
-        });
-    }
-    let mut all = 0;
-    while let Some(done) = tasks.join_next().await {
-        all += done?;
     }
     Ok(all)
 }

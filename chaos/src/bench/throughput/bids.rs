@@ -6,12 +6,10 @@
 //! load.
 
 use crate::{
-    bench::{BidderPair, SETUP_CONCURRENCY, open_auction, start_cluster_in},
+    bench::{BidderPair, pairs_with_auctions, start_cluster_in},
     harness::resource_usage,
 };
 use anyhow::{Result, ensure};
-use client::{Api, Role};
-use futures_util::{StreamExt as _, TryStreamExt as _};
 use hdrhistogram::Histogram;
 use std::{
     path::PathBuf,
@@ -53,7 +51,7 @@ pub(crate) async fn bids(options: &BidsOptions) -> Result<serde_json::Value> {
     );
     let (dir, cluster, api) = start_cluster_in(options.dir.as_deref(), options.shards).await?;
     tracing::info!(clients = options.clients, "opening auctions, signing in");
-    let pairs = pairs(&api, options).await?;
+    let pairs = pairs_with_auctions(&api, options.clients, options.seconds).await?;
     let from = Instant::now() + WARM_UP;
     let until = from + Duration::from_secs(options.seconds);
     let mut tasks = JoinSet::new();
@@ -94,23 +92,6 @@ fn figures(options: &BidsOptions, all: &Counts, spent: &resource_usage::CpuTime)
         "refused": all.refused, "unknown": all.unknown,
         "cpu_us_per_bid": cpu_us(0), "client_cpu_us_per_bid": cpu_us(1), "others_percent": spent.others_percent(),
     })
-}
-
-async fn pairs(api: &Api, options: &BidsOptions) -> Result<Vec<BidderPair>> {
-    // Each auction has its own seller, to stay under the per-user rate limit.
-    let one = |n: usize| {
-        let id = format!("bench-{n}");
-        async move {
-            let seller = api.with_token(&api.guest(&format!("s{n}"), Role::Seller).await?.token);
-            open_auction(&seller, &id, options.seconds).await?;
-            BidderPair::new(api, id, n).await
-        }
-    };
-    futures_util::stream::iter(0..options.clients)
-        .map(one)
-        .buffer_unordered(SETUP_CONCURRENCY)
-        .try_collect()
-        .await
 }
 
 async fn run_client(mut pair: BidderPair, from: Instant, until: Instant) -> Result<Counts> {
