@@ -132,6 +132,12 @@ keys! {
     media_record_to: String = "media.record_to", "", "", "Storage for recordings, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `recordings` in each node's node.dir.";
     media_record_free_bytes: u64 = "media.record_free_bytes", "4294967296", "bytes", "Minimum free space on a local recordings disk. Nothing is recorded below it.";
     media_record_days: u32 = "media.record_days", "0", "days", "Retention of recordings after they end, including the clips in receipts. 0 keeps them forever.";
+    backup_url: String = "backup.url", "", "", "Turns on continuous backup to this location, which all nodes must share: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Needs cluster version 6.";
+    backup_recipients: String = "backup.recipients", "", "", "The age public keys (age1…) to encrypt the continuous backup to, separated by commas. Any one of their secret keys can restore it. Empty: not encrypted.";
+    backup_recordings: bool = "backup.recordings", "false", "", "Include recordings in continuous and manual backups. Item images and videos are always included.";
+    backup_interval_ms: u64 = "backup.interval_ms", "2000", "ms", "How often each shard node uploads its new log entries. A restore loses about this much, plus the upload time.";
+    backup_snapshot_interval_s: u64 = "backup.snapshot_interval_s", "21600", "s", "How often each shard is uploaded in full. A restore replays at most this much log.";
+    backup_retention_s: u64 = "backup.retention_s", "604800", "s", "How far back the continuous backup can be restored. Older snapshots and log segments are deleted.";
     turn_urls: IceServers = "turn.urls", "", "", "STUN and TURN servers offered to browsers, such as turn:turn.example.com:3478?transport=tcp. Empty: none.";
     turn_secret: String = "turn.secret", "", "", "Secret shared with the TURN servers (coturn: static-auth-secret), from which temporary credentials are derived. Sensitive.";
     turn_ttl_s: u64 = "turn.ttl_s", "3600", "s", "Lifetime of TURN credentials. Existing allocations outlive it.";
@@ -162,7 +168,7 @@ keys! {
     push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains, and fcm.googleapis.com includes jmt17.google.com. Empty: push notifications are disabled.";
     push_contact: String = "push.contact", "", "", "VAPID contact for push services, such as mailto:ops@example.com. Apple requires it.";
     archive_url: String = "archive.url", "", "", "Cassandra or ScyllaDB for search and history, shared by all nodes: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]]. Options: replicas=N (default 3), datacenter=NAME (the one that receives requests), and ca=FILE (PEM CA certificates, enables TLS). Empty: an embedded archive in each node's node.dir. Sensitive.";
-    archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat messages and audit entries buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";
+    archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat records (and, below cluster version 6, audit entries) buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";
     archive_cache_bytes: u64 = "archive.cache_bytes", "33554432", "bytes", "Page cache of the embedded archive.";
     archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", "201326592", "bytes", "Memory for cached search results when archive.url is set.";
     items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Minimum free space on a local item media disk. Uploads that would go below it are rejected.";

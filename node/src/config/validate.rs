@@ -288,6 +288,26 @@ const RULES: &[Rule] = &[
         message: "must be s3://BUCKET/PREFIX or file:///DIRECTORY",
     },
     Rule {
+        keys: &["backup.url"],
+        is_valid: |c| c.backup_url.is_empty() || location::validate_url(&c.backup_url).is_ok(),
+        message: "must be s3://BUCKET/PREFIX or file:///DIRECTORY",
+    },
+    Rule {
+        keys: &["backup.recipients"],
+        is_valid: |c| crate::storage::backup::Recipients::parse(&c.backup_recipients).is_ok(),
+        message: "must be age public keys (age1…) separated by commas; keep the secret key away from the nodes",
+    },
+    Rule {
+        keys: &["backup.interval_ms"],
+        is_valid: |c| (100..=5_000).contains(&c.backup_interval_ms),
+        message: "must be between 100 and 5000, so that the backup is never 10 s behind",
+    },
+    Rule {
+        keys: &["backup.snapshot_interval_s", "backup.retention_s"],
+        is_valid: |c| (1..=c.backup_retention_s).contains(&c.backup_snapshot_interval_s),
+        message: "must be at least 1, and at most backup.retention_s",
+    },
+    Rule {
         keys: &["media.ip", "media.announce"],
         is_valid: |c| !c.media_ip.is_unspecified() || !c.media_announce.is_empty(),
         message: "is a wildcard address; set media.announce to the address that browsers should connect to",

@@ -72,6 +72,14 @@ pub(crate) fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError>
     })
 }
 
+/// Like `open`, but a write to a directory returns only once it would survive a power loss.
+pub(crate) fn open_durable(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError> {
+    Ok(match parse_location(url)? {
+        Location::Directory(dir) => (Arc::new(dir.with_fsync(true)), Path::default()),
+        Location::Bucket(s3, prefix) => (Arc::new(s3.build()?), prefix),
+    })
+}
+
 /// Whether the file system of `dir` still has `free` bytes of free space after writing `more` bytes.
 pub(crate) fn has_free_space(dir: &std::path::Path, free: u64, more: u64) -> std::io::Result<bool> {
     let space = rustix::fs::statvfs(dir)?;

@@ -2,5 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod location;
+pub(crate) mod media_backup;
 pub(crate) mod recordings;
 mod s3_connector;
+pub(crate) mod spool;

@@ -2,8 +2,11 @@
 
 pub(crate) mod backup;
 pub(crate) mod cluster_backup;
+pub(crate) mod continuous_backup;
 pub(crate) mod disk_faults;
 pub(crate) mod lost_disk;
+pub(crate) mod media_backup;
 pub(crate) mod restart;
+pub(crate) mod revocations;
 pub(crate) mod unsafe_recovery;
 pub(crate) mod wal_cli;

@@ -1,4 +1,4 @@
-//! Reading the log for continuous backup on three real hosts: leader changes, quiescence, partitions and compaction.
+//! Reading the log for continuous backup on three real hosts: leader changes, quiescence, quorum loss and compaction.
 
 use crate::common::{TIMEOUT, TestCluster, bid, open_auction};
 use bytes::Bytes;
@@ -6,7 +6,6 @@ use placement::ShardId;
 use raft_store::{BackupPosition, Host, RaftOptions, ShardLog, ShardReplay};
 use std::{
     collections::BTreeMap,
-    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 use testkit::timing;
@@ -93,8 +92,8 @@ async fn the_log_continues_through_a_leader_crash_and_replays_to_any_moment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_shard_is_resolved_without_waking_but_not_by_an_isolated_leader() {
-    let cluster = cluster(RaftOptions {
+async fn an_idle_shard_is_resolved_without_waking_but_not_without_a_majority() {
+    let mut cluster = cluster(RaftOptions {
         quiesce_after: Duration::from_millis(300),
         election_max: Duration::from_millis(timing::window_ms(300)),
         ..RaftOptions::default()
@@ -108,11 +107,13 @@ async fn an_idle_shard_is_resolved_without_waking_but_not_by_an_isolated_leader(
     let position = StoredLog::default().catch_up(&cluster).await;
     assert!(!wakeups.has_changed().unwrap());
 
-    cluster.partition.isolated_node.store(leader.node().0, Ordering::SeqCst);
+    for follower in (1..=3).filter(|node| *node != leader.node().0) {
+        cluster.crash(follower).await;
+    }
     let batch = leader.collect_log(1 << 20).await;
     assert_eq!(
         batch.shards[0].position, position,
-        "the others may have a new leader by now"
+        "to this node, the others may have a new leader by now"
     );
 }
 

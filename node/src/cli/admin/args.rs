@@ -130,6 +130,12 @@ pub(crate) enum AdminCommand {
     /// Create, list and revoke tokens for the HTTP admin API and the console.
     #[command(subcommand)]
     Token(TokenCommand),
+    /// Check that auctions, orders, shows and accounts agree across shards. Exits with 5 if a violation remains.
+    Check {
+        /// Repair what can be repaired without moving money. Each repair is recorded in the audit log.
+        #[arg(long)]
+        repair: bool,
+    },
     /// Compare the orders with the card processor.
     #[command(subcommand)]
     Payments(PaymentsCommand),
@@ -337,6 +343,9 @@ pub(crate) struct BackupLocationArgs {
     /// Consider only this shard's backups.
     #[arg(long, value_name = "ID")]
     pub(crate) shard: Option<u32>,
+    /// A file with the age secret key of encrypted backups. `list` does not need it.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<std::path::PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -353,6 +362,9 @@ pub(crate) struct BackupArgs {
     /// Back up all shards, including the meta shard.
     #[arg(long)]
     pub(crate) all: bool,
+    /// Encrypt the backup to this age public key (`age1…`). Repeatable: any one of the keys can decrypt it.
+    #[arg(long, value_name = "KEY")]
+    pub(crate) encrypt_to: Vec<String>,
     /// Print what would be backed up, without writing a backup or an audit entry.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -364,11 +376,27 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "URL")]
     pub(crate) from: String,
     /// The shard id.
-    #[arg(long, value_name = "ID", required_unless_present = "all")]
+    #[arg(long, value_name = "ID", required_unless_present_any = ["all", "media"])]
     pub(crate) shard: Option<u32>,
-    /// Restore every auction shard from its newest backup. Nothing is restored unless all of them verify.
+    /// Restore only missing item media and recordings, such as after a lost disk. No shard changes. With --on, only to
+    /// that node's stores.
+    #[arg(long, conflicts_with_all = ["shard", "all", "name", "at", "cluster", "pause", "force"])]
+    pub(crate) media: bool,
+    /// Restore every auction shard. Nothing is restored unless all of them verify.
     #[arg(long, conflicts_with_all = ["shard", "name", "on"])]
     pub(crate) all: bool,
+    /// The moment to restore to, in RFC 3339, such as 2026-01-31T09:00:00Z. By default, the latest one.
+    #[arg(long, value_name = "TIME", conflicts_with = "name", value_parser = super::restore::parse_time)]
+    pub(crate) at: Option<u64>,
+    /// The cluster whose continuous backup to use, from `backup list`. By default, the newest one that holds data.
+    #[arg(long, value_name = "ID", conflicts_with = "name")]
+    pub(crate) cluster: Option<crate::storage::backup::ClusterId>,
+    /// A file with the age secret key of encrypted backups.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<std::path::PathBuf>,
+    /// Bring live auctions back paused, so that none closes before its bidders have returned.
+    #[arg(long)]
+    pub(crate) pause: bool,
     /// The backup's name, from `backup list`. By default, the shard's newest backup.
     #[arg(long)]
     pub(crate) name: Option<String>,
@@ -404,9 +432,9 @@ pub(crate) struct RecoverArgs {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum BackupCommand {
-    /// List the backups in a location, including unfinished ones. Needs no running node.
+    /// List the restorable windows and the backups in a location, including unfinished ones. Needs no running node.
     List(BackupLocationArgs),
-    /// Download the backups and verify their checksums, hash chains, auction rules and digests. Needs no running node.
+    /// Download the backups, replay their logs, and verify checksums, hash chains, auction rules and digests. Needs no running node.
     Verify(BackupLocationArgs),
 }
 

@@ -15,6 +15,9 @@ pub(crate) struct ClusterManifest {
     pub(super) format: String,
     pub(crate) shards: u32,
     pub(crate) taken_ms: u64,
+    /// Whether those backups all show the moment `taken_ms`. Otherwise each shows the time of its download.
+    #[serde(default)]
+    pub(crate) consistent: bool,
 }
 
 /// The shards that have no backup among `valid` from the `latest` run or after it.

@@ -4,8 +4,10 @@ use super::BackupError;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-/// The format that this build writes and reads.
+/// The format of a backup that is not encrypted.
 pub(crate) const FORMAT: &str = "rushroom-backup/1";
+/// The same with each part encrypted separately. Sizes and checksums are those of the stored parts.
+pub(crate) const ENCRYPTED_FORMAT: &str = "rushroom-backup/2";
 /// Maximum size of a manifest.
 pub(super) const MAX_MANIFEST_BYTES: usize = 1 << 20;
 
@@ -46,6 +48,10 @@ pub(super) fn sha256(bytes: &[u8]) -> String {
 }
 
 impl BackupManifest {
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.format == ENCRYPTED_FORMAT
+    }
+
     fn checksum(&self) -> Result<String, BackupError> {
         let open = BackupManifest {
             seal: String::new(),
@@ -66,9 +72,9 @@ impl BackupManifest {
     pub(super) fn decode(bytes: &[u8]) -> Result<BackupManifest, BackupError> {
         let corrupt = |message: String| BackupError::Corrupt(format!("invalid manifest: {message}"));
         let manifest: BackupManifest = serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))?;
-        if manifest.format != FORMAT {
+        if manifest.format != FORMAT && !manifest.is_encrypted() {
             return Err(corrupt(format!(
-                "its format is {}, but this build reads {FORMAT}",
+                "its format is {}, but this build reads {FORMAT} and {ENCRYPTED_FORMAT}",
                 manifest.format
             )));
         }

@@ -14,23 +14,36 @@
 //! A manifest is created only if absent, so it is never overwritten. A writer that crashes leaves parts without a
 //! manifest. `list` shows them, and they are safe to delete.
 //!
-//! Retention and encryption are left to the object store or the disk. Backups contain data that is hidden from bidders
-//! (maximum bids and reserves), so only operators should have access.
+//! Backups contain personal data, and data that is hidden from bidders (maximum bids and reserves). With `encryption`,
+//! each part is an age file. `continuous` stores its snapshots in this format too, beside the shards' logs.
 
 mod cluster;
+pub(crate) mod continuous;
+mod encryption;
 mod manifest;
+mod status;
 mod store;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use cluster::{ClusterManifest, missing_shards, shard_ranges};
+pub(crate) use continuous::ClusterId;
+#[cfg(test)]
+pub(crate) use encryption::test_keys;
+pub(crate) use encryption::{Identities, Recipients, is_encrypted};
+pub(crate) use status::BackupStatus;
 pub(crate) use manifest::{BackupManifest, BackupPart};
 pub(crate) use store::{BackupEntry, BackupStore};
 
 use crate::storage::location::OpenError;
 
-/// The manifest formats of a shard's backup and of a whole cluster's.
-pub(crate) const FORMATS: [&str; 2] = [manifest::FORMAT, cluster::FORMAT];
+/// The formats of a shard's backup, of a whole cluster's, and of a continuous backup's log.
+pub(crate) const FORMATS: [&str; 4] = [
+    manifest::FORMAT,
+    manifest::ENCRYPTED_FORMAT,
+    cluster::FORMAT,
+    continuous::SEGMENT_FORMAT,
+];
 
 /// A failure to write, read or verify a backup.
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +60,12 @@ pub(crate) enum BackupError {
     /// The backup is corrupt.
     #[error("[backup_damaged] {0}")]
     Corrupt(String),
+    /// The backup is encrypted and no key fits, or a key is malformed.
+    #[error("[backup_key] {0}")]
+    Key(String),
+    /// A local file could not be written or read.
+    #[error("[backup_disk] {0}")]
+    Disk(#[from] std::io::Error),
 }
 
 impl From<OpenError> for BackupError {
@@ -56,4 +75,12 @@ impl From<OpenError> for BackupError {
             OpenError::Store(error) => BackupError::Store(error),
         }
     }
+}
+
+/// Runs CPU-bound work, such as encryption or verification, off the async runtime.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, BackupError> + Send + 'static,
+) -> Result<T, BackupError> {
+    let finished = tokio::task::spawn_blocking(work).await;
+    finished.map_err(|error| BackupError::Corrupt(error.to_string()))?
 }

@@ -1,14 +1,14 @@
 //! Writes, lists, reads and verifies the backups in one object store location.
 
-use super::manifest::{FORMAT, MAX_MANIFEST_BYTES, sha256};
-use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, cluster};
+use super::manifest::{ENCRYPTED_FORMAT, FORMAT, MAX_MANIFEST_BYTES, sha256};
+use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, Identities, Recipients, cluster, run_blocking};
 use crate::storage::location;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
 use placement::MAX_SHARDS;
-use raft_store::VerifiedBackup;
+use raft_store::{ShardReplay, VerifiedBackup};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use std::sync::Arc;
 const MAX_PART_BYTES: usize = 8 << 20;
 /// Maximum size of a backup that is read back, in bytes.
 const MAX_BACKUP_BYTES: u64 = 4 << 30;
-const MANIFEST: &str = "manifest.json";
+pub(super) const MANIFEST: &str = "manifest.json";
 /// The directory of the cluster manifests.
 const CLUSTER: &str = "cluster";
 
@@ -30,9 +30,12 @@ pub(crate) struct BackupEntry {
 }
 
 /// A backup location: an object store and a path prefix.
+#[derive(Clone)]
 pub(crate) struct BackupStore {
-    store: Arc<dyn ObjectStore>,
-    prefix: Path,
+    pub(super) store: Arc<dyn ObjectStore>,
+    pub(super) prefix: Path,
+    pub(super) recipients: Recipients,
+    pub(super) identities: Identities,
     /// Maximum size of a part that is written. Tests lower it.
     pub(super) part_bytes: usize,
 }
@@ -40,7 +43,7 @@ pub(crate) struct BackupStore {
 impl BackupStore {
     /// Opens the location at `url`. See `location::open` for the syntax.
     pub(crate) fn open(url: &str) -> Result<BackupStore, BackupError> {
-        let (store, prefix) = location::open(url)?;
+        let (store, prefix) = location::open_durable(url)?;
         Ok(BackupStore::new(store, prefix))
     }
 
@@ -53,11 +56,31 @@ impl BackupStore {
         BackupStore {
             store,
             prefix,
+            recipients: Recipients::default(),
+            identities: Identities::default(),
             part_bytes: MAX_PART_BYTES,
         }
     }
 
-    fn path(&self, name: &str) -> Path {
+    /// Encrypts what is written from now on, unless there are no recipients.
+    pub(crate) fn encrypt_to(self, recipients: Recipients) -> BackupStore {
+        BackupStore { recipients, ..self }
+    }
+
+    /// Sets the keys for reading encrypted backups.
+    pub(crate) fn decrypt_with(self, identities: Identities) -> BackupStore {
+        BackupStore { identities, ..self }
+    }
+
+    /// The location at the relative path `name`.
+    pub(super) fn child(&self, name: &str) -> BackupStore {
+        BackupStore {
+            prefix: self.path(name),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn path(&self, name: &str) -> Path {
         name.split('/').fold(self.prefix.clone(), |path, part| path.join(part))
     }
 
@@ -75,17 +98,25 @@ impl BackupStore {
         let mut parts = Vec::new();
         for (n, from) in (0..body.len()).step_by(self.part_bytes).enumerate() {
             let chunk = body.slice(from..(from + self.part_bytes).min(body.len()));
+            let recipients = self.recipients.clone();
+            let encrypt = move || recipients.encrypt(chunk).map(|stored| (sha256(&stored), stored));
+            let (sha256, chunk) = run_blocking(encrypt).await?;
             let part = BackupPart {
                 name: format!("part-{n:05}"),
                 bytes: chunk.len() as u64,
-                sha256: sha256(&chunk),
+                sha256,
             };
             let path = dir.clone().join(part.name.as_str());
             self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
             parts.push(part);
         }
+        let format = if self.recipients.is_empty() {
+            FORMAT
+        } else {
+            ENCRYPTED_FORMAT
+        };
         let manifest = BackupManifest {
-            format: FORMAT.into(),
+            format: format.into(),
             shard,
             shards,
             index: summary.index,
@@ -94,7 +125,7 @@ impl BackupStore {
             events: summary.events,
             digest: hex::encode(summary.digest),
             taken_ms,
-            bytes: body.len() as u64,
+            bytes: parts.iter().map(|part| part.bytes).sum(),
             parts,
             seal: String::new(),
         };
@@ -106,11 +137,17 @@ impl BackupStore {
     }
 
     /// Declares a backup of all shards, before the first of them is stored.
-    pub(crate) async fn begin_cluster_backup(&self, shards: u32, taken_ms: u64) -> Result<(), BackupError> {
+    pub(crate) async fn begin_cluster_backup(
+        &self,
+        shards: u32,
+        taken_ms: u64,
+        consistent: bool,
+    ) -> Result<(), BackupError> {
         let manifest = ClusterManifest {
             format: cluster::FORMAT.into(),
             shards,
             taken_ms,
+            consistent,
         };
         let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Corrupt(error.to_string()))?;
         let path = self.path(&format!("{CLUSTER}/{taken_ms:018}.json"));
@@ -118,11 +155,15 @@ impl BackupStore {
         Ok(())
     }
 
-    /// The manifest of the newest `backup --all` in this location.
-    pub(crate) async fn latest_cluster_backup(&self) -> Result<Option<ClusterManifest>, BackupError> {
+    /// The manifest of the newest `backup --all` in this location, among those up to `until_ms`.
+    pub(crate) async fn latest_cluster_backup(&self, until_ms: u64) -> Result<Option<ClusterManifest>, BackupError> {
         let objects = self.store.list(Some(&self.path(CLUSTER)));
         let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
-        let Some(path) = paths.into_iter().filter(|path| path.extension() == Some("json")).max() else {
+        let is_candidate = |path: &Path| {
+            let taken_ms = path.filename().and_then(|name| name.strip_suffix(".json"));
+            taken_ms.is_some_and(|taken_ms| taken_ms.parse().unwrap_or(0) <= until_ms)
+        };
+        let Some(path) = paths.into_iter().filter(is_candidate).max() else {
             return Ok(None);
         };
         let corrupt = |message: String| BackupError::Corrupt(format!("{path}: {message}"));
@@ -202,7 +243,7 @@ impl BackupStore {
         Ok(manifest)
     }
 
-    async fn read_object(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
+    pub(super) async fn read_object(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
         let got = self.store.get(path).await.map_err(|error| match error {
             object_store::Error::NotFound { .. } => BackupError::Missing(path.to_string()),
             other => BackupError::Store(other),
@@ -216,8 +257,8 @@ impl BackupStore {
         Ok(got.bytes().await?)
     }
 
-    /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
-    pub(crate) async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, Bytes), BackupError> {
+    /// Reads and decrypts a whole backup, and verifies its checksums.
+    pub(super) async fn read_body(&self, name: &str) -> Result<(BackupManifest, Bytes), BackupError> {
         let manifest = self.manifest(name).await?;
         let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
         if manifest.bytes > MAX_BACKUP_BYTES {
@@ -244,12 +285,21 @@ impl BackupStore {
             if sha256(&bytes) != part.sha256 {
                 return Err(corrupt(format!("{} fails its checksum", part.name)));
             }
-            body.extend_from_slice(&bytes);
+            if manifest.is_encrypted() {
+                body.extend_from_slice(&self.identities.decrypt(&bytes)?);
+            } else {
+                body.extend_from_slice(&bytes);
+            }
         }
-        let body = Bytes::from(body);
-        let state = body.clone();
-        let summary = tokio::task::spawn_blocking(move || raft_store::verify_backup(state)).await;
-        let summary = summary
+        Ok((manifest, body.into()))
+    }
+
+    /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
+    pub(crate) async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, ShardReplay), BackupError> {
+        let (manifest, body) = self.read_body(name).await?;
+        let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
+        let verified = tokio::task::spawn_blocking(move || ShardReplay::verified(body)).await;
+        let (summary, state) = verified
             .map_err(|error| corrupt(error.to_string()))?
             .map_err(|error| corrupt(format!("its state failed verification: {error}")))?;
         let declared = (
@@ -271,6 +321,6 @@ impl BackupStore {
                 "the manifest declares {declared:?}, but the data has {actual:?}"
             )));
         }
-        Ok((manifest, summary, body))
+        Ok((manifest, summary, state))
     }
 }

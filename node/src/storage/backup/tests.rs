@@ -50,9 +50,8 @@ async fn submit(host: &Host, who: &str, key: &str, action: Action) {
     }
 }
 
-/// A backup of a shard with one auction and twelve bids.
-async fn image() -> (VerifiedBackup, Bytes) {
-    let dir = tempfile::tempdir().unwrap();
+/// A single node whose one shard has a live auction.
+pub(super) async fn host_with_auction(dir: &File) -> Host {
     let member = Node {
         id: NodeId(1),
         zone: "a".into(),
@@ -63,7 +62,7 @@ async fn image() -> (VerifiedBackup, Bytes) {
         trunk: String::new(),
     };
     let mut options = Options {
-        dir: dir.path().join("raft"),
+        dir: dir.join("raft"),
         shards: 1,
         initial_members: vec![member],
         ..Options::default()
@@ -84,17 +83,20 @@ async fn image() -> (VerifiedBackup, Bytes) {
     };
     submit(&host, "seller", "create", Action::Create(Box::new(definition))).await;
     submit(&host, "seller", "start", Action::Start { schedule_version: None }).await;
+    host
+}
+
+pub(super) async fn bid(host: &Host, n: u64) {
+    let (who, amount) = (["ann", "bob"][n as usize % 2], 1_000 + 100 * n);
+    submit(host, who, &format!("bid-{n}"), Action::Bid { amount }).await;
+}
+
+/// A backup of a shard with one auction and twelve bids.
+async fn image() -> (VerifiedBackup, Bytes) {
+    let dir = tempfile::tempdir().unwrap();
+    let host = host_with_auction(dir.path()).await;
     for n in 0..12 {
-        let who = if n % 2 == 0 { "ann" } else { "bob" };
-        submit(
-            &host,
-            who,
-            &format!("bid-{n}"),
-            Action::Bid {
-                amount: 1_000 + 100 * n,
-            },
-        )
-        .await;
+        bid(&host, n).await;
     }
     let image = host.backup(SHARD).await.unwrap();
     host.shutdown().await;
@@ -146,7 +148,8 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
     let image = image().await;
     assert_eq!((image.0.auctions, image.0.events), (1, 13), "an open and twelve bids");
     let stored = StoredBackup::new(&image).await;
-    let (manifest, summary, body) = stored.store.read(&stored.name).await.unwrap();
+    let (manifest, summary, state) = stored.store.read(&stored.name).await.unwrap();
+    let (_, body) = state.finish().unwrap();
     assert_eq!((&manifest, &summary, &body), (&stored.manifest, &image.0, &image.1));
     let parts = manifest.parts.len();
     assert!(parts >= 3, "{parts} parts of {} bytes", manifest.bytes);

@@ -1,0 +1,130 @@
+//! Continuous backup of real nodes to a directory, and `restore --all` from it into a new cluster.
+
+use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, run_admin};
+use age::secrecy::ExposeSecret as _;
+use serde_json::Value;
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
+}
+
+fn rfc3339(ms: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
+}
+
+/// A moment that no earlier request is after, and no later one before, although the nodes' clocks may differ slightly.
+async fn quiet_moment() -> u64 {
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let at_ms = now_ms();
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    at_ms
+}
+
+/// Waits until `backup list` shows a window that reaches the present. Returns that cluster's entry.
+async fn wait_until_backed_up(node: &Node, url: &str) -> Value {
+    let (wanted_ms, deadline) = (quiet_moment().await, Instant::now() + TIMEOUT);
+    loop {
+        let listed = admin_json(node, &["backup", "list", url]);
+        let latest = listed["continuous"]
+            .as_array()
+            .unwrap()
+            .last()
+            .cloned()
+            .unwrap_or_default();
+        let until_ms = latest["windows"]
+            .as_array()
+            .and_then(|all| all.last()?["until_ms"].as_u64());
+        if until_ms >= Some(wanted_ms) {
+            return latest;
+        }
+        assert!(Instant::now() < deadline, "{listed:#}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+fn any_file_contains(path: &Path, text: &str) -> bool {
+    match std::fs::read_dir(path) {
+        Ok(mut entries) => entries.any(|entry| any_file_contains(&entry.unwrap().path(), text)),
+        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(text),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one() {
+    let (dir, key) = (tempfile::tempdir().unwrap(), age::x25519::Identity::generate());
+    let (url, key_file) = (
+        &format!("file://{}/backup", dir.path().display()),
+        dir.path().join("key"),
+    );
+    std::fs::write(&key_file, key.to_string().expose_secret()).unwrap();
+    let key_file = key_file.to_str().unwrap();
+    let config = format!(
+        "[backup]\nurl = '{url}'\nrecipients = '{}'\ninterval_ms = 500",
+        key.to_public()
+    );
+    let mut cluster = Cluster::start(&config).await;
+    let api = cluster.api(1);
+    let (seller, bidders) = create_users(&api, 2).await;
+    let lots: Vec<String> = (0..12).map(|n| format!("secret-lot-{n}")).collect();
+    let bid_on_all = async |bidder: usize, amount: u64| {
+        let bidder = api.with_token(&bidders[bidder].token);
+        for id in &lots {
+            assert!(bidder.bid(id, amount, "bid").await.unwrap().ok);
+        }
+    };
+    for id in &lots {
+        let seller = api.with_token(&seller.token);
+        seller.create(&auction(id, 3_600_000)).await.unwrap();
+        seller.start(id).await.unwrap();
+    }
+    wait_until_backed_up(&cluster.nodes[1], url).await;
+    bid_on_all(0, 1_000).await;
+    let earlier = rfc3339(quiet_moment().await);
+    cluster.kill(&[0]);
+    bid_on_all(1, 1_100).await;
+    let old = wait_until_backed_up(&cluster.nodes[1], url).await;
+    assert_eq!(
+        old["windows"].as_array().unwrap().len(),
+        1,
+        "a failover leaves no gap: {old:#}"
+    );
+
+    cluster.kill(&[1, 2]);
+    for node in &cluster.nodes {
+        std::fs::remove_dir_all(node.home.join("data")).unwrap();
+    }
+    assert!(!any_file_contains(&dir.path().join("backup"), "secret-lot"));
+    cluster.start_all().await;
+    let node = &cluster.nodes[0];
+    // The new cluster's own backup is more recent, but empty.
+    assert_ne!(wait_until_backed_up(node, url).await["cluster"], old["cluster"]);
+    admin_json(node, &["backup", "verify", url, "--identity", key_file]);
+
+    let restore = ["restore", "--all", "--from", url, "--identity", key_file];
+    for (args, code) in [
+        (restore[..4].to_vec(), "[backup_key]"),
+        (
+            [&restore[..], &["--at", "2020-01-01T00:00:00Z"]].concat(),
+            "[outside_window]",
+        ),
+    ] {
+        let (status, _, stderr) = run_admin(node, &args);
+        assert!(status == 1 && stderr.contains(code), "{stderr}");
+    }
+    assert_eq!(admin_json(node, &restore)["consistent"], true);
+    for id in &lots {
+        assert_eq!(api.auction(id).await.unwrap().price, 1_100, "{id}");
+    }
+
+    wait_until_backed_up(node, url).await;
+    let rewind = ["--at", &earlier, "--pause", "--force", "to undo the second bids"];
+    assert_eq!(admin_json(node, &[&restore[..], &rewind].concat())["paused"], 12);
+    for id in &lots {
+        assert_eq!(api.auction(id).await.unwrap().price, 1_000, "{id}");
+    }
+    wait_until_backed_up(node, url).await;
+    admin_json(node, &["backup", "verify", url, "--identity", key_file]);
+    cluster.assert_no_panic();
+}
