@@ -7,6 +7,7 @@ use crate::{
     accounts::{AccountsState, export::ExportState, my_auctions::MyAuctionsState},
     admin::{
         AdminState,
+        consistency::ConsistencyCheck,
         dependency_probe::{self, DependencyProbe},
         tokens::ApiTokens,
     },
@@ -17,6 +18,7 @@ use crate::{
         lists::{AuctionLists, MAX_CONCURRENT_PAGES},
         submit::CommandSubmitter,
     },
+    audit::{self, AuditLog},
     auth::{
         Authorizer, Tokens,
         api_token::{ApiTokenVerifier, TokenRecord},
@@ -28,7 +30,7 @@ use crate::{
     commerce_ports::RoutedCluster,
     history::HistoryState,
     http::extract::ExtractorConfig,
-    item_media::{ItemMediaState, gallery, worker},
+    item_media::{ItemMediaState, gallery, lost, worker},
     link_previews::{self, LinkPreviews},
     live_updates::LiveUpdates,
     options::Options,
@@ -46,7 +48,6 @@ use crate::{
     rate_limits::RateLimits,
     record_store::RecordStore,
     recordings::cache::RecordingsState,
-    records::AuditLog,
     redis_state::RedisState,
     redis_sync::{self, RedisSync},
     room::Rooms,
@@ -106,7 +107,7 @@ pub struct Ports {
     pub redis: RedisState,
     /// The archive of past auctions. `None` disables search and history.
     pub archive: Option<archive::Archive>,
-    /// Write queue of the archive, for audit entries.
+    /// Write queue of the archive, for audit entries below cluster version 6.
     pub journal: archive::Outbox,
     /// Store for item images and videos. `None` disables uploads and downloads on this node.
     pub media_store: Option<goods::MediaStore>,
@@ -159,6 +160,7 @@ fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks:
     };
     Commerce::new(settings, ports, |registry| {
         registry.kind::<TokenRecord>();
+        audit::register_kinds(registry);
         social::register_kinds(registry);
         webhooks::register_kinds(registry);
     })
@@ -186,6 +188,7 @@ impl Services {
         let records = Arc::new(RecordStore {
             store: commerce::records::RecordStore::new(cluster.clone()),
         });
+        let audit = AuditLog::new(cluster.clone(), ports.journal.clone(), deadline);
         let webhooks = wire!(Webhooks:
             routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
         let commerce = Arc::new(commerce(&options, ports, &push, &webhooks));
@@ -199,7 +202,6 @@ impl Services {
                 options, routes, tokens; accounts: ports.accounts.clone(), api_tokens: verifier),
             tokens,
             providers: Arc::new(login::providers(&options.providers)),
-            audit: AuditLog(ports.journal.clone()),
             redis: redis.clone(),
             draining: watch::Sender::new(false),
             submitter: wire!(CommandSubmitter: options, routes, accounts, rooms, webhooks; admission: Default::default()),
@@ -207,7 +209,7 @@ impl Services {
                 options, routes;
                 active_list: Default::default(), closed_pages: Default::default(),
                 page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
-            chat: wire!(ChatService: routes, limits, chats, rooms),
+            chat: wire!(ChatService: routes, limits, audit, chats, rooms),
             legacy_orders: wire!(OrderService:
                 options, routes, records, webhooks, push, payments;
                 port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),
@@ -215,6 +217,7 @@ impl Services {
             routes,
             limits,
             signer,
+            audit,
             uptime,
             accounts,
             records,
@@ -234,6 +237,7 @@ pub(crate) struct Features {
     pub(crate) ws: Arc<SocketState>,
     accounts: Arc<AccountsState>,
     pub(crate) admin: Arc<AdminState>,
+    pub(crate) consistency: Arc<ConsistencyCheck>,
     after_sale: Arc<AfterSaleState>,
     auctions: Arc<AuctionsState>,
     bidders: Arc<BiddersState>,
@@ -291,13 +295,14 @@ impl AppState {
         let auctions = wire!(AuctionsState:
             options, routes, limits, audit, accounts, submitter, auction_lists, commerce, chats, admin);
         let social = wire!(Social: options, routes, limits, audit, accounts, records, commerce);
-        let history = wire!(HistoryState: routes, limits, accounts, archive, chats);
+        let history = wire!(HistoryState: routes, limits, audit, accounts, archive, chats);
         let orders = wire!(OrdersState:
             routes, limits, tokens, audit, accounts, records, history, commerce, legacy;
             frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
         let search = search_state(&services, &ports);
         let item_media = wire!(ItemMediaState:
-            options, routes, limits, signer, audit, rooms, jobs, store; galleries: SharedCache::new(gallery::CAPACITY));
+            options, routes, limits, signer, audit, rooms, jobs, store;
+            galleries: SharedCache::new(gallery::CAPACITY), suspects: Default::default());
         let live_updates = wire!(LiveUpdates:
             options, routes, accounts, records, item_media, commerce, legacy;
             topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
@@ -312,6 +317,7 @@ impl AppState {
                 api_tokens: wire!(ApiTokens: records, audit)),
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState: auctions, tokens),
+            consistency: wire!(ConsistencyCheck: limits, commerce, audit),
             export: wire!(ExportState: options, routes, accounts, orders, auction_lists, search, history, social),
             extractors: ExtractorConfig {
                 proxies: options.proxies.clone(),
@@ -352,6 +358,7 @@ impl AppState {
         let push_interval = Duration::from_millis(services.options.intervals.push_poll_ms);
         tokio::spawn(push::run(Arc::downgrade(&services.push), push_interval));
         if let Some(store) = self.item_media.store.clone() {
+            tokio::spawn(lost::run(Arc::downgrade(&self.item_media), store.clone()));
             // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
             tokio::spawn(async move { store.presign("none", 0).await });
             tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
@@ -420,6 +427,7 @@ macro_rules! substates {
 substates! {
     AccountsState => accounts,
     AdminState => admin,
+    ConsistencyCheck => consistency,
     AfterSaleState => after_sale,
     AuctionsState => auctions,
     BiddersState => bidders,

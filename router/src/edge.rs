@@ -1,7 +1,7 @@
 //! [`Edge`], the crate's entry point: serves the API, reports warnings and drains at shutdown.
 
 use crate::{
-    admin::tokens::ApiTokens,
+    admin::{consistency::ConsistencyCheck, tokens::ApiTokens},
     api,
     app_state::{AppState, Ports},
     auth::Tokens,
@@ -16,7 +16,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
-use tokio::time;
+use tokio::{sync::watch, time};
 
 /// Warning for a multi-node cluster without a shared store for item media.
 const UNSHARED_STORE_WARNING: &str =
@@ -86,6 +86,16 @@ impl Edge {
     /// node leads. Call it once, and only with [`Edge::serve_routes`].
     pub fn spawn_background_tasks(&self) {
         self.state.spawn_background_tasks();
+    }
+
+    /// Copies the cluster map's audit entries, and those that older cluster versions left in the archive, to the audit
+    /// log. Every shard node runs it.
+    pub fn copy_audit_entries(
+        &self,
+        map: watch::Receiver<Arc<placement::ClusterMap>>,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        let (audit, archive) = (self.state.services.audit.clone(), self.state.search.archive.clone());
+        audit.copy_entries(map, archive)
     }
 
     /// The first refresh token of a login session, for a caller that has created the session in the account itself.
@@ -193,6 +203,12 @@ impl Edge {
         cursor: Option<&str>,
     ) -> Result<ReconciliationPage, ReconciliationError> {
         Ok(reconciliation::page(&self.state.services.commerce, since_ms, cursor).await?)
+    }
+
+    /// The audit of the invariants that span shards.
+    #[must_use]
+    pub fn consistency_check(&self) -> Arc<ConsistencyCheck> {
+        self.state.consistency.clone()
     }
 
     /// Statistics of the open rooms.

@@ -16,7 +16,7 @@
 //! A module imports only the modules listed before it:
 //!
 //! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
-//! 2. `routing`, `commerce_ports`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`,
+//! 2. `routing`, `commerce_ports`, `auth`, `rate_limits`, `redis_state`, `records`, `audit`, `account_store`,
 //!    `fulfillment`, `webhooks`
 //! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
 //!    `search`, `history`, `orders`, `aftersale`, `payments_api`, `live_updates`, `shows`, `ws`, `public_pages`,
@@ -30,6 +30,7 @@ mod aftersale;
 mod api;
 mod app_state;
 mod auctions;
+mod audit;
 pub mod auth;
 mod bid_stats;
 mod bidders_api;
@@ -72,6 +73,7 @@ mod ws;
 
 pub use self::api::{asyncapi, openapi};
 pub use ::api::BidderLevel;
+pub use admin::consistency::{ConsistencyCheck, ConsistencyError, ConsistencyPage, ConsistencyViolation};
 pub use admin::tokens::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
 pub use app_state::Ports;
 pub use auth::api_token::API_SCOPES;

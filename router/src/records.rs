@@ -5,15 +5,14 @@
 //! names are added when a record is served.
 
 use crate::{
-    auth::User,
     dto::{AuctionBody, event_body},
     ports::{ChatCommand, ChatMessage},
-    util::{ids::is_registered, renamed_fields::with_standard_names, time::wall_ms},
+    util::{ids::is_registered, renamed_fields::with_standard_names},
 };
 use api::ModerationAction;
 use archive::Record;
 use auction::{AuctionId, AuctionView, Event, Id};
-use marketplace::{moderation::ChatModeration, order};
+use marketplace::{moderation::ChatModeration, order, outbox::OUTBOX_VERSION};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -95,7 +94,7 @@ pub(crate) struct ModerationRecord {
 }
 
 /// An entry in the audit log.
-#[derive(Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub(crate) struct AuditRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
@@ -194,20 +193,19 @@ pub fn own_chat_message(auction: &AuctionId, message: &ChatMessage) -> Option<Re
     })
 }
 
-/// The moderation log record, plus an audit entry if the actor is not the chat's seller or one of its moderators.
+/// The text of a moderation action's audit entry. The chat's seller and its own moderators get none.
+pub(crate) fn moderation_audit_text(order: &ChatCommand, house: &ChatModeration) -> Option<String> {
+    let is_staff = !house.is_seller_or_moderator(&order.actor().id);
+    is_staff.then(|| format!("chat of {}: {}", order.auction(), json(&ModerationAction::from(order))))
+}
+
+/// The moderation log record. Below cluster version 6 also the audit entry, which the edge writes from then on.
 #[must_use]
-pub fn moderation(order: &ChatCommand, house: &ChatModeration, at_ms: u64) -> Vec<Record> {
+pub fn moderation(order: &ChatCommand, house: &ChatModeration, at_ms: u64, cluster_version: u32) -> Vec<Record> {
     let (auction, actor) = (order.auction(), order.actor());
     let request = json(&ModerationAction::from(order));
-    let mut notes = Vec::new();
-    if !house.is_seller_or_moderator(&actor.id) {
-        notes.push(audit_entry(
-            at_ms,
-            actor.id.as_str(),
-            &format!("chat of {auction}: {request}"),
-            None,
-        ));
-    }
+    let what = moderation_audit_text(order, house).filter(|_| cluster_version < OUTBOX_VERSION);
+    let mut notes = Vec::from_iter(what.map(|what| audit_entry(at_ms, actor.id.as_str(), &what, None)));
     if let Ok(order) = RawValue::from_string(request) {
         let by = (&actor.id).into();
         notes.push(Record {
@@ -221,7 +219,7 @@ pub fn moderation(order: &ChatCommand, house: &ChatModeration, at_ms: u64) -> Ve
     notes
 }
 
-/// The audit entry of a staff action.
+/// An audit entry as the archive stores it below cluster version 6.
 #[must_use]
 pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Record {
     Record {
@@ -235,16 +233,6 @@ pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Reco
             what: what.into(),
             why: why.map(Into::into),
         }),
-    }
-}
-
-/// Writes staff actions to the archive's audit log.
-#[derive(Clone)]
-pub(crate) struct AuditLog(pub(crate) archive::Outbox);
-
-impl AuditLog {
-    pub(crate) fn record(&self, who: &User, what: &str, why: Option<&str>) {
-        self.0.push(audit_entry(wall_ms(), who.id.as_str(), what, why));
     }
 }
 

@@ -194,7 +194,8 @@ impl ChatBackend for ChatAdapter {
             ChatCommand::Announce { auction, actor, line } => self.announce(shard, epoch, auction, actor, line),
         };
         if let Ok(settings) = &result {
-            let notes = records::moderation(&order, settings, self.local.wall_ms());
+            let cluster_version = self.map.borrow().cluster_version();
+            let notes = records::moderation(&order, settings, self.local.wall_ms(), cluster_version);
             notes.into_iter().for_each(|note| self.outbox.push(note));
         }
         Ok(result)

@@ -41,7 +41,7 @@ pub(super) async fn drain(node: RunningNode, serving: &mut JoinHandle<io::Result
     if let Membership::Stateless(attachment) = &node.membership {
         attachment.leave().await;
         log_step("left the roster");
-        // Requests in flight may add audit records, and the outbox's directory may not outlive the process.
+        // Requests in flight may add audit entries below cluster version 6, and the outbox's directory may not outlive the process.
         let _ = serving.await;
         node.outbox.flushed().await;
     }

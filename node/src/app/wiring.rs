@@ -18,12 +18,15 @@ use crate::grpc::{
     AdminBackend, ClockEstimates, CommerceService, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool,
     SfuBackend, ShardBackend,
 };
+use crate::observability::backup::BackupMonitor;
 use crate::roster::{Attachment, LocalMember, Membership, RosterHub};
-use crate::tasks::archiver::{Archiver, archive_audit_log};
+use crate::storage::media_backup::Collection;
+use crate::tasks::archiver::Archiver;
+use crate::tasks::media_backup::MediaBackup;
 use crate::tasks::settings_monitor::SettingsMonitor;
 use crate::tasks::stream_sync::StreamSync;
 use crate::tasks::{join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
-use crate::tls::{self, Incoming, Tls};
+use crate::tls::{self, Certificates, Incoming, Tls};
 use anyhow::{Context as _, Result};
 use placement::{NodeId, ShardId};
 use raft_store::{Connector, Host};
@@ -31,7 +34,6 @@ use router::chat::{ChatLimits, ChatRegistry};
 use router::ports::Admin;
 use router::{Edge, Ports};
 use sfu::Media;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -58,11 +60,16 @@ struct Parts<'a> {
 }
 
 /// Builds and wires all components, and starts all of them except the HTTP listeners.
-pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
-    let (tls, own) = (open_tls(config)?, LocalMember::new(config.roster_entry()));
+pub(super) async fn build(config: &Config, grpc: TcpListener, certificates: Certificates) -> Result<RunningNode> {
+    let (tls, own) = (certificates.cluster.clone(), LocalMember::new(config.roster_entry()));
     let (membership, dial) = open_membership(config, &own, tls.as_ref()).await?;
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
-    let recordings = RecordingAdapter::open(config, shards.peers.clone())?;
+    let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
+    let recordings = RecordingAdapter::open(
+        config,
+        shards.peers.clone(),
+        media_backup.mirror(Collection::Recordings),
+    )?;
     let mut media = None;
     if config.node_roles.sfu {
         media = Some(start_media(config, tls.clone(), &membership, &shards, &recordings, &mut tasks).await?);
@@ -71,7 +78,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         Membership::Shard(..) => None,
         Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
     };
-    let services = OptionalServices::open(config, forwarder)?;
+    let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items))?;
     let (host, peers) = (membership.host().cloned(), shards.peers.clone());
     let parts = Parts {
         activity: ActivityMonitor::new(shards.me, host, media.clone(), peers, membership.roster()),
@@ -85,7 +92,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         services,
     };
     let mut routes = RoutesBuilder::default();
-    let (admin, status) = match &membership {
+    let (admin, status, backup) = match &membership {
         Membership::Shard(host, hub) => parts.start_shard_role(host, hub, &mut routes, &mut tasks),
         Membership::Stateless(attachment) => parts.start_stateless(attachment, &mut tasks),
     };
@@ -97,10 +104,14 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
     grpc_server::add_common_services(&mut routes, parts.shards.me, status, peer_media, parts.media.as_ref());
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
     grpc_server::add_operator_services(&mut routes, parts.activity.clone(), &edge);
+    grpc_server::add_media_files_service(&mut routes, media_backup.clone());
+    grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
     if config.node_roles.shard {
+        tasks.spawn(edge.copy_audit_entries(membership.map()));
         let (me, leaders, edge) = (parts.shards.me, Arc::new(parts.shards.clone()), edge.clone());
-        grpc_server::add_commerce_service(&mut routes, CommerceService { me, leaders, edge });
+        grpc_server::add_commerce_service(&mut routes, CommerceService { me, leaders, edge }, &parts.shards);
     }
+    grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
     let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
     tasks.spawn(parts.activity.clone().run(edge.clone()));
     let public_edge = config.node_roles.edge.then(|| edge.clone());
@@ -113,14 +124,15 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         outbox: parts.services.outbox,
         stripe: parts.services.stripe,
         settings: parts.settings,
-        tls: parts.tls,
+        backup,
+        media_backup,
         grpc_stop,
         tasks,
     })
 }
 
-/// The admin backend, as the edge and as the `Cluster` gRPC service see it.
-type AdminPorts = (Arc<dyn Admin>, Arc<dyn AdminBackend>);
+/// The admin backend, as the edge and as the `Cluster` gRPC service see it, and a shard node's backup monitor.
+type AdminPorts = (Arc<dyn Admin>, Arc<dyn AdminBackend>, Option<BackupMonitor>);
 
 impl Parts<'_> {
     /// Starts the tasks and adds the gRPC services that need local replicas.
@@ -142,11 +154,16 @@ impl Parts<'_> {
         tasks.spawn(self.chats.clone().evict_idle(config.chat_cache_bytes as usize));
         tasks.spawn(stream_reaper::run(host.clone(), shards.clone(), self.media.clone()));
         tasks.spawn(Archiver::new(shards.me, host.clone(), archive.clone()).run());
-        tasks.spawn(archive_audit_log(host.map(), self.services.outbox.clone()));
         if let Some(own) = config.own_member() {
             tasks.spawn(join::update_address(own, self.tls.clone(), host.map()));
         }
+        let backup = BackupMonitor {
+            status: crate::tasks::backup::start(config, host, tasks),
+            host: host.clone(),
+            interval_ms: config.backup_interval_ms,
+        };
         let admin = Arc::new(NodeAdmin {
+            backup: backup.clone(),
             hub: hub.clone(),
             demo: config.demo_enabled,
             demo_control_dir: config.demo_control_dir.clone(),
@@ -165,7 +182,7 @@ impl Parts<'_> {
             admin: admin.clone(),
         };
         grpc_server::add_shard_services(routes, config, services);
-        (admin.clone(), admin)
+        (admin.clone(), admin, Some(backup))
     }
 
     fn start_stateless(&self, attachment: &Arc<Attachment>, tasks: &mut JoinSet<()>) -> AdminPorts {
@@ -179,7 +196,7 @@ impl Parts<'_> {
             settings: self.settings.clone(),
             activity: self.activity.clone(),
         });
-        (admin.clone(), admin)
+        (admin.clone(), admin, None)
     }
 
     /// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.
@@ -234,10 +251,11 @@ fn shard_adapter(config: &Config, membership: &Membership, dial: Connector) -> S
         roster: membership.roster(),
     };
     let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
+    let hybrid_clock = membership.host().map(Host::hybrid_clock).unwrap_or_default();
     ShardAdapter {
         me,
         local,
-        peers: PeerPool::start(me, limits, dial, clocks.clone(), ping_interval, directory),
+        peers: PeerPool::start(me, limits, dial, clocks.clone(), hybrid_clock, ping_interval, directory),
         clocks,
         leaders: LeaderCache::default(),
     }
@@ -304,15 +322,4 @@ async fn start_media(
         ));
     }
     Ok(media)
-}
-
-/// Loads the node's certificates if TLS is configured. Invalid files abort startup.
-fn open_tls(config: &Config) -> Result<Option<Tls>> {
-    if config.tls_cert.is_empty() {
-        return Ok(None);
-    }
-    let [ca, cert, key] = [&config.tls_ca, &config.tls_cert, &config.tls_key].map(PathBuf::from);
-    let tls = Tls::open(ca, cert, key, Some(config.node_id)).context("reading tls.*")?;
-    tls.check_roles(config.node_roles.shard).context("reading tls.*")?;
-    Ok(Some(tls))
 }

@@ -14,15 +14,13 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-use archive::{Archive, Outbox, Record};
+use archive::Archive;
 use pass::{Pass, PassError};
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{NodeId, ShardId};
 use raft_store::Host;
 use source::ReplicaSource;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 /// Retry delay after a failure.
@@ -102,35 +100,6 @@ impl Archiver {
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
-        }
-    }
-}
-
-/// Copies the admin audit log to the archive, because the map keeps only recent entries. All nodes write the same rows.
-pub(crate) async fn archive_audit_log(mut map: watch::Receiver<Arc<ClusterMap>>, outbox: Outbox) {
-    let mut archived_version = 0;
-    loop {
-        let newest = map.borrow_and_update().clone();
-        for entry in newest
-            .rebalance
-            .audit_log
-            .iter()
-            .filter(|entry| entry.version > archived_version)
-        {
-            let note = router::records::audit_entry(
-                entry.at_ms,
-                &entry.actor,
-                &entry.description,
-                entry.force_reason.as_deref(),
-            );
-            outbox.push(Record {
-                id: format!("map-{}", entry.version),
-                ..note
-            });
-        }
-        archived_version = newest.rebalance.version.max(archived_version);
-        if map.changed().await.is_err() {
-            return;
         }
     }
 }

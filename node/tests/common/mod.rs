@@ -3,8 +3,11 @@
 
 #![allow(dead_code)]
 
+pub(crate) mod audit;
 pub(crate) mod browser;
+pub(crate) mod certificates;
 pub(crate) mod oidc;
+pub(crate) mod photos;
 pub(crate) mod s3;
 #[path = "../../../.ci/services/service.rs"]
 pub(crate) mod service;

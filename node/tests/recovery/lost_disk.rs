@@ -1,5 +1,6 @@
 //! Real nodes that restart on an empty or corrupt data directory, with their usual config.
 
+use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
 use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, wait_for_readyz};
 use client::{Api, Session};
 use std::process::{Command, Output};
@@ -109,6 +110,8 @@ async fn an_initial_member_on_an_empty_disk_never_forms_a_quorum_with_a_lagging_
     let mut cluster = Cluster::start("").await;
     let api = cluster.api(wiped);
     let mut bidding = Bidding::start(&api).await;
+    take_audited_actions(&cluster.nodes[wiped], "olga");
+    let audited = wait_for_audit_entries(&cluster.nodes[wiped], "olga", AUDITED_ACTIONS).await;
     cluster.kill(&[lagging]);
     bidding.bid_on_all(&api).await;
     cluster.kill(&[wiped, complete]);
@@ -122,6 +125,8 @@ async fn an_initial_member_on_an_empty_disk_never_forms_a_quorum_with_a_lagging_
 
     wait_until_rebuilt(&mut cluster).await;
     bidding.assert_no_bid_lost(&api).await;
+    let rebuilt = wait_for_audit_entries(&cluster.nodes[wiped], "olga", AUDITED_ACTIONS).await;
+    assert_eq!(rebuilt, audited);
     // The rebuilt node votes again, in the meta shard too.
     cluster.kill(&[complete]);
     bidding.bid_on_all(&api).await;

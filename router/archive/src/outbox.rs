@@ -1,4 +1,5 @@
-//! A disk-backed outbox for records that are in no Raft log: chat messages and audit entries.
+//! A disk-backed outbox for records that are in no Raft log: chat records, and audit entries below cluster
+//! version 6.
 //!
 //! ```text
 //!   record --channel--> writer thread appends a JSON line to notes/0000000007

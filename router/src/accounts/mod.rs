@@ -11,10 +11,10 @@ pub(crate) mod profile;
 use crate::{
     account_store::AccountStore,
     auctions::AuctionsState,
+    audit::AuditLog,
     auth::{Authorizer, Tokens, login::ProviderEntry, signer::Signer},
     options::Options,
     rate_limits::RateLimits,
-    records::AuditLog,
     redis_state::RedisState,
     routing::ShardRouter,
     social::Social,

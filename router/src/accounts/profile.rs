@@ -250,11 +250,11 @@ pub(crate) async fn administer(
         };
         commands.push((AccountOp::Ban { reason: reason.clone() }, what, reason));
     }
-    let mut account = before.clone();
+    let (mut account, mut entries) = (before.clone(), Vec::new());
     for (command, what, why) in commands {
         tracing::info!(who = %user.id, %target_id, ?command, "an operator is changing an account");
         account = state.accounts.command(&target_id, command).await?;
-        state.audit.record(&user, &what, why.as_deref());
+        entries.push(state.audit.record(&user, &what, why.as_deref()));
     }
     // Bids read no account, so only a revocation takes the bidder role from a token before it expires.
     if blocked == Some(true) || !account.rights.has(before.rights) {
@@ -262,6 +262,9 @@ pub(crate) async fn administer(
     }
     if let Some(blocked) = blocked {
         crate::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
+    }
+    for entry in entries {
+        entry.await?;
     }
     Ok(axum::Json(AccountBody::from(&*account)))
 }

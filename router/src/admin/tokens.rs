@@ -7,6 +7,7 @@ use super::{
     handlers::{Access, authorize, check_access},
 };
 use crate::{
+    audit::{AuditLog, PendingEntry},
     auth::{
         Caller,
         api_token::{self, API_SCOPES, TokenRecord},
@@ -15,7 +16,6 @@ use crate::{
     },
     http::{Json, Peer, problem::Problem},
     record_store::{Page, RecordStore},
-    records::{AuditLog, audit_entry},
     util::time::wall_ms,
 };
 use auction::{Reason, Rights};
@@ -113,7 +113,8 @@ impl ApiTokens {
         };
         self.records.update::<TokenRecord>(&partition, name, insert).await?;
         let scopes = record.scopes.join(", ");
-        self.record(who, &format!("created API token {name} with scopes {scopes}"));
+        self.record(who, &format!("created API token {name} with scopes {scopes}"))
+            .await?;
         Ok((token, describe(name.to_owned(), record)))
     }
 
@@ -132,13 +133,13 @@ impl ApiTokens {
             return Err(Problem::reason(Reason::NotFound).with_detail(detail).into());
         }
         self.records.delete::<TokenRecord>(&partition, name).await?;
-        self.record(who, &format!("revoked API token {name}"));
+        self.record(who, &format!("revoked API token {name}")).await?;
         Ok(())
     }
 
-    fn record(&self, who: &str, what: &str) {
+    fn record(&self, who: &str, what: &str) -> PendingEntry {
         tracing::info!(target: "rushroom::audit", who, "{what}");
-        self.audit.0.push(audit_entry(wall_ms(), who, what, None));
+        self.audit.record_as(who, what, None)
     }
 }
 

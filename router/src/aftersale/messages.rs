@@ -5,6 +5,7 @@ use super::{
     dto::{OrderActor, OrderLink, OrderMessage, OrderProblemReason},
 };
 use crate::{
+    audit::PersonalData,
     auth::{AuthUser, User},
     http::{
         AuctionPath, IdempotencyKey, Json,
@@ -69,7 +70,8 @@ pub(crate) async fn list(
     let limit = limit.unwrap_or(DEFAULT_PAGE_SIZE).clamp(1, MAX_PAGE_SIZE);
     let page = messages::list(&state.commerce, &target, &caller, before, limit).await?;
     if page.role == Role::Operator && !page.messages.is_empty() {
-        state.audit_order(&user, &target, "read the messages");
+        let order = vec![super::audit_label(&target)];
+        state.audit.record_read(&user, PersonalData::Messages, order).await?;
     }
     let oldest = page.messages.last().map(|message| message.number);
     Ok(axum::Json(OrderMessagePage {
@@ -91,9 +93,9 @@ impl AfterSaleState {
         let key = key.0.as_ref().map(Id::as_str);
         let result = Box::pin(messages::send(&self.commerce, &target, &caller, message, key)).await;
         match &result {
-            Ok(message) if message.by == Role::Operator => self.audit_order(user, &target, what),
+            Ok(message) if message.by == Role::Operator => self.audit_order(user, &target, what).await?,
             Err(error) if error.is_transient() && caller.is_operator => {
-                self.audit_order(user, &target, &format!("{what} (outcome unknown)"));
+                drop(self.audit_order(user, &target, &format!("{what} (outcome unknown)")));
             }
             _ => {}
         }

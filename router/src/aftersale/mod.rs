@@ -14,10 +14,10 @@ pub(crate) mod summary;
 
 use crate::{
     account_store::AccountStore,
+    audit::{AuditLog, PendingEntry, order_label},
     auth::User,
     http::{problem::Problem, query},
     rate_limits::RateLimits,
-    records::AuditLog,
 };
 use auction::{AuctionId, Rights};
 use axum::extract::{Query, rejection::QueryRejection};
@@ -69,9 +69,12 @@ impl AfterSaleState {
         Ok((OrderRef { auction, offer }, caller))
     }
 
-    fn audit_order(&self, user: &User, target: &OrderRef, what: &str) {
-        let offer = target.offer.map(|offer| format!(" (offer {offer})"));
-        let what = format!("order {}{}: {what}", target.auction, offer.unwrap_or_default());
-        self.audit.record(user, &what, None);
+    fn audit_order(&self, user: &User, target: &OrderRef, what: &str) -> PendingEntry {
+        let what = format!("order {}: {what}", audit_label(target));
+        self.audit.record(user, &what, None)
     }
+}
+
+fn audit_label(target: &OrderRef) -> String {
+    order_label(target.auction.as_str(), target.offer.unwrap_or(1))
 }

@@ -172,11 +172,10 @@ pub(crate) async fn remove(
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
     let result = ratings::remove(&state.commerce, &target, &caller).await;
-    match &result {
-        Ok(_) => state.audit_order(&user, &target, "removed the rating"),
-        Err(error) if error.is_transient() => state.audit_order(&user, &target, "removed the rating (outcome unknown)"),
-        Err(_) => {}
+    if result.as_ref().is_err_and(commerce::Error::is_transient) {
+        drop(state.audit_order(&user, &target, "removed the rating (outcome unknown)"));
     }
     state.reputations.invalidate(&result?);
+    state.audit_order(&user, &target, "removed the rating").await?;
     Ok(StatusCode::NO_CONTENT)
 }

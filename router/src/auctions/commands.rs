@@ -270,7 +270,10 @@ async fn submit_and_read(
     let body = read_after(&state, &auction, &verdict).await;
     let is_own = body.as_ref().is_ok_and(|body| body.seller == user.id.as_str());
     if let Some((what, why)) = what.filter(|_| !is_own) {
-        state.audit.record(&user, &format!("{what} {auction}"), why.as_deref());
+        state
+            .audit
+            .record(&user, &format!("{what} {auction}"), why.as_deref())
+            .await?;
     }
     body.map(axum::Json)
 }
@@ -405,10 +408,11 @@ pub(crate) async fn delete(
         .map_err(|_| Problem::edge(EdgeCode::Timeout))?
         .definition
         .seller;
-    if seller != user.id {
-        state.audit.record(&user, &format!("delete {auction}"), None);
+    let is_own = seller == user.id;
+    state.accounts.unindex_auction(seller, auction.clone());
+    if !is_own {
+        state.audit.record(&user, &format!("delete {auction}"), None).await?;
     }
-    state.accounts.unindex_auction(seller, auction);
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -11,10 +11,10 @@ pub(crate) mod submit;
 
 use crate::{
     account_store::AccountStore,
+    audit::AuditLog,
     options::Options,
     ports::{Admin, Chats},
     rate_limits::RateLimits,
-    records::AuditLog,
     routing::ShardRouter,
 };
 use commerce::Commerce;

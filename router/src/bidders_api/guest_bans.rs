@@ -78,10 +78,11 @@ async fn set_ban(
     let banned = guest_bans::set(&auctions.commerce, &guest, token_ttl_ms).await?;
     state.tokens.set_banned_guests(banned);
     let verb = if is_banned { "ban" } else { "unban" };
-    auctions
+    let entry = auctions
         .audit
         .record(user, &format!("{verb} {guest}"), reason.as_deref());
     set_banned_everywhere(auctions, user, &guest, is_banned).await?;
+    entry.await?;
     BidderRecord::for_staff(state, &guest).await
 }
 

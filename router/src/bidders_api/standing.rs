@@ -129,6 +129,7 @@ pub(crate) async fn clear_strikes(
     state
         .auctions
         .audit
-        .record(&user, &format!("clear the strikes of {bidder}"), None);
+        .record(&user, &format!("clear the strikes of {bidder}"), None)
+        .await?;
     BidderRecord::for_staff(&state, &bidder).await
 }

@@ -9,6 +9,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
+    records::moderation_audit_text,
     util::{ids::base32, time::wall_ms},
 };
 use auction::{AuctionId, Id, Reason};
@@ -145,7 +146,12 @@ pub(crate) async fn moderate(
         .at_leader(shard, |node| chats.moderate(node, order.clone()))
         .await?;
     match result {
-        Ok(house) => Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms()))),
+        Ok(house) => {
+            if let Some(what) = moderation_audit_text(&order, &house).filter(|_| state.audit.is_replicated()) {
+                state.audit.record(&user, &what, None).await?;
+            }
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
+        }
         // The message to delete does not exist.
         Err(Reason::Stale) => Err(Problem::edge(EdgeCode::MessageNotFound)),
         Err(reason) => Err(Problem::reason(reason)),

@@ -1,6 +1,7 @@
 //! The edge's side of chat: rejects a message if it can, and otherwise forwards it to the leader that sequences it.
 
 use crate::{
+    audit::AuditLog,
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Chats, PortError, parse_reason},
     rate_limits::RateLimits,
@@ -14,6 +15,7 @@ use std::sync::Arc;
 pub(crate) struct ChatService {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) limits: Arc<RateLimits>,
+    pub(crate) audit: AuditLog,
     pub(crate) chats: Arc<dyn Chats>,
     pub(crate) rooms: Arc<Rooms>,
 }

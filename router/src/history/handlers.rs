@@ -1,10 +1,11 @@
 //! Endpoints that page through archived records: chat history, the moderation log and the audit log.
 //!
 //! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
-//! all nodes are queried and the results merged.
+//! all nodes are queried and the results merged. From cluster version 6, the audit log is read from the shards.
 
 use super::HistoryState;
 use crate::{
+    audit::AuditKind,
     auth::{AuthUser, Caller, User, visibility::read_visible},
     http::{
         AuctionPath, Peer,
@@ -20,15 +21,19 @@ use archive::{Cursor, Record};
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use futures_util::future::join_all;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 const PAGE_MAX: usize = 100;
+
+fn page_size(limit: Option<u32>) -> usize {
+    limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX)
+}
 
 /// Reads a page of a list, newest first, and the next cursor. With `require_all`, an unreachable node is an error.
 pub(crate) async fn page<T: DeserializeOwned>(
@@ -39,7 +44,7 @@ pub(crate) async fn page<T: DeserializeOwned>(
     require_all: bool,
 ) -> Result<(Vec<T>, Option<String>), Problem> {
     let after = decode_cursor(cursor)?;
-    let limit = limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
+    let limit = page_size(limit);
     let notes = read_records(state, list, after, limit, require_all).await?;
     let next = notes.last().filter(|_| notes.len() == limit);
     let next = next.map(|note| encode_cursor(note.at_ms, &note.id));
@@ -174,19 +179,42 @@ pub(crate) struct AuditPage {
     next: Option<String>,
 }
 
-/// List staff actions on the cluster, on accounts, and on other users' auctions and chats. For operators and auditors.
-#[utoipa::path(get, path = "/api/v1/admin/audit", params(PageQuery),
+/// Filter and pagination.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct AuditQuery {
+    /// Only entries of this kind. The default is both.
+    #[param(inline)]
+    kind: Option<AuditKind>,
+    /// At most 100.
+    limit: Option<u32>,
+    /// The previous page's `next`.
+    cursor: Option<String>,
+}
+
+/// List staff actions, and reads of other users' addresses and messages. For operators and auditors. It fails if a
+/// shard that holds part of the log is unavailable.
+#[utoipa::path(get, path = "/api/v1/admin/audit", params(AuditQuery),
     responses((status = 200, body = AuditPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn audit(
     State(state): State<Arc<HistoryState>>,
     AuthUser(user): AuthUser,
-    params: Result<Query<PageQuery>, QueryRejection>,
+    params: Result<Query<AuditQuery>, QueryRejection>,
 ) -> Result<axum::Json<AuditPage>, Problem> {
-    let params = query(params)?;
+    let AuditQuery { kind, limit, cursor } = query(params)?;
     if !user.can_audit() {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
-    let (items, next) = page(&state, "audit", params.limit, params.cursor.as_deref(), false).await?;
+    if !state.audit.is_replicated() {
+        let (mut items, next) = page::<AuditRecord>(&state, "audit", limit, cursor.as_deref(), false).await?;
+        items.retain(|entry| kind.is_none_or(|kind| kind == AuditKind::of_text(&entry.what)));
+        return Ok(axum::Json(AuditPage { items, next }));
+    }
+    let (after, limit) = (decode_cursor(cursor.as_deref())?, page_size(limit));
+    let entries = state.audit.list(kind, after.as_ref(), limit).await?;
+    let last = entries.last().filter(|_| entries.len() == limit);
+    let next = last.map(|entry| encode_cursor(entry.record.at_ms, &entry.id));
+    let items = entries.into_iter().map(|entry| entry.record).collect();
     Ok(axum::Json(AuditPage { items, next }))
 }

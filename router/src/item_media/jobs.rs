@@ -125,6 +125,9 @@ pub(crate) async fn retry(
         Reason::Stale => Problem::edge(EdgeCode::JobNotFailed),
         reason => Problem::reason(reason),
     })?;
-    state.audit.record(&user, &format!("retry {id} of {auction}"), None);
+    state
+        .audit
+        .record(&user, &format!("retry {id} of {auction}"), None)
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

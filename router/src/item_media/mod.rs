@@ -3,13 +3,15 @@
 pub(crate) mod gallery;
 pub(crate) mod handlers;
 pub(crate) mod jobs;
+pub(crate) mod lost;
 pub(crate) mod tus;
 pub(crate) mod worker;
 
 use crate::{
-    auth::signer::Signer, options::Options, ports::MediaJobs, rate_limits::RateLimits, records::AuditLog, room::Rooms,
+    audit::AuditLog, auth::signer::Signer, options::Options, ports::MediaJobs, rate_limits::RateLimits, room::Rooms,
     routing::ShardRouter,
 };
+use placement::{ClusterMap, NodeId, NodeState};
 use std::sync::Arc;
 
 /// State of the item media endpoints and of the worker.
@@ -21,7 +23,13 @@ pub(crate) struct ItemMediaState {
     pub(crate) audit: AuditLog,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) galleries: gallery::GalleryCache,
+    pub(crate) suspects: lost::Suspects,
     pub(crate) jobs: Arc<dyn MediaJobs>,
     /// `None` disables uploads and downloads on this node.
     pub(crate) store: Option<goods::MediaStore>,
+}
+
+/// Whether a node will never serve files again.
+fn has_left(map: &ClusterMap, node: NodeId) -> bool {
+    !map.nodes.contains_key(&node) || map.node_state(node) == NodeState::Decommissioned
 }

@@ -147,7 +147,10 @@ impl OrdersState {
         };
         if let Some(outcome) = outcome {
             let what = format!("order {}: {name:?}{outcome}", target.auction);
-            self.audit.record(user, &what, reference.as_deref());
+            let entry = self.audit.record(user, &what, reference.as_deref());
+            if result.is_ok() {
+                entry.await?;
+            }
         }
         Ok(result?)
     }
@@ -175,13 +178,12 @@ pub(crate) async fn act(
             "is required, so that a retry cannot refund twice",
         ));
     }
-    if state.is_legacy() {
-        return Box::pin(state.legacy_act(&target, &user, &action))
-            .await
-            .map(axum::Json);
-    }
-    let view = state.apply(&target, &user, action, &key).await?;
-    Ok(axum::Json(state.page(&view).await))
+    let page = if state.is_legacy() {
+        Box::pin(state.legacy_act(&target, &user, &action)).await?
+    } else {
+        state.page(&state.apply(&target, &user, action, &key).await?).await
+    };
+    Ok(state.action_response(&user, page).await)
 }
 
 /// A payment that the operator's own payment system has received.

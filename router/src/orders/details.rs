@@ -2,7 +2,7 @@
 
 use super::{
     OrdersState, caller,
-    dto::{OfferQuery, OrderPage, OrderRole},
+    dto::{OfferQuery, OrderPage},
 };
 use crate::{
     auth::AuthUser,
@@ -17,11 +17,11 @@ use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// Get an order with its address, payment and tracking. For its buyer, its seller and operators. An operator's read of
-/// an address is recorded in the audit log.
+/// Get an order with its address, payment and tracking. For its buyer, its seller and operators. A read of another
+/// user's address is recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/orders/{id}", tag = "orders", params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = OrderPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem)))]
+        (status = 409, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn get_order(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -36,11 +36,9 @@ pub(crate) async fn get_order(
         let view = Box::pin(actions::read_refreshed(&state.commerce, &target, &caller(&user))).await?;
         state.page(&view).await
     };
-    if page.details.role == OrderRole::Operator && page.details.address.is_some() {
-        state
-            .audit
-            .record(&user, &format!("order {auction}: read the address"), None);
-    }
+    state
+        .audit_addresses(&user, std::slice::from_ref(&page.details))
+        .await?;
     Ok(axum::Json(page))
 }
 

@@ -2,8 +2,9 @@
 
 use super::{
     OrdersState,
+    address_reads::foreign_addresses,
     dto::OrderDetails,
-    lists::{ListScope, PAGE_MAX},
+    lists::{ListScope, PAGE_MAX, Rows},
     spreadsheet::{self, SheetWriter, csv::CsvWriter, xlsx::XlsxWriter},
 };
 use crate::{
@@ -43,12 +44,15 @@ pub(crate) async fn sales_xlsx(
 
 async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> Result<Response, Problem> {
     state.limits.check_command(user)?;
-    let scope = ListScope::Sales(user.id.clone());
-    // The first page is read before the response starts, so that its failure gets a status code.
-    let (orders, next) = state.rows(&scope, None, PAGE_MAX, true).await?;
-    let export = SalesExport::<W> {
+    let mut sales = SalesReader {
         state,
-        scope,
+        seller: user.clone(),
+        unrecorded: Some(format!("export sales.{}: read the addresses", W::EXTENSION)),
+    };
+    // The first page is read before the response starts, so that its failure gets a status code.
+    let (orders, next) = sales.page(None).await?;
+    let export = SalesExport::<W> {
+        sales,
         writer: None,
         orders,
         next,
@@ -67,10 +71,29 @@ async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> R
     Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
+/// Reads the pages of one export.
+struct SalesReader {
+    state: Arc<OrdersState>,
+    seller: User,
+    /// The export's audit entry, until a page has an address.
+    unrecorded: Option<String>,
+}
+
+impl SalesReader {
+    async fn page(&mut self, cursor: Option<&str>) -> Result<Rows<OrderDetails>, Problem> {
+        let scope = ListScope::Sales(self.seller.id.clone());
+        let (orders, next) = self.state.rows(&scope, cursor, PAGE_MAX, true).await?;
+        let has_address = !foreign_addresses(&self.seller, &orders).is_empty();
+        if let Some(what) = self.unrecorded.take_if(|_| has_address) {
+            self.state.audit.record_bulk_read(&self.seller, &what).await?;
+        }
+        Ok((orders, next))
+    }
+}
+
 /// An export in progress. It holds one page of orders, and no thread while it waits for the client.
 struct SalesExport<W> {
-    state: Arc<OrdersState>,
-    scope: ListScope,
+    sales: SalesReader,
     /// `None` before the first page.
     writer: Option<W>,
     orders: Vec<OrderDetails>,
@@ -81,8 +104,7 @@ impl<W: SheetWriter> SalesExport<W> {
     /// Encodes the page on a blocking thread and reads the next one. Returns the bytes, and the rest of the export.
     async fn advance(self) -> io::Result<(Vec<u8>, Option<SalesExport<W>>)> {
         let SalesExport {
-            state,
-            scope,
+            mut sales,
             writer,
             orders,
             next,
@@ -102,13 +124,12 @@ impl<W: SheetWriter> SalesExport<W> {
         if is_last {
             return Ok((bytes, None));
         }
-        let page = state.rows(&scope, next.as_deref(), PAGE_MAX, true).await;
+        let page = sales.page(next.as_deref()).await;
         let (orders, next) = page.map_err(|problem| io::Error::other(problem.code))?;
         Ok((
             bytes,
             Some(SalesExport {
-                state,
-                scope,
+                sales,
                 writer,
                 orders,
                 next,

@@ -179,7 +179,7 @@ pub(crate) async fn purchases(
         .await
 }
 
-/// List the caller's sales, at most 50 a page.
+/// List the caller's sales, at most 50 a page. Reads of addresses are recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/me/sales", tag = "orders", params(PageQuery),
     responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn sales(
@@ -187,9 +187,11 @@ pub(crate) async fn sales(
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<OrderList>, Problem> {
-    state
+    let page = state
         .list(&user, ListScope::Sales(user.id.clone()), query(params)?)
-        .await
+        .await?;
+    state.audit_addresses(&user, &page.items).await?;
+    Ok(page)
 }
 
 /// List all orders, of at most 50 auctions a page. For operators, whose reads of addresses are recorded in the audit log,
@@ -209,12 +211,7 @@ pub(crate) async fn all_orders(
     if !user.rights.has(Rights::OPERATOR) {
         page.items.iter_mut().for_each(OrderDetails::remove_personal_data);
     }
-    let with_address = page.items.iter().filter(|order| order.address.is_some());
-    let read: Vec<&str> = with_address.map(|order| order.auction.as_str()).collect();
-    if !read.is_empty() {
-        let what = format!("orders {}: read the addresses", read.join(" "));
-        state.audit.record(&user, &what, None);
-    }
+    state.audit_addresses(&user, &page.items).await?;
     Ok(page)
 }
 

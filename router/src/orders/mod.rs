@@ -5,9 +5,11 @@
 //!   details, checkout, actions, offers   /orders/{id}          lists, export, ledger   a user's purchases and sales
 //!   handlers                             /auctions/{id}/order  settings, guests        a user's own records
 //!   dto, render                          the responses         privacy                 the account's export
+//!   address_reads                        their audit entries
 //! ```
 
 pub(crate) mod actions;
+mod address_reads;
 pub(crate) mod checkout;
 pub(crate) mod details;
 mod dto;
@@ -25,12 +27,12 @@ mod spreadsheet;
 
 use crate::{
     account_store::AccountStore,
+    audit::AuditLog,
     auth::{Tokens, User},
     history::HistoryState,
     http::problem::Problem,
     rate_limits::RateLimits,
     record_store::RecordStore,
-    records::AuditLog,
     routing::ShardRouter,
 };
 use auction::{AuctionId, Rights};

@@ -27,7 +27,9 @@ impl OrdersState {
     ) -> Result<OrderView, Problem> {
         let view = Box::pin(offers::offer_to_next(&self.commerce, auction, &caller(user), consent)).await?;
         if view.actor.role == Role::Operator {
-            self.audit.record(user, &format!("order {auction}: Offer"), None);
+            self.audit
+                .record(user, &format!("order {auction}: Offer"), None)
+                .await?;
         }
         Ok(view)
     }
@@ -95,7 +97,7 @@ pub(crate) async fn create(
         below_reserve: request.below_reserve,
     };
     let view = state.offer_to_next(&auction, &user, consent).await?;
-    Ok(axum::Json(state.page(&view).await))
+    Ok(state.action_response(&user, state.page(&view).await).await)
 }
 
 /// What a lot costs beyond its price. Amounts are in minor units.

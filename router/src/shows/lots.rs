@@ -81,7 +81,7 @@ pub(crate) async fn add(
     let cx = &state.commerce;
     let (stored, draft) = Box::pin(join(shows::get(cx, &id), shows::read_draft(cx, &auction))).await;
     let stored = stored?;
-    state.check_access(&stored.value, &user, "add a lot to")?;
+    state.check_access(&stored.value, &user, "add a lot to").await?;
     let draft = draft?;
     if draft.view.definition.seller != stored.value.seller {
         return Err(Problem::reason(Reason::Auth).with_detail("auction: must belong to the show's seller"));

@@ -50,17 +50,20 @@ impl ShowsState {
     async fn authorize(&self, id: &ShowId, user: &User, action: &str) -> Result<Stored<Show>, Problem> {
         self.auctions.limits.check_command(user)?;
         let stored = shows::get(&self.commerce, id).await?;
-        self.check_access(&stored.value, user, action)?;
+        self.check_access(&stored.value, user, action).await?;
         Ok(stored)
     }
 
     /// Admits the seller, and an operator, whose access to another seller's show is audited.
-    fn check_access(&self, show: &Show, user: &User, action: &str) -> Result<(), Problem> {
+    async fn check_access(&self, show: &Show, user: &User, action: &str) -> Result<(), Problem> {
         if show.seller != user.id {
             if !user.rights.has(Rights::OPERATOR) {
                 return Err(Problem::reason(Reason::Auth).with_detail("only the show's seller can change it"));
             }
-            self.auctions.audit.record(user, &format!("{action} {}", show.id), None);
+            self.auctions
+                .audit
+                .record(user, &format!("{action} {}", show.id), None)
+                .await?;
         }
         Ok(())
     }

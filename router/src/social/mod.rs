@@ -10,11 +10,11 @@ pub(crate) mod reports;
 pub(crate) mod user_directory;
 
 use crate::{
-    account_store::AccountStore, auth::User, http::problem::Problem, options::Options, rate_limits::RateLimits,
-    record_store::RecordStore, records::AuditLog, routing::ShardRouter,
+    account_store::AccountStore, audit::AuditLog, auth::User, http::problem::Problem, options::Options,
+    rate_limits::RateLimits, record_store::RecordStore, routing::ShardRouter,
 };
 use auction::{Id, Reason, Rights};
-use commerce::{Commerce, orders::guests::party_ids};
+use commerce::{Commerce, orders::guests::party_ids, ports::Consistency};
 use std::sync::Arc;
 
 /// State of the social endpoints.
@@ -34,13 +34,13 @@ impl Social {
         if !self.records.is_available() {
             return Ok(());
         }
-        follows::erase(self, account).await?;
-        user_directory::remove(self, account).await
+        follows::erase(&self.records, account).await?;
+        user_directory::remove(&self.records, account).await
     }
 
     /// Erases the report notes of an account and of its claimed guests, so it must run while those are still listed.
     pub(crate) async fn erase_report_notes(&self, account: &Id) -> Result<(), Problem> {
-        reports::erase_notes(self, &party_ids(&self.commerce, account).await?).await
+        reports::erase_notes(&self.records, &party_ids(&self.commerce, account).await?).await
     }
 
     /// Rate-limits a request that needs an account.
@@ -60,6 +60,21 @@ pub(crate) fn register_kinds(registry: &mut commerce::registry::Registry) {
         .kind::<user_directory::DirectoryEntry>()
         .kind::<reports::Case>()
         .kind::<report_quota::ReportSlot>();
+    registry.on_repeated_erasure(|cx, user| Box::pin(erase_after_restore(cx, user)));
+}
+
+/// Erases the report notes, follows and directory entry of an account or a guest whose erasure a restore has undone.
+async fn erase_after_restore(cx: &commerce::Context, user: &Id) -> commerce::Result<()> {
+    let records = RecordStore {
+        store: cx.records.with_consistency(Consistency::Linearizable),
+    };
+    let erase = async {
+        reports::erase_notes(&records, std::slice::from_ref(user)).await?;
+        follows::erase(&records, user).await?;
+        user_directory::remove(&records, user).await
+    };
+    let failed = |problem: Problem| format!("the user's social records were not erased: {}", problem.code);
+    erase.await.map_err(failed).map_err(commerce::Error::Unavailable)
 }
 
 /// The partition of records that belong to the whole site.

@@ -13,7 +13,7 @@ use crate::{
         text::text_block,
     },
     ports::Freshness,
-    record_store::{Erasure, Export, Page, RecordKind, Retention, Write},
+    record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Write},
     util::{ids::is_guest, time::wall_ms},
 };
 use auction::{Id, Reason, Rights};
@@ -225,7 +225,7 @@ async fn open_case(state: &Social, open: &Id, case: &Case, reporter: &Id) -> Res
 }
 
 /// Erases the notes that these reporters wrote. It scans all cases, because they are not indexed by reporter.
-pub(super) async fn erase_notes(state: &Social, reporters: &[Id]) -> Result<(), Problem> {
+pub(super) async fn erase_notes(records: &RecordStore, reporters: &[Id]) -> Result<(), Problem> {
     // Open cases come first, so that one that is closed meanwhile is found among the closed ones.
     for partition in [site_partition(OPEN)?, site_partition(CLOSED)?] {
         let mut after = None;
@@ -234,9 +234,9 @@ pub(super) async fn erase_notes(state: &Social, reporters: &[Id]) -> Result<(), 
                 after: after.as_deref(),
                 ..Page::first(CASES_PER_SCAN)
             };
-            let cases = state.records.list::<Case>(&partition, page).await?;
+            let cases = records.list::<Case>(&partition, page).await?;
             for case in cases.iter().filter(|case| case.value.has_note_by(reporters)) {
-                erase_notes_in(state, &partition, &case.name, reporters).await?;
+                erase_notes_in(records, &partition, &case.name, reporters).await?;
             }
             if cases.len() < CASES_PER_SCAN {
                 break;
@@ -248,12 +248,12 @@ pub(super) async fn erase_notes(state: &Social, reporters: &[Id]) -> Result<(), 
 }
 
 /// Erases the reporters' notes in one case, unless it is gone.
-async fn erase_notes_in(state: &Social, partition: &Id, name: &str, reporters: &[Id]) -> Result<(), Problem> {
+async fn erase_notes_in(records: &RecordStore, partition: &Id, name: &str, reporters: &[Id]) -> Result<(), Problem> {
     let erase = |case: Option<Case>| match case {
         Some(case) => Ok(case.without_notes_by(reporters)),
         None => Err(Problem::reason(Reason::NotFound)),
     };
-    match state.records.update(partition, name, erase).await {
+    match records.update(partition, name, erase).await {
         Err(problem) if problem.code != Reason::NotFound.code() => Err(problem),
         _ => Ok(()),
     }
@@ -425,7 +425,7 @@ pub(crate) async fn resolve(
     };
     let name = sort_key(at_ms, &id);
     state.records.put(&closed, &name, &case).await?;
-    state
+    let entry = state
         .audit
         .record(&user, &what, Some(note.as_str()).filter(|note| !note.is_empty()));
     // A report that arrived meanwhile keeps the case open, so that it is not lost.
@@ -437,7 +437,8 @@ pub(crate) async fn resolve(
         // The change may have been an erasure, whose scan can have missed the closed copy.
         let without_note = current.value.reports.iter().filter(|report| report.note.is_empty());
         let reporters: Vec<Id> = without_note.filter_map(|report| Id::parse(&report.by)).collect();
-        erase_notes_in(&state, &closed, &name, &reporters).await?;
+        erase_notes_in(&state.records, &closed, &name, &reporters).await?;
     }
+    entry.await?;
     Ok(StatusCode::NO_CONTENT)
 }

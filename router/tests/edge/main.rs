@@ -7,6 +7,7 @@ mod admin;
 mod aftersale;
 mod anonymous;
 mod auctions;
+mod audit;
 mod bad_input;
 mod bidders;
 mod capacity;

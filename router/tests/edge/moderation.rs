@@ -1,8 +1,11 @@
-//! Only moderators see the list of muted users.
+//! Only moderators see the list of muted users, and only staff moderation is audited.
 
-use crate::harness::{TestEdge, options};
+use crate::{
+    audit::{audit_log, staff},
+    harness::{TestEdge, options},
+};
 use async_trait::async_trait;
-use auction::{AuctionId, Id};
+use auction::{AuctionId, Id, Rights};
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
@@ -102,4 +105,8 @@ async fn moderators_see_and_unmute_muted_users() {
     viewer.join("tea").await;
     let response = viewer.until(&["house"]).await;
     assert_eq!(response["house"].get("quiet"), None, "{response}");
+
+    let (moderator, slow) = (staff(&kit, "mo", Rights::MODERATOR), json!({"kind": "slow", "s": 5}));
+    assert_eq!(kit.call(Method::POST, path, Some(&moderator), slow).await.0, 200);
+    assert_eq!(audit_log(&kit, "").await, [r#"mo: chat of tea: {"kind":"slow","s":5}"#]);
 }

@@ -132,6 +132,10 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     await openTab(page, 'audit');
     await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`);
     await b.shot(page, `staff-deeds-${lang}-${width}`, { fullPage: true });
+    await page.click(`${b.at('deeds')} [data-filter=read]`);
+    await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`, { state: 'detached' });
+    await page.click(`${b.at('deeds')} [data-filter=action]`);
+    await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`);
     await retry(page, `staff-work-${lang}-${width}`);
 
     // Shut out, ann has no session any more: the page that she has open says so by itself.

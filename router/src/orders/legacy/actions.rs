@@ -137,7 +137,9 @@ impl OrdersState {
         };
         self.perform(action, lots, role).await?;
         if role == OrderRole::Operator {
-            self.audit.record(user, &format!("order {auction}: {name:?}"), None);
+            self.audit
+                .record(user, &format!("order {auction}: {name:?}"), None)
+                .await?;
         }
         self.legacy_page_for(auction, user).await
     }
@@ -161,7 +163,7 @@ impl OrdersState {
             // Written first, because a request that fails midway may still have marked some of the lots.
             let what = format!("mark orders as paid: {}", ids.join(" "));
             let why = Some(reference).filter(|reference| !reference.is_empty());
-            self.audit.record(user, &what, why);
+            self.audit.record(user, &what, why).await?;
             self.perform(&Action::ConfirmPayment { amount }, lots, role).await?;
             shipment = self.shipment(&target.auction).await?;
         }

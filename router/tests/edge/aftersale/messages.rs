@@ -1,17 +1,11 @@
 //! Who can read and write a thread, paging, limits and unread state.
 
 use super::{column, post_with_key, write};
-use crate::{
-    auctions::checkout::Shop,
-    harness::{TestEdge, options},
-};
-use archive::{Archive, Outbox};
+use crate::{auctions::checkout::Shop, audit::audit_log};
 use auction::Rights;
 use reqwest::Method;
-use router::Ports;
+use router::ports::Records as _;
 use serde_json::{Value, json};
-use std::time::Duration;
-use testkit::timing;
 
 #[tokio::test]
 async fn the_lots_of_an_order_share_a_thread_that_pages_without_reaching_another() {
@@ -128,10 +122,8 @@ async fn unread_messages_follow_a_guest_into_an_account() {
 
 #[tokio::test]
 async fn what_staff_read_and_write_is_audited_without_its_text() {
-    let (shop, home) = (Shop::at_version(6).await, tempfile::tempdir().unwrap());
-    let archive = Archive::embedded(&home.path().join("archive")).unwrap();
-    let journal = Outbox::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
-    let edge = TestEdge::over(shop.edge.fake.clone(), options(), |ports| Ports { journal, ..ports }).await;
+    let shop = Shop::at_version(6).await;
+    let edge = &shop.edge;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     shop.sell("jar", ann).await;
     for (who, method, path) in [
@@ -147,21 +139,14 @@ async fn what_staff_read_and_write_is_audited_without_its_text() {
             200
         );
     }
-    let archived = async {
-        loop {
-            let entries = archive.records("audit", None, 9).await.unwrap();
-            if entries.iter().any(|entry| entry.body.contains("sent")) {
-                return entries;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let entries = tokio::time::timeout(timing::limit(Duration::from_secs(20)), archived);
-    let mut actions = Vec::new();
-    for entry in entries.await.unwrap() {
-        assert!(!entry.body.contains("secret"));
-        actions.push(serde_json::from_str::<Value>(&entry.body).unwrap()["what"].clone());
-    }
-    actions.sort_by_key(Value::to_string);
-    assert_eq!(actions, ["order jar: read the messages", "order jar: sent a message"]);
+    assert_eq!(
+        audit_log(edge, "").await,
+        ["olga: order jar: sent a message", "olga: order jar: read the messages"]
+    );
+    let stored = edge.fake.led_records("audit_entry");
+    assert!(
+        stored
+            .iter()
+            .all(|entry| !str::from_utf8(&entry.value).unwrap().contains("secret"))
+    );
 }

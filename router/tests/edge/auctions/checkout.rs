@@ -129,7 +129,7 @@ impl Shop {
     }
 
     /// Sells a lot with this title, and lists it in the archive.
-    async fn sell_and_archive(&self, id: &str, title: &str, buyer: &TestUser, minute: u64) {
+    pub(crate) async fn sell_and_archive(&self, id: &str, title: &str, buyer: &TestUser, minute: u64) {
         let mut lot = item(id);
         lot["title"] = json!(title);
         self.ok(Method::POST, "auctions", &self.seller, lot).await;

@@ -1,27 +1,21 @@
 //! Drafts: audited deletion, relisting and scheduling.
 
-use crate::harness::{TestEdge, item, options, send_json};
-use archive::{Archive, Outbox};
+use crate::{
+    audit::audit_log,
+    harness::{TestEdge, item, options, send_json},
+};
 use auction::{Id, Reply, Rights};
 use reqwest::Method;
-use router::{Options, Ports};
+use router::Options;
 use serde_json::{Value, json};
-use std::time::Duration;
-use testkit::timing;
-use tokio::time::{sleep, timeout};
-
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
 async fn a_staff_deletion_is_audited_despite_a_lost_response() {
-    let home = tempfile::tempdir().unwrap();
-    let archive = Archive::embedded(&home.path().join("archive")).unwrap();
-    let journal = Outbox::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
     let hasty = Options {
         deadline_ms: 200,
         ..options()
     };
-    let kit = TestEdge::with_ports(hasty, |ports| Ports { journal, ..ports }).await;
+    let kit = TestEdge::with(hasty).await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let olga = Id::parse("olga").unwrap();
@@ -40,23 +34,7 @@ async fn a_staff_deletion_is_audited_despite_a_lost_response() {
         response = delete().await;
     }
     assert_eq!(response, 204);
-    let entries = async {
-        loop {
-            let entries = archive.records("audit", None, 9).await.unwrap();
-            if !entries.is_empty() {
-                return entries;
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let entries = timeout(timing::limit(TIMEOUT), entries)
-        .await
-        .expect("the audit entry is archived");
-    let entry: Value = serde_json::from_str(&entries[0].body).unwrap();
-    assert_eq!(
-        (entries.len(), &entry["who"], &entry["what"]),
-        (1, &json!("olga"), &json!("delete tea"))
-    );
+    assert_eq!(audit_log(&kit, "").await, ["olga: delete tea"]);
 }
 
 #[tokio::test]

@@ -1,10 +1,10 @@
 //! Unfinished media jobs: listing, manual retries, polling and store outages.
 
 use crate::{
+    audit::audit_log,
     fake::media::NOW_MS,
     harness::{TestEdge, TestUser, options},
 };
-use archive::{Archive, Outbox};
 use async_trait::async_trait;
 use auction::{Id, Rights};
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -24,13 +24,10 @@ use std::{
     sync::{Arc, OnceLock},
     time::{Duration, SystemTime},
 };
-use testkit::timing;
 use tokio::time::{Instant, timeout};
 
 /// A red 64x64 PNG.
 const PHOTO: &str = "iVBORw0KGgoAAAANSUhEUgAAAEAAAABACAIAAAAlC+aJAAAAS0lEQVR42u3PQQkAAAgAsetfWiP4FgYrsKZeS0BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEDgsqnc8OJg6Ln3AAAAAElFTkSuQmCC";
-
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A store with a photo in it for each of these uploads.
 async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) -> MediaStore {
@@ -82,26 +79,12 @@ async fn retry(kit: &TestEdge, who: &TestUser, of: &str) -> (u16, String) {
     (status.as_u16(), response["code"].as_str().unwrap_or_default().into())
 }
 
-/// Waits for the latest audit entry.
-async fn last_audit_entry(archive: &Archive) -> Value {
-    loop {
-        match archive.records("audit", None, 1).await.unwrap().pop() {
-            Some(note) => return serde_json::from_str(&note.body).unwrap(),
-            None => tokio::time::sleep(Duration::from_millis(50)).await,
-        }
-    }
-}
-
 #[tokio::test]
 async fn a_failed_job_can_be_retried() {
     let store = store(Arc::new(InMemory::new()), true, &["photo"]).await;
-    let home = tempfile::tempdir().unwrap();
-    let archive = Archive::embedded(&home.path().join("archive")).unwrap();
-    let journal = Outbox::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
     let goods = Some(store);
     let kit = TestEdge::with_ports(options(), |ports| Ports {
         media_store: goods,
-        journal,
         ..ports
     })
     .await;
@@ -127,13 +110,7 @@ async fn a_failed_job_can_be_retried() {
     assert_eq!(work(&kit, &olga, "").await["items"], json!([]));
     assert_eq!(retry(&kit, &olga, "tea/photo").await, (409, "not_given_up".into()));
     // The retry is audited.
-    let entry = timeout(timing::limit(TIMEOUT), last_audit_entry(&archive))
-        .await
-        .unwrap();
-    assert_eq!(
-        (&entry["who"], &entry["what"]),
-        (&json!("olga"), &json!("retry photo of tea"))
-    );
+    assert_eq!(audit_log(&kit, "").await, ["olga: retry photo of tea"; 2]);
 }
 
 #[tokio::test]
@@ -297,4 +274,42 @@ async fn an_unshared_store_causes_a_warning() {
         let kit = with(store(Arc::new(InMemory::new()), shared, &[]).await).await;
         assert_eq!(kit.edge.warnings().len(), warnings, "{:?}", kit.edge.warnings());
     }
+}
+
+/// The seller's view of the first image, as its status and reason.
+async fn own_view(kit: &TestEdge, seller: &TestUser) -> Value {
+    let path = "/api/v1/auctions/tea/media";
+    let (_, page) = kit.call(Method::GET, path, Some(seller), json!({})).await;
+    json!([page["items"][0]["work"], page["items"][0]["why"]])
+}
+
+#[tokio::test]
+async fn a_404_hides_a_photo_whose_files_are_missing() {
+    let kit = with(store(Arc::new(InMemory::new()), false, &[]).await).await;
+    let sue = kit.guest("seller").await;
+    kit.live(&sue, "tea").await;
+    kit.fake.media.add_ready("tea", &sue.id, "photo");
+    assert_eq!(own_view(&kit, &sue).await, json!(["ready", null]));
+    assert_eq!(kit.get("/item-media/tea/photo/w320.webp").await.0, 404);
+    kit.fake.media.until("tea", JobStatus::Lost).await;
+    assert_eq!(own_view(&kit, &sue).await, json!(["refused", "lost"]));
+    assert_eq!(kit.get("/api/v1/auctions/tea/media").await.1["items"], json!([]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_marks_a_photo_as_lost_only_after_an_outage_and_notices_its_return() {
+    let objects = Arc::new(FailingStore::default());
+    let begun = *objects.since.get_or_init(Instant::now);
+    let store = store(objects, true, &[]).await;
+    let kit = with(store.clone()).await;
+    kit.fake.media.add_ready("tea", "sue", "photo");
+    let until = |status| timeout(2 * OUTAGE, kit.fake.media.until("tea", status));
+    until(JobStatus::Lost).await.unwrap();
+    assert!(begun.elapsed() > OUTAGE);
+    for name in ["w320.webp", "w640.webp"] {
+        store.put("tea", "photo", name, "pixels".into()).await.unwrap();
+    }
+    assert!(until(JobStatus::Ready).await.is_err(), "one width is still missing");
+    store.put("tea", "photo", "w1280.webp", "pixels".into()).await.unwrap();
+    until(JobStatus::Ready).await.unwrap();
 }

@@ -20,3 +20,22 @@ export function parseAuditAction(text: string): AuditAction | undefined {
   const action = onUser ?? AUCTION_ACTIONS.find((one) => one === verb);
   return action && target ? { action, kind: onUser ? 'user' : 'auction', target } : undefined;
 }
+
+/** A read of another user's personal data. */
+export interface AuditRead {
+  data: 'address' | 'addresses' | 'messages' | 'export';
+  /** Empty for an export, which covers all of the reader's sales. */
+  orders: { auction: string; offer: number }[];
+}
+
+export function parseAuditRead(text: string): AuditRead | undefined {
+  if (/^export sales\.\w+: read the addresses$/.test(text)) return { data: 'export', orders: [] };
+  const [, labels, noun] = /^orders? ([\w# -]+): read the (\w+)$/.exec(text) ?? [];
+  const data = (['address', 'addresses', 'messages'] as const).find((one) => one === noun);
+  if (!data || !labels) return undefined;
+  const orders = labels.split(' ').map((label) => {
+    const [auction = '', offer = '1'] = label.split('#');
+    return { auction, offer: Number(offer) };
+  });
+  return { data, orders };
+}

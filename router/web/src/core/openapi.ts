@@ -45,7 +45,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List staff actions on the cluster, on accounts, and on other users' auctions and chats. For operators and auditors. */
+        /**
+         * List staff actions, and reads of other users' addresses and messages. For operators and auditors. It fails if a
+         *     shard that holds part of the log is unavailable.
+         */
         get: operations["getAdminAudit"];
         put?: never;
         post?: never;
@@ -100,6 +103,43 @@ export interface paths {
         put?: never;
         /** Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected. */
         post: operations["postAdminChanges"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/consistency": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Check the invariants that span shards. For operators and auditors. It changes nothing. */
+        get: operations["getAdminConsistency"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/consistency/repair": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Check the invariants that span shards, and repair what can be. For operators. Each repair is recorded in the audit
+         *     log.
+         */
+        post: operations["postAdminConsistencyRepair"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1802,7 +1842,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the caller's sales, at most 50 a page. */
+        /** List the caller's sales, at most 50 a page. Reads of addresses are recorded in the audit log. */
         get: operations["getMeSales"];
         put?: never;
         post?: never;
@@ -1978,8 +2018,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Get an order with its address, payment and tracking. For its buyer, its seller and operators. An operator's read of
-         *     an address is recorded in the audit log.
+         * Get an order with its address, payment and tracking. For its buyer, its seller and operators. A read of another
+         *     user's address is recorded in the audit log.
          */
         get: operations["getOrder"];
         put?: never;
@@ -3750,6 +3790,44 @@ export interface components {
             name: string;
             sha256: string;
         };
+        /** @description One page of a consistency check. A page can be empty even if more follow. */
+        ConsistencyPage: {
+            /**
+             * Format: int64
+             * @description The number of objects that were checked.
+             */
+            checked: number;
+            /**
+             * Format: int64
+             * @description The number of them that a job or a request was still changing.
+             */
+            in_flight: number;
+            /**
+             * @description The check has not begun, because the shards are still scanning their sales after a restore or an upgrade. Pause
+             *     before requesting the next page.
+             */
+            is_waiting: boolean;
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+            /** @description The confirmed violations. */
+            violations: components["schemas"]["ConsistencyViolation"][];
+        };
+        /** @description A violated invariant. */
+        ConsistencyViolation: {
+            /** @description What the repair does, what the operator must do, or why the repair failed. */
+            action: string;
+            /** @description The invariant's stable name, such as `sale_without_order`. Later releases may add values. */
+            code: string;
+            /** @description What is wrong. */
+            description: string;
+            /** @description The object's type and id, such as `auction tea`. */
+            object: string;
+            /**
+             * @description `repaired`, `repairable`, `manual` or `failed`.
+             * @enum {string}
+             */
+            outcome: "sold" | "unsold" | "cancelled";
+        };
         /** @description A new API token. */
         CreatedApiToken: {
             info: components["schemas"]["ApiTokenInfo"];
@@ -4125,7 +4203,10 @@ export interface components {
             /** @description The uploaded file's name. */
             name: string;
             shown?: components["schemas"]["MediaInfo"] | null;
-            /** @description The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`. */
+            /**
+             * @description The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`. `lost`
+             *     means that the stored files are missing. The next upload replaces them, even after the close.
+             */
             why?: string | null;
             /**
              * @description `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
@@ -6337,6 +6418,8 @@ export interface operations {
     getAdminAudit: {
         parameters: {
             query?: {
+                /** @description Only entries of this kind. The default is both. */
+                kind?: "action" | "read";
                 /** @description At most 100. */
                 limit?: number;
                 /** @description The previous page's `next`. */
@@ -6562,6 +6645,142 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminConsistency: {
+        parameters: {
+            query?: {
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsistencyPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminConsistencyRepair: {
+        parameters: {
+            query?: {
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsistencyPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -14157,6 +14376,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };

@@ -106,7 +106,7 @@ export async function downloadBackup(shard: number, base = origin(), redirectsLe
 }
 
 export interface AuditPage { items: AuditEntry[]; next: string | null }
-export const getAudit = (cursor?: string): Promise<AuditPage> => json(`admin/audit?limit=100${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`);
+export const getAudit = (cursor?: string): Promise<AuditPage> => json(`admin/audit?kind=action&limit=100${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`);
 
 export interface TokenInfo { name: string; scopes: string[]; created_by: string; created_ms: number; expires_ms: number | null }
 export const listTokens = async (): Promise<TokenInfo[]> => (await json<{ items: TokenInfo[] }>('admin/tokens')).items;

@@ -66,7 +66,7 @@ export const findHandle = (id: string) => ask('get', '/api/v1/handles/{id}', { a
 /** For operators. */
 export const lookUp = (id: string) => ask('get', '/api/v1/admin/people/{id}', { at: { id }, hat: 'bidder' });
 export const judge = (id: string, body: Body<paths['/api/v1/admin/people/{id}']['put']>) => ask('put', '/api/v1/admin/people/{id}', { at: { id }, body, hat: 'bidder' });
-export const listDeeds = (cursor?: string) => ask('get', '/api/v1/admin/audit', { query: cursor ? { cursor } : {}, hat: 'bidder' });
+export const listDeeds = (cursor?: string, kind?: 'action' | 'read') => ask('get', '/api/v1/admin/audit', { query: { ...(cursor ? { cursor } : {}), ...(kind ? { kind } : {}) }, hat: 'bidder' });
 /** Pictures and films that aren't ready, those first that were given up. */
 export const listWork = (limit: number, signal: AbortSignal) => ask('get', '/api/v1/admin/work', { query: { limit }, hat: 'bidder', signal });
 export const retryWork = (id: string, good: string) => ask('post', '/api/v1/admin/work/{id}/{good}/retry', { at: { id, good }, hat: 'bidder' });

@@ -72,5 +72,12 @@ export const staff = {
   'staff.audit.unban': 'Unbanned',
   'staff.audit.roles': 'Changed the roles of',
   'staff.audit.noRoles': 'no roles',
+  'staff.audit.read.address': 'Read the address of order',
+  'staff.audit.read.addresses': 'Read the addresses of orders',
+  'staff.audit.read.messages': 'Read the messages of order',
+  'staff.audit.read.export': 'Exported their sales with addresses',
+  'staff.audit.filter.all': 'All',
+  'staff.audit.filter.action': 'Changes',
+  'staff.audit.filter.read': 'Personal data reads',
   'staff.noAudit': 'No entries yet',
 } as const;

@@ -74,5 +74,12 @@ export const staff: Record<keyof typeof english, string> = {
   'staff.audit.unban': '정지 해제',
   'staff.audit.roles': '권한 변경',
   'staff.audit.noRoles': '권한 없음',
+  'staff.audit.read.address': '주문 배송지 조회',
+  'staff.audit.read.addresses': '여러 주문의 배송지 조회',
+  'staff.audit.read.messages': '주문 메시지 조회',
+  'staff.audit.read.export': '배송지가 포함된 판매 내역 내보내기',
+  'staff.audit.filter.all': '전체',
+  'staff.audit.filter.action': '변경',
+  'staff.audit.filter.read': '개인정보 조회',
   'staff.noAudit': '아직 기록이 없어요',
 };

@@ -1,4 +1,4 @@
-/** The audit log. A demo's visitor may not read the archived one, and sees the cluster map's own entries instead. */
+/** The changes in the audit log. A demo's visitor may not read it, and sees the cluster map's own entries instead. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { t } from '../../i18n';

@@ -1,6 +1,7 @@
 /** The staff's tables of all orders and of the audit log, newest first. */
 import type { VNode } from 'preact';
-import { parseAuditAction } from '../../core/audit';
+import { useState } from 'preact/hooks';
+import { type AuditRead, parseAuditAction, parseAuditRead } from '../../core/audit';
 import { isGuest, isMember } from '../../core/names';
 import { type OrderDetails, orderHref, orderKey } from '../../core/order';
 import { href } from '../../core/routes';
@@ -71,7 +72,20 @@ function roleName(role: string): string {
   return isKey(key) ? t(key) : role;
 }
 
+function ReadText({ data, orders }: AuditRead): VNode {
+  return (
+    <>
+      <strong>{t(`staff.audit.read.${data}`)}</strong>
+      {orders.map(({ auction, offer }, index) => (
+        <span key={index}>{index > 0 ? ', ' : ' '}<a href={`/staff?tab=auctions&q=${auction}`}>{auction}</a>{offer > 1 && ` #${offer}`}</span>
+      ))}
+    </>
+  );
+}
+
 function AuditText({ text }: { text: string }): VNode {
+  const read = parseAuditRead(text);
+  if (read) return <ReadText {...read} />;
   const parsed = parseAuditAction(text);
   if (!parsed) return <span lang="en">{text}</span>;
   const { action, kind, target, roles } = parsed;
@@ -84,15 +98,17 @@ function AuditText({ text }: { text: string }): VNode {
   );
 }
 
-export function AuditLog(): VNode {
+const AUDIT_FILTERS = ['all', 'action', 'read'] as const;
+type AuditFilter = (typeof AUDIT_FILTERS)[number];
+
+function AuditEntries({ filter }: { filter: AuditFilter }): VNode {
   const list = usePaged(async (cursor) => {
-    const page = await listDeeds(cursor);
+    const page = await listDeeds(cursor, filter === 'all' ? undefined : filter);
     void findNames(page.items.flatMap((entry) => [entry.who, parseAuditAction(entry.what)?.target ?? entry.who]), listNames);
     return page;
   });
   return (
-    <section data-testid="deeds">
-      <h2 class="quiet">{t('staff.tab.audit')}</h2>
+    <div>
       {list.items?.length === 0 && <EmptyState icon={<List />} title={t('staff.noAudit')} />}
       <ul>
         {list.items?.map((entry, index) => (
@@ -105,6 +121,19 @@ export function AuditLog(): VNode {
         ))}
       </ul>
       <PageEnd list={list} />
+    </div>
+  );
+}
+
+export function AuditLog(): VNode {
+  const [filter, setFilter] = useState<AuditFilter>('all');
+  return (
+    <section class="stack" data-testid="deeds">
+      <h2 class="quiet">{t('staff.tab.audit')}</h2>
+      <div class="chips">
+        {AUDIT_FILTERS.map((one) => <button key={one} type="button" class="chip" data-filter={one} aria-pressed={one === filter} onClick={() => setFilter(one)}>{t(`staff.audit.filter.${one}`)}</button>)}
+      </div>
+      <AuditEntries key={filter} filter={filter} />
     </section>
   );
 }

@@ -1,0 +1,47 @@
+//! Writes and reads a test cluster's audit log.
+
+use super::{Node, SECRET, TIMEOUT, admin_json};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+/// The entries that [`take_audited_actions`] leaves.
+pub(crate) const AUDITED_ACTIONS: usize = 8;
+
+/// Changes the cluster map twice, and creates API tokens, whose entries the node writes itself.
+pub(crate) fn take_audited_actions(node: &Node, who: &str) {
+    for command in ["pause", "go"] {
+        admin_json(node, &[command, "--who", who]);
+    }
+    for n in 2..AUDITED_ACTIONS {
+        let name = format!("{who}-{n}");
+        admin_json(node, &["token", "create", &name, "--scope", "audit:read", "--who", who]);
+    }
+}
+
+/// Waits until the newest 100 entries include at least `count` by `who`, and returns those.
+pub(crate) async fn wait_for_audit_entries(node: &Node, who: &str, count: usize) -> Vec<Value> {
+    let options = router::Options {
+        token_secret: router::Secret::of(SECRET.as_bytes()),
+        ..router::Options::default()
+    };
+    let (tokens, id) = (router::auth::Tokens::new(&options), auction::Id::parse("abe").unwrap());
+    let (token, _) = tokens.mint(&id, "Abe", auction::Rights::AUDITOR).unwrap();
+    let (url, deadline) = (
+        format!("{}/api/v1/admin/audit?limit=100", node.http),
+        Instant::now() + TIMEOUT,
+    );
+    loop {
+        let response = reqwest::Client::new().get(&url).bearer_auth(&token).send().await;
+        let page: Value = response.unwrap().json().await.unwrap();
+        let mut entries = page["items"].as_array().cloned().unwrap_or_default();
+        entries.retain(|entry| entry["who"] == who);
+        if entries.len() >= count {
+            return entries;
+        }
+        assert!(
+            Instant::now() < deadline,
+            "fewer than {count} entries by {who}: {page:#}"
+        );
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
