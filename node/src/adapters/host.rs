@@ -13,7 +13,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
-    record::{DueJobs, Record, RecordReply, RecordRequest},
+    record::{DueJobs, KeyScan, Record, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::{NodeId, ShardId};
@@ -144,6 +144,10 @@ impl ShardBackend for HostBackend {
         self.0.execute_record_request(shard, request).await.map_err(port_error)
     }
 
+    async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, PortError> {
+        self.0.scan_keys(shard, scan).await.map_err(port_error)
+    }
+
     fn led_records(&self, kind: &str) -> Vec<Record> {
         self.0.led_records(kind)
     }
@@ -158,6 +162,10 @@ impl ShardBackend for HostBackend {
 
     async fn standing(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> Result<Standing, PortError> {
         self.0.standing(shard, auction, bidder).await.map_err(port_error)
+    }
+
+    fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
+        self.0.galleries(shard)
     }
 
     fn pending_jobs(&self) -> Vec<MediaJob> {

@@ -10,7 +10,7 @@ use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
-    record::{DueJobs, Record, RecordReply, RecordRequest},
+    record::{DueJobs, KeyScan, Record, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId};
@@ -225,6 +225,10 @@ impl Records for ShardAdapter {
         self.peers.get(node)?.record_request(shard, request).await
     }
 
+    async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, PortError> {
+        self.local.scan_keys(shard, scan).await
+    }
+
     fn led_records(&self, kind: &str) -> Vec<Record> {
         self.local.led_records(kind)
     }
@@ -290,6 +294,10 @@ impl MediaJobs for ShardAdapter {
             return self.local.media_command(shard, auction, command).await;
         }
         self.peers.get(node)?.media_command(shard, auction, command).await
+    }
+
+    fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
+        self.local.local_galleries(shard)
     }
 
     fn pending_jobs(&self) -> Vec<MediaJob> {

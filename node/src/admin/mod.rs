@@ -11,21 +11,27 @@
 
 mod activity;
 mod backup_restore;
+mod consistency;
 pub(crate) mod convert;
 mod forwarding;
 mod grpc;
 pub(crate) mod json;
 mod leaders;
+mod media_files;
 mod node_admin;
 mod payments;
 mod stateless;
 mod tokens;
+mod tunnel;
 mod wildcard;
 
 pub(crate) use activity::{ActivityMonitor, ActivityService};
+pub(crate) use consistency::ConsistencyService;
 pub(crate) use forwarding::ForwardingService;
 pub(crate) use grpc::AdminService;
+pub(crate) use media_files::{MEDIA_MESSAGE_BYTES_MAX, MediaFilesService};
 pub(crate) use node_admin::NodeAdmin;
 pub(crate) use payments::PaymentsService;
 pub(crate) use stateless::{Forwarder, StatelessAdmin};
 pub(crate) use tokens::TokenService;
+pub(crate) use tunnel::TunnelService;

@@ -1,33 +1,41 @@
 //! The node's gRPC server, with the services of its roles behind the authorization layer.
 
 use super::options::grpc_limits;
-use crate::adapters::ChatAdapter;
+use crate::adapters::{ChatAdapter, ShardAdapter};
 use crate::admin::{
-    ActivityMonitor, ActivityService, AdminService, ForwardingService, NodeAdmin, PaymentsService, TokenService,
+    ActivityMonitor, ActivityService, AdminService, ConsistencyService, ForwardingService, MEDIA_MESSAGE_BYTES_MAX,
+    MediaFilesService, NodeAdmin, PaymentsService, TokenService, TunnelService,
 };
 use crate::config::Config;
 use crate::grpc::{
-    AdminBackend, ChatsService, ClusterService, CommerceService, Metered, PeerMediaService, ShardsService,
+    AdminBackend, ChatsService, Clocked, ClusterService, CommerceService, Metered, PeerDirectory, PeerMediaService,
+    ShardsService,
 };
-use crate::roster::{RosterHub, RosterService};
-use crate::tls::{AuthzLayer, Incoming};
-use placement::NodeId;
+use crate::roster::{Membership, RosterHub, RosterService};
+use crate::tasks::media_backup::MediaBackup;
+use crate::tls::{AuthzLayer, Certificates, Incoming, RenewalService};
+use placement::{ClusterMap, NodeId};
 use proto::cluster::v1::activity_server::ActivityServer;
 use proto::cluster::v1::admin_server::AdminServer;
 use proto::cluster::v1::api_tokens_server::ApiTokensServer;
+use proto::cluster::v1::certificates_server::CertificatesServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
+use proto::cluster::v1::consistency_server::ConsistencyServer;
 use proto::cluster::v1::forwarding_server::ForwardingServer;
+use proto::cluster::v1::media_files_server::MediaFilesServer;
 use proto::cluster::v1::payments_server::PaymentsServer;
 use proto::cluster::v1::roster_server::RosterServer;
+use proto::cluster::v1::tunnel_server::TunnelServer;
 use proto::shard::v1::chats_server::ChatsServer;
 use proto::shard::v1::commerce_server::CommerceServer;
 use proto::shard::v1::peer_media_server::PeerMediaServer;
 use proto::shard::v1::shards_server::ShardsServer;
 use router::Edge;
 use sfu::Media;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tonic::service::RoutesBuilder;
 
 /// HTTP/2 stream window.
@@ -42,7 +50,7 @@ pub(super) struct PeerServices {
 
 pub(super) fn add_shard_services(routes: &mut RoutesBuilder, config: &Config, services: PeerServices) {
     let (PeerServices { hub, chats, admin }, limits) = (services, grpc_limits(config));
-    let max = limits.message_max;
+    let (max, clock) = (limits.message_max, admin.host.hybrid_clock());
     let forwarding = ForwardingService {
         admin: admin.clone(),
         allows_changes: config.admin_http || config.demo_enabled,
@@ -54,8 +62,8 @@ pub(super) fn add_shard_services(routes: &mut RoutesBuilder, config: &Config, se
     routes
         .add_service(admin.host.raft_service())
         .add_service(admin.host.moves_service())
-        .add_service(Metered::new(shards))
-        .add_service(Metered::new(chats))
+        .add_service(Metered::new(Clocked::server(shards, clock.clone())))
+        .add_service(Metered::new(Clocked::server(chats, clock)))
         .add_service(RosterServer::new(RosterService(hub)))
         .add_service(ForwardingServer::new(forwarding))
         .add_service(AdminServer::new(AdminService(admin)));
@@ -77,15 +85,44 @@ pub(super) fn add_common_services(
 }
 
 /// Adds a shard node's service that needs its edge.
-pub(super) fn add_commerce_service(routes: &mut RoutesBuilder, service: CommerceService) {
-    routes.add_service(CommerceServer::new(service));
+pub(super) fn add_commerce_service(routes: &mut RoutesBuilder, service: CommerceService, shards: &ShardAdapter) {
+    let clock = shards.peers.hybrid_clock.clone();
+    routes.add_service(Clocked::server(CommerceServer::new(service), clock));
 }
 
 /// Adds the operators' services that need no local replica.
 pub(super) fn add_operator_services(routes: &mut RoutesBuilder, activity: Arc<ActivityMonitor>, edge: &Edge) {
     routes.add_service(ApiTokensServer::new(TokenService(edge.api_tokens())));
     routes.add_service(PaymentsServer::new(PaymentsService(edge.clone())));
+    routes.add_service(ConsistencyServer::new(ConsistencyService(edge.consistency_check())));
     routes.add_service(ActivityServer::new(ActivityService(activity)));
+}
+
+/// Adds the service through which operators renew this node's certificates.
+pub(super) fn add_renewal_service(
+    routes: &mut RoutesBuilder,
+    certificates: Certificates,
+    map: watch::Receiver<Arc<ClusterMap>>,
+) {
+    routes.add_service(CertificatesServer::new(RenewalService::new(certificates, map)));
+}
+
+/// Adds the service through which an admin client reaches the other nodes. `listener` is this node's gRPC socket.
+pub(super) fn add_tunnel_service(
+    routes: &mut RoutesBuilder,
+    shards: &ShardAdapter,
+    membership: &Membership,
+    listener: SocketAddr,
+) {
+    let (map, roster) = (membership.map(), membership.roster());
+    let service = TunnelService::new(shards.me, listener, PeerDirectory { map, roster }, shards.peers.clone());
+    routes.add_service(TunnelServer::new(service));
+}
+
+/// Adds the service through which operators back up and restore this node's item media and recordings.
+pub(super) fn add_media_files_service(routes: &mut RoutesBuilder, stores: MediaBackup) {
+    let service = MediaFilesServer::new(MediaFilesService(stores));
+    routes.add_service(service.max_decoding_message_size(MEDIA_MESSAGE_BYTES_MAX));
 }
 
 /// Serves gRPC until the sender is used or dropped.

@@ -116,6 +116,10 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
     fn pending_jobs(&self) -> Vec<MediaJob> {
         Vec::new()
     }
+    /// The galleries in the local replica of a shard.
+    fn local_galleries(&self, _shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
+        Vec::new()
+    }
     /// Queries the media processing jobs in the shards that this node leads.
     fn jobs(&self, _query: &JobFilter, _limit: usize) -> Vec<MediaJob> {
         Vec::new()
@@ -140,6 +144,10 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
     }
     /// Reads or writes records.
     async fn record_request(&self, _shard: ShardId, _request: RecordRequest) -> Result<RecordReply, PortError> {
+        Err(PortError::NotLeader { hint: None })
+    }
+    /// A page of the keys of a shard that this node leads.
+    async fn scan_keys(&self, _shard: ShardId, _scan: record::KeyScan) -> Result<Vec<record::ScanKey>, PortError> {
         Err(PortError::NotLeader { hint: None })
     }
     /// The records of one kind in the shards that this node leads.
@@ -237,6 +245,10 @@ pub(crate) trait AdminBackend: Send + Sync + 'static {
     /// The settings report that peers compare with their own configuration.
     fn settings(&self) -> Option<proto::cluster::v1::SettingsReport> {
         None
+    }
+    /// Whether this node lacks the `shard` role.
+    fn is_stateless(&self) -> bool {
+        false
     }
     /// Kills this process with SIGKILL. Allowed only in demo mode.
     fn stop(&self) -> Result<(), PortError>;

@@ -7,8 +7,13 @@
 //! | `Admin` reads, `Cluster.Status`, `Activity` | yes | yes | yes | yes |
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | | yes | |
+//! | `Admin.BeginBackup`, `Admin.UpdateCaptures` | `UpdateCaptures` only | | yes | |
+//! | `MediaFiles` | | | yes | |
 //! | `ApiTokens` | | | yes | `List` only |
+//! | `Certificates` | | | yes | |
+//! | `Consistency` | | | yes | `Check` only |
 //! | `Payments.Reconcile` | | | yes | yes |
+//! | `Tunnel` (the target authorizes the calls inside it) | | | yes | yes |
 //! | `Cluster.Stop` (demo) | yes | yes | yes | |
 //!
 //! Paths that are not in the table are denied, so a new service must declare its roles. Without TLS there are no
@@ -49,13 +54,20 @@ const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.cluster.v1.Activity/", READ),
     ("/rushroom.cluster.v1.ApiTokens/List", OPERATORS | AUDITORS),
     ("/rushroom.cluster.v1.ApiTokens/", OPERATORS),
+    ("/rushroom.cluster.v1.Certificates/", OPERATORS),
+    ("/rushroom.cluster.v1.Consistency/Check", OPERATORS | AUDITORS),
+    ("/rushroom.cluster.v1.Consistency/Repair", OPERATORS),
     ("/rushroom.cluster.v1.Payments/Reconcile", OPERATORS | AUDITORS),
+    ("/rushroom.cluster.v1.Tunnel/Open", OPERATORS | AUDITORS),
+    ("/rushroom.cluster.v1.MediaFiles/", OPERATORS),
     ("/rushroom.cluster.v1.Cluster/Status", READ),
     ("/rushroom.cluster.v1.Cluster/Stop", NODES | OPERATORS),
     ("/rushroom.cluster.v1.Admin/Overview", READ),
     ("/rushroom.cluster.v1.Admin/Watch", READ),
     ("/rushroom.cluster.v1.Admin/Versions", READ),
     ("/rushroom.cluster.v1.Admin/Change", SHARD_NODES | OPERATORS),
+    ("/rushroom.cluster.v1.Admin/BeginBackup", OPERATORS),
+    ("/rushroom.cluster.v1.Admin/UpdateCaptures", SHARD_NODES | OPERATORS),
     ("/rushroom.cluster.v1.Admin/Image", OPERATORS),
     ("/rushroom.cluster.v1.Admin/Refound", OPERATORS),
     ("/rushroom.cluster.v1.Admin/Transfer", OPERATORS),
@@ -199,12 +211,18 @@ mod tests {
             ("/rushroom.cluster.v1.Admin/Overview", true, true, true),
             ("/rushroom.cluster.v1.Admin/Change", true, true, false),
             ("/rushroom.cluster.v1.Admin/Transfer", false, true, false),
+            ("/rushroom.cluster.v1.Admin/BeginBackup", false, true, false),
+            ("/rushroom.cluster.v1.Admin/UpdateCaptures", true, true, false),
             ("/rushroom.cluster.v1.Admin/Image", false, true, false),
             ("/rushroom.cluster.v1.Admin/Refound", false, true, false),
             ("/rushroom.cluster.v1.ApiTokens/Create", false, true, false),
             ("/rushroom.cluster.v1.ApiTokens/Revoke", false, true, false),
             ("/rushroom.cluster.v1.ApiTokens/List", false, true, true),
+            ("/rushroom.cluster.v1.Certificates/Install", false, true, false),
+            ("/rushroom.cluster.v1.Consistency/Check", false, true, true),
+            ("/rushroom.cluster.v1.Consistency/Repair", false, true, false),
             ("/rushroom.cluster.v1.Payments/Reconcile", false, true, true),
+            ("/rushroom.cluster.v1.Tunnel/Open", false, true, true),
             ("/rushroom.cluster.v1.Admin/Unheard", false, false, false),
             ("/", false, false, false),
             ("", false, false, false),

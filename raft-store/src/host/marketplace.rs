@@ -20,7 +20,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
-    record::{DueJobs, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest},
+    record::{DueJobs, KeyScan, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::ShardId;
@@ -204,13 +204,27 @@ impl Host {
         };
         let now_ms = self.wall_ms();
         let command = item_media::MediaCommand { now_ms, ..command };
-        match self
-            .commit_payload(shard, cluster_version::ORDERS_VERSION, Payload::ItemMedia(command))
-            .await?
-        {
+        let version = match command.action {
+            item_media::MediaAction::MarkLost { .. } | item_media::MediaAction::MarkFound { .. } => {
+                item_media::LOST_MEDIA_VERSION
+            }
+            _ => cluster_version::ORDERS_VERSION,
+        };
+        match self.commit_payload(shard, version, Payload::ItemMedia(command)).await? {
             ApplyResponse::ItemMedia(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
+    }
+
+    /// Local read of a shard's galleries. Empty if this node has no replica of it.
+    #[must_use]
+    pub fn galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
+        let Some(local) = self.inner.replica(shard) else {
+            return Vec::new();
+        };
+        let state = local.group.replica.state.read();
+        let galleries = state.item_media.iter();
+        galleries.map(|(id, gallery)| (id.clone(), gallery.clone())).collect()
     }
 
     /// Local read of the media processing jobs that a worker can claim.
@@ -284,6 +298,20 @@ impl Host {
         };
         reply.map_err(|error| {
             self.report_failed_read(group, &error);
+            ReadError::Unavailable
+        })
+    }
+
+    /// Reads a page of the keys of a shard that this node leads.
+    ///
+    /// # Errors
+    /// If this node does not lead the shard, or cannot read its snapshot file.
+    pub async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        leader_term(&local.group)?;
+        let finish = records::scan_keys(&local.group.replica.state.read(), scan);
+        run_blocking(finish).await.map_err(|error| {
+            self.report_failed_read(&local.group, &error);
             ReadError::Unavailable
         })
     }

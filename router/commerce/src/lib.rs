@@ -4,6 +4,7 @@
 //!
 //! ```text
 //!   service                                      dispatches forwarded operations, and starts the job runner
+//!   check                                        audits and repairs the invariants that span partitions
 //!   lifecycle, accounts                          pass what happens to auctions and accounts on to the features
 //!   reconcile                                    compares the orders with the card processor
 //!   processor                                    card setups, seller onboarding and events of a card processor
@@ -22,6 +23,7 @@ pub mod accounts;
 pub mod address;
 pub mod announcements;
 pub mod bidders;
+pub mod check;
 pub mod context;
 pub mod error;
 pub mod follows;

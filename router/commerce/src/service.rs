@@ -1,8 +1,8 @@
 //! One node's commerce service: all features, put together.
 
 use crate::{
-    accounts, announcements, bidders,
-    context::{Context, ForwardedOperation, PartitionHead, unreadable, upgrade_pending},
+    accounts, announcements, bidders, check,
+    context::{Context, ForwardedOperation, PartitionHead, Restore, unreadable, upgrade_pending},
     error::Result,
     follows,
     jobs::JobRunner,
@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, ops::Deref, sync::Arc};
 
 fn registry() -> Registry {
     let mut registry = Registry::default();
-    registry.kind::<PartitionHead>();
+    registry.kind::<PartitionHead>().kind::<Restore>();
     lifecycle::register(&mut registry);
     seller_status::register(&mut registry);
     bidders::register(&mut registry);
@@ -35,6 +35,7 @@ fn registry() -> Registry {
     reconcile::register(&mut registry);
     accounts::register(&mut registry);
     webhooks::register(&mut registry);
+    check::register(&mut registry);
     registry
 }
 
@@ -55,7 +56,8 @@ impl Commerce {
             .kinds
             .iter()
             .filter(|(_, kind)| kind.erasure == Erasure::Delete);
-        let cx = Arc::new(Context::new(options, ports, erased.map(|(name, _)| *name).collect()));
+        let erased = erased.map(|(name, _)| *name).collect();
+        let cx = Arc::new(Context::new(options, ports, erased, registry.erasure_hook));
         Commerce {
             runner: JobRunner::new(cx.clone(), registry.jobs.clone()),
             cx,

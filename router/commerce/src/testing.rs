@@ -14,7 +14,7 @@ use bytes::Bytes;
 use marketplace::{
     account::{AccountCommand, AccountOp, AccountResult, Accounts},
     order::OrderResult,
-    record::{DueJobs, Record, RecordCommit, RecordQuery, RecordReply, RecordTable},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordTable, ScanKey},
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -155,8 +155,16 @@ impl Cluster for MemoryCluster {
         1
     }
 
+    fn shard_number(&self, _: &Id) -> u32 {
+        1
+    }
+
     async fn closed_auctions(&self, _: u32, _: Option<&AuctionId>, _: usize) -> Result<Vec<AuctionId>> {
         Ok(Vec::new())
+    }
+
+    async fn scan_keys(&self, _: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
+        Ok(scan.in_memory(&auction::Shard::default(), &self.state.lock().records))
     }
 
     async fn stored_order(&self, _: &AuctionId) -> Result<OrderResult> {

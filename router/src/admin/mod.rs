@@ -1,7 +1,9 @@
-//! The operator API: cluster status, shard placement, backup and restore, API tokens, and dependency probes.
+//! The operator API: cluster status, shard placement, backup and restore, the consistency check, API tokens, and
+//! dependency probes.
 
 pub(crate) mod backup;
 pub(crate) mod cluster;
+pub(crate) mod consistency;
 pub(crate) mod dependency_probe;
 pub(crate) mod handlers;
 pub(crate) mod tokens;

@@ -11,7 +11,7 @@ mod problem_catalog;
 
 use crate::{
     accounts::{export, guest, handles, identities, login, my_auctions, profile},
-    admin::{self, backup, cluster},
+    admin::{self, backup, cluster, consistency},
     aftersale,
     app_state::AppState,
     auctions::{bidders, commands, queries, standing},
@@ -92,6 +92,11 @@ fn cluster_routes() -> Router<AppState> {
         .route("/api/v1/admin/shards/{id}", get(admin::handlers::explain))
         .route("/api/v1/admin/shards/{id}/leader", post(admin::handlers::transfer))
         .route("/api/v1/admin/changes", post(admin::handlers::change))
+        .route("/api/v1/admin/consistency", get(consistency::check_consistency))
+        .route(
+            "/api/v1/admin/consistency/repair",
+            post(consistency::repair_consistency),
+        )
         .route("/api/v1/admin/versions", get(admin::handlers::versions))
         .route("/api/v1/admin/access", get(admin::tokens::access))
 }

@@ -6,7 +6,7 @@
 use super::{asyncapi::ClientFrame, deprecated, problem_catalog as problems};
 use crate::{
     accounts::{export, guest as people, handles, identities, login as signin, my_auctions as mine, profile as me},
-    admin::{backup as copies, cluster, handlers as admin, tokens},
+    admin::{backup as copies, cluster, consistency, handlers as admin, tokens},
     aftersale::{disputes, messages, ratings, summary as after_sale},
     auctions::{bidders, commands as auctions, queries as read, standing},
     bidders_api::{guest_bans, standing as bidder_standing},
@@ -73,6 +73,7 @@ use utoipa::{
         recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
         cluster::status, cluster::activity, cluster::add, cluster::start, cluster::stop,
         admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
+        consistency::check_consistency, consistency::repair_consistency,
         tokens::access, tokens::list, tokens::create, tokens::revoke,
         copies::download, copies::restore, copies::recover,
         work::list, work::retry, problems::list,

@@ -15,7 +15,7 @@ use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
     outbox::{MARKER_KIND, shard_partition},
-    record::{DueJobs, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, Selection},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey, Selection},
 };
 use parking_lot::Mutex;
 use placement::ShardId;
@@ -126,10 +126,19 @@ impl Cluster for RoutedCluster {
         self.routes.map().shards
     }
 
+    fn shard_number(&self, partition: &Id) -> u32 {
+        self.shard_of(partition).0
+    }
+
     async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>> {
         let shard = ShardId(shard);
         let call = |node| self.routes.auctions.closed_ids(node, shard, after, limit);
         self.routes.at_leader(shard, call).await.map_err(to_error)
+    }
+
+    async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
+        let keys = self.records.scan_keys(ShardId(shard), scan).await;
+        keys.map_err(|error| Error::Unavailable(format!("cannot scan shard {shard}: {error}")))
     }
 
     async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult> {

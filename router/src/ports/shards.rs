@@ -11,7 +11,7 @@ use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
-    record::{DueJobs, Record, RecordReply, RecordRequest},
+    record::{DueJobs, KeyScan, Record, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
@@ -209,6 +209,11 @@ pub trait Records: Send + Sync + 'static {
     /// The records of one kind in the shards that this node leads.
     fn led_records(&self, kind: &str) -> Vec<Record>;
 
+    /// A page of the keys of a shard that this node leads.
+    async fn scan_keys(&self, _shard: ShardId, _scan: KeyScan) -> Result<Vec<ScanKey>, PortError> {
+        Err(PortError::NotLeader { hint: None })
+    }
+
     /// Has the shard's leader run a commerce operation. `None` means that `node` is this node, and that it leads.
     async fn forward_operation(
         &self,
@@ -255,6 +260,9 @@ pub trait MediaJobs: Send + Sync + 'static {
         auction: &AuctionId,
         command: Option<item_media::MediaCommand>,
     ) -> Result<item_media::MediaResult, PortError>;
+
+    /// The galleries in this node's replica of a shard.
+    fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)>;
 
     /// Unclaimed media jobs, according to this node's replicas.
     fn pending_jobs(&self) -> Vec<MediaJob>;

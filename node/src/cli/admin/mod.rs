@@ -5,14 +5,15 @@
 //! reason. `--force REASON` overrides some checks and is recorded in the audit log.
 //!
 //! Exit codes: 0 success, 1 rejected or failed, 2 usage error (from clap), 3 node unreachable, 4 `--wait` timed out,
-//! 5 `payments reconcile` found a difference.
+//! 5 `check` left a violation or `payments reconcile` found a difference.
 
 mod args;
 mod backup;
+mod check;
 mod client;
 mod payments;
+mod relay;
 mod restore;
-mod restore_all;
 mod rolling_restart;
 mod run;
 mod tables;

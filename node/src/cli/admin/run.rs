@@ -5,7 +5,7 @@ use super::args::{
     PlanCommand, RebalanceCommand, ShardCommand,
 };
 use super::client::{NodeClient, RequestError};
-use super::{backup, payments, restore, restore_all, rolling_restart, tables, token};
+use super::{backup, check, payments, restore, rolling_restart, tables, token};
 use crate::admin::convert::{ClusterOverview, encode_change};
 use crate::admin::json;
 use crate::cli::{print_stderr, print_stdout};
@@ -96,11 +96,13 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
             command: OpsCommand::List,
         } => session.show(|o| tables::ops(o, wall_ms())).await,
         AdminCommand::Token(command) => token::run(&session.client, command, &args.who, args.json).await,
+        AdminCommand::Check { repair } => check::run(&session.client, *repair, &args.who, args.json).await,
         AdminCommand::Payments(command) => payments::run(&session.client, command, args.json).await,
         AdminCommand::RollingRestart(flags) => rolling_restart::run(&session.client, flags, args).await,
         AdminCommand::Restore(request) => match request.shard {
-            Some(shard) => restore::restore(&session.client, ShardId(shard), request, args).await,
-            None => restore_all::run(&session.client, request, args).await,
+            Some(shard) => restore::one_shard(&session.client, ShardId(shard), request, args).await,
+            None if request.media => restore::only_media(&session.client, request, args).await,
+            None => restore::all_shards(&session.client, request, args).await,
         },
         AdminCommand::UnsafeRecover(request) => restore::recover(&session.client, request, args).await,
         AdminCommand::Backup(request) => backup::create(&session.client, request, args.json).await,

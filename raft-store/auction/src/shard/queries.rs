@@ -212,6 +212,20 @@ impl Shard {
         all.into_iter().map(Auction::list_view)
     }
 
+    /// Up to `limit` ids of auctions that are not closed, in order, starting after `after`.
+    #[must_use]
+    pub fn unclosed_ids(&self, after: Option<&AuctionId>, limit: usize) -> Vec<AuctionId> {
+        let unclosed = self.auctions.iter().filter(|a| !matches!(a.phase, Phase::Closed(_)));
+        let ids = unclosed.map(|a| &a.id);
+        let mut ids: Vec<&AuctionId> = ids.filter(|id| after.is_none_or(|after| *id > after)).collect();
+        if ids.len() > limit {
+            ids.select_nth_unstable(limit);
+            ids.truncate(limit);
+        }
+        ids.sort_unstable();
+        ids.into_iter().cloned().collect()
+    }
+
     /// The streams recorded as up, as (auction, node, stream id).
     pub fn streams<'a>(&'a self) -> impl Iterator<Item = (&'a AuctionId, u64, &'a Id)> + 'a {
         let up = |auction: &'a Auction| Some((&auction.id, auction.stream.as_ref()?));

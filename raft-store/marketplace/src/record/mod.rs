@@ -10,8 +10,10 @@
 //! A table holds all its records, unless its owner pages them out to a snapshot (`paging`).
 
 mod paging;
+mod scan;
 
 pub use paging::is_resident;
+pub use scan::{KeyScan, KeySource, ScanKey};
 
 use crate::{
     digest_map::FieldHasher,

@@ -9,7 +9,9 @@ use crate::storage::snapshot::records::{RecordReader, StoredRecords};
 use auction::Id;
 use marketplace::{
     outbox,
-    record::{Change, Record, RecordCommit, RecordQuery, RecordReply, RecordTable, Selection},
+    record::{
+        Change, KeyScan, KeySource, Record, RecordCommit, RecordQuery, RecordReply, RecordTable, ScanKey, Selection,
+    },
 };
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
@@ -198,6 +200,31 @@ pub(crate) fn list_kind<'a>(
             Ok(())
         })?;
         Ok(all)
+    }
+}
+
+/// Returns a function that finishes a scan of keys. It blocks if the file has records of the kind.
+pub(crate) fn scan_keys(state: &ReplicatedState, scan: KeyScan) -> impl FnOnce() -> io::Result<Vec<ScanKey>> + use<> {
+    let mut keys = scan.in_memory(&state.shard, &state.records);
+    let stored = state.stored_records.clone();
+    move || {
+        let kind = match &scan.source {
+            KeySource::Records(kind) if stored.has_kind(kind) => kind.as_str(),
+            _ => return Ok(keys),
+        };
+        let mut reader = stored.reader();
+        let mut positions = reader.of_kind(kind)?;
+        if let Some((partition, name)) = &scan.after {
+            positions.start = reader.partition_point(|key| key <= (kind, partition.as_str(), name.as_str()))?;
+        }
+        for position in positions.take(scan.limit) {
+            let record = reader.get(position)?;
+            keys.push((record.partition, record.name));
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        keys.truncate(scan.limit);
+        Ok(keys)
     }
 }
 

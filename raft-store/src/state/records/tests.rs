@@ -170,10 +170,35 @@ fn conditional_write(
     }
 }
 
+/// A scan in pages of two lists every record of a kind once, in order. It may also list deleted ones.
+fn assert_scan_is_complete(state: &ReplicatedState, model: &RecordTable, kind: &str) {
+    let mut keys: Vec<ScanKey> = Vec::new();
+    loop {
+        let scan = KeyScan {
+            source: KeySource::Records(kind.into()),
+            after: keys.last().cloned(),
+            limit: 2,
+        };
+        let page = scan_keys(state, scan)().unwrap();
+        keys.extend_from_slice(&page);
+        if page.len() < 2 {
+            break;
+        }
+    }
+    assert!(keys.is_sorted_by(|a, b| a < b), "{keys:?}");
+    for record in model.of_kind(kind) {
+        assert!(
+            keys.contains(&(record.partition.clone(), record.name.clone())),
+            "{keys:?}"
+        );
+    }
+}
+
 /// Compares everything that is derived from all records, including the bytes that protobuf itself would encode.
 fn assert_same_records(state: &ReplicatedState, model: &RecordTable) {
     use crate::codec::ProtoCodec;
     for kind in KINDS {
+        assert_scan_is_complete(state, model, kind);
         assert!(
             list_kind(state, kind)().unwrap().iter().eq(model.of_kind(kind)),
             "{kind}"

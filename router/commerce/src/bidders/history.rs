@@ -51,8 +51,8 @@ pub struct Strike {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct PaidOrders {
-    orders: Vec<OrderKey>,
+pub(crate) struct PaidOrders {
+    pub(crate) orders: Vec<OrderKey>,
 }
 
 impl RecordKind for PaidOrders {
@@ -64,8 +64,8 @@ impl RecordKind for PaidOrders {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Strikes {
-    strikes: Vec<Strike>,
+pub(crate) struct Strikes {
+    pub(crate) strikes: Vec<Strike>,
 }
 
 impl RecordKind for Strikes {

@@ -15,7 +15,7 @@ use crate::{
 use async_trait::async_trait;
 use auction::Id;
 use marketplace::{
-    outbox::{JOB_KIND, job_name, job_value},
+    outbox::{JOB_KIND, due_and_body, job_name, job_value},
     record::Change,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -78,6 +78,19 @@ impl JobBody {
 
 pub(crate) fn corrupt_job() -> Error {
     Error::Corrupt(JOB_KIND.into())
+}
+
+/// Whether the job with this record name has work left: it is due, running or being retried. A job that has succeeded
+/// and sleeps until a later time has none.
+pub(crate) async fn is_pending(cx: &Context, partition: &Id, name: &str) -> Result<bool> {
+    /// The node that scheduled the job may have a clock that is ahead.
+    const CLOCK_SKEW_MS: u64 = 5_000;
+    let Some(job) = cx.records.get_raw(JOB_KIND, partition, name).await? else {
+        return Ok(false);
+    };
+    let (due_ms, body) = due_and_body(&job.value);
+    let has_failed = serde_json::from_slice::<JobBody>(body).is_ok_and(|body| body.failures > 0);
+    Ok(has_failed || due_ms <= cx.now_ms() + CLOCK_SKEW_MS)
 }
 
 impl Transaction<'_> {

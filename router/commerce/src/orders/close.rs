@@ -53,11 +53,11 @@ pub(super) struct StoredProgress {
     pub(super) changed_ms: u64,
 }
 
-pub(super) fn is_sold(view: &AuctionView) -> bool {
+pub(crate) fn is_sold(view: &AuctionView) -> bool {
     view.phase == Phase::Closed(Outcome::Sold)
 }
 
-pub(super) fn closing_hash(view: &AuctionView) -> String {
+pub(crate) fn closing_hash(view: &AuctionView) -> String {
     hex::encode(&view.hash[..8])
 }
 
@@ -165,7 +165,8 @@ impl Close {
             }
         }
         let show = self.win.as_ref().and_then(|win| win.show.clone());
-        let order = Order::new(tx.next_sequence(), self.lot.seller.clone(), self.lot.currency, show);
+        let id = tx.next_sequence().await?;
+        let order = Order::new(id, self.lot.seller.clone(), self.lot.currency, show);
         if let Some(name) = names.first() {
             tx.put(name, &ShowOrder { order: order.id }).await?;
         }

@@ -4,6 +4,7 @@ use super::{
     aftersale,
     migration::privacy::erase_checkouts,
     model::{Action, Order},
+    provider,
     records::{LineRef, Purchase, RetainedOrder},
     store,
 };
@@ -102,6 +103,16 @@ impl Job for ExpireOrder {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        if let Some(restore) = cx.last_restore(attempt.partition).await? {
+            // The restore may have lost a payment, and nobody could pay while the shard was down.
+            let grace_end_ms = restore.epoch + cx.options.payment_period_ms;
+            if cx.now_ms() < grace_end_ms {
+                return Ok(JobOutcome::RunAt(grace_end_ms));
+            }
+            if cx.ports.payments.cards().is_some() {
+                provider::scanned_epoch(cx, attempt.partition).await?;
+            }
+        }
         let (seller, order, action) = (attempt.partition.clone(), self.order, Action::Expire);
         let order = cx.call(&ApplyAsSystem { seller, order, action }).await?;
         Ok(order.next_deadline_ms().map_or(JobOutcome::Done, JobOutcome::RunAt))
@@ -167,10 +178,10 @@ impl Operation for ErasePersonalDataBatch {
 
 /// Lists a line among its buyer's purchases: a job in the seller's partition, and an operation in the buyer's.
 #[derive(Serialize, Deserialize)]
-pub(super) struct IndexPurchase {
-    pub(super) buyer: Id,
-    pub(super) name: String,
-    pub(super) purchase: Purchase,
+pub(crate) struct IndexPurchase {
+    pub(crate) buyer: Id,
+    pub(crate) name: String,
+    pub(crate) purchase: Purchase,
 }
 
 #[async_trait]

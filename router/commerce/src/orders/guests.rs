@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 /// Each claimed guest adds a read to the account's list of purchases.
 const MAX_GUESTS: usize = 50;
-const OWNER_RECORD: &str = "owner";
+pub(crate) const OWNER_RECORD: &str = "owner";
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<GuestOwner>().kind::<ClaimedGuest>();
@@ -28,8 +28,8 @@ pub(super) fn register(registry: &mut Registry) {
 
 /// In a guest's partition: the account that claimed it.
 #[derive(Serialize, Deserialize)]
-struct GuestOwner {
-    account: Id,
+pub(crate) struct GuestOwner {
+    pub(crate) account: Id,
 }
 
 impl RecordKind for GuestOwner {
@@ -97,9 +97,9 @@ pub async fn claim(cx: &Context, account: &Id, guest: &Id) -> Result<()> {
 
 /// The operation that claims a guest, and the job that finishes the claim.
 #[derive(Serialize, Deserialize)]
-struct ClaimGuest {
-    account: Id,
-    guest: Id,
+pub(crate) struct ClaimGuest {
+    pub(crate) account: Id,
+    pub(crate) guest: Id,
 }
 
 impl ClaimGuest {

@@ -2,15 +2,18 @@
 //! run it any number of times.
 
 use super::{
-    close::{self, Close},
+    close::{self, Close, Win},
     migration::import::import,
-    model::{self, Action, Actor, Address, CancelReason, Line, Order},
+    model::{
+        self, Action, Actor, Address, CancelReason, EarlierCharge, Line, Order, PaymentMethod, PaymentStatus,
+        RestoreAction,
+    },
     records::{LineRef, Offer, Sale},
     store,
 };
 use crate::{
     context::{Context, Operation, Transaction},
-    error::Result,
+    error::{Error, Result},
     ids::is_registered,
     ports::{Consistency, cards::ChargeSource},
     registry::Registry,
@@ -18,11 +21,11 @@ use crate::{
     wallet::Wallet,
 };
 use async_trait::async_trait;
-use auction::{AuctionId, Id, Phase};
+use auction::{AuctionId, AuctionView, Id, Phase};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.operation::<RecordClose>();
+    registry.operation::<RecordClose>().operation::<WithdrawSale>();
 }
 
 /// Hands an auction over if it has closed. Returns whether it sold.
@@ -52,6 +55,76 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
         cx.call(&RecordClose(close, saved)).await?;
     }
     Ok(is_sold)
+}
+
+/// Makes a seller's sale agree with its auction after a restore, without moving money: it cancels no paid order, and
+/// charges no saved card.
+pub(crate) async fn realign_sale(cx: &Context, seller: Id, auction: AuctionId) -> Result<()> {
+    let read = || cx.ports.cluster.auction(&auction, Consistency::Linearizable);
+    let is_own_sale = |view: &AuctionView| close::is_sold(view) && view.definition.seller == seller;
+    // The sale is read first. It is written after its close, so it cannot be newer than the auction.
+    let known = cx.records.get::<Sale>(&seller, auction.as_str()).await?;
+    if let Some(known) = &known {
+        let current = read().await?.filter(is_own_sale);
+        if current.is_some_and(|view| close::closing_hash(&view) == known.value.closing_hash) {
+            return Ok(());
+        }
+        let withdraw = WithdrawSale {
+            seller: seller.clone(),
+            auction: auction.clone(),
+            closing_hash: known.value.closing_hash.clone(),
+        };
+        cx.call(&withdraw).await?;
+    }
+    // The auction may have closed meanwhile, with the hash that was just withdrawn.
+    let Some(view) = read().await?.filter(is_own_sale) else {
+        return Ok(());
+    };
+    match close::read(cx, &view).await? {
+        close if known.is_some() => cx.call(&RecordClose(close, None)).await,
+        close if close.has_job => Ok(()),
+        close => import(cx, close).await,
+    }
+}
+
+/// Cancels the unpaid offer of a close that a restore has undone, and forgets that close.
+#[derive(Serialize, Deserialize)]
+struct WithdrawSale {
+    seller: Id,
+    auction: AuctionId,
+    closing_hash: String,
+}
+
+#[async_trait]
+impl Operation for WithdrawSale {
+    const NAME: &'static str = "order.withdraw_sale";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let sale = tx.get::<Sale>(self.auction.as_str()).await?;
+        let Some(sale) = sale.filter(|sale| sale.closing_hash == self.closing_hash) else {
+            return Ok(());
+        };
+        if let Some(at) = sale.offers.last().map(|offer| offer.at) {
+            let order = store::load(tx, at.order).await?;
+            let line = &order.lines[at.line];
+            if line.is_payable() {
+                store::apply_as_system(tx, at, Action::Supersede).await?;
+            } else if !line.undisputed_state().is_ended() && !line.is_replaced {
+                return Err(Error::WrongState("the buyer has paid meanwhile".into()));
+            }
+            store::apply_as_system(tx, at, Action::MarkReplaced).await?;
+        }
+        let withdrawn = Sale {
+            offers: sale.offers,
+            ..Sale::default()
+        };
+        tx.put(self.auction.as_str(), &withdrawn).await
+    }
 }
 
 /// What a winner has saved for checkouts.
@@ -110,17 +183,18 @@ impl Operation for RecordClose {
             None if close.win.is_none() => return Ok(()),
             sale => sale.unwrap_or_default(),
         };
-        if let Some(superseded) = sale.offers.last() {
-            store::apply_as_system(tx, superseded.at, Action::Supersede).await?;
-            store::apply_as_system(tx, superseded.at, Action::MarkReplaced).await?;
-        }
+        let is_kept = match sale.offers.last() {
+            Some(earlier) => keep_or_supersede(tx, earlier.at, close).await?,
+            None => false,
+        };
         (sale.closing_hash, sale.restore_epoch) = (close.closing_hash.clone(), close.restore_epoch);
-        sale.runners_up.clear();
-        if let Some(win) = &close.win {
+        sale.runners_up = close.win.iter().flat_map(|win| win.runners_up.clone()).collect();
+        if let Some(win) = close.win.as_ref().filter(|_| !is_kept) {
             let number = sale.offers.last().map_or(1, |offer| offer.number + 1);
             let line = close.line(win, number, close.lot.apply(tx).await?);
             let order = close.order_to_join(tx, 1).await?;
             let at = add_line(tx, &order, line, &Actor::system()).await?;
+            hold_if_paid_before(tx, &sale, win, at).await?;
             if !SellerStatus::refresh(tx).await?.can_sell_lot(close.lot.opened_ms) {
                 let reason = CancelReason::SellerUnavailable;
                 store::apply_as_system(tx, at, Action::CancelUnpaid { reason }).await?;
@@ -129,10 +203,48 @@ impl Operation for RecordClose {
             }
             let buyer = win.buyer.clone();
             sale.offers.push(Offer { number, buyer, at });
-            sale.runners_up.clone_from(&win.runners_up);
         }
         tx.put(name, &sale).await
     }
+}
+
+/// Decides about the line of a close that a restore has discarded. Returns whether it stands for the new close too.
+async fn keep_or_supersede(tx: &mut Transaction<'_>, at: LineRef, close: &Close) -> Result<bool> {
+    let order = store::load(tx, at.order).await?;
+    let line = &order.lines[at.line];
+    let is_same_sale = |win: &Win| (&win.buyer, win.price) == (&line.buyer, line.price);
+    if close.win.as_ref().is_some_and(is_same_sale) && !line.is_replaced && !line.undisputed_state().is_ended() {
+        let closing_hash = close.closing_hash.clone();
+        store::apply_as_system(tx, at, Action::AfterRestore(RestoreAction::KeepSale { closing_hash })).await?;
+        return Ok(true);
+    }
+    store::apply_as_system(tx, at, Action::Supersede).await?;
+    store::apply_as_system(tx, at, Action::MarkReplaced).await?;
+    Ok(false)
+}
+
+/// Keeps a winner from being charged again if they have paid by card for a superseded line of the same lot.
+async fn hold_if_paid_before(tx: &mut Transaction<'_>, sale: &Sale, win: &Win, at: LineRef) -> Result<()> {
+    let mut found = None;
+    for offer in sale.offers.iter().filter(|offer| win.buyer_ids.contains(&offer.buyer)) {
+        let order = store::load(tx, offer.at.order).await?;
+        let payment = order.payment_of(offer.at.line);
+        if payment.is_some_and(|paid| (paid.method, paid.status) == (PaymentMethod::Provider, PaymentStatus::Received))
+        {
+            found = match order.lines[offer.at.line].state.is_ended() {
+                true => found.or(Some(EarlierCharge::Returned)),
+                false => Some(EarlierCharge::Unsettled),
+            };
+        }
+    }
+    let Some(earlier) = found.filter(|_| tx.context().ports.payments.cards().is_some()) else {
+        return Ok(());
+    };
+    // A lost charge may have put the line on hold already.
+    if store::load(tx, at.order).await?.lines[at.line].earlier_charge != Some(EarlierCharge::Unsettled) {
+        store::apply_as_system(tx, at, Action::AfterRestore(RestoreAction::Hold(earlier))).await?;
+    }
+    Ok(())
 }
 
 /// Adds a line with the default deadline.

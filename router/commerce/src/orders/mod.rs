@@ -29,6 +29,7 @@ pub mod terms;
 mod webhook_events;
 
 pub use actions::{Caller, OrderRef, OrderView};
+pub(crate) use store::outcomes;
 pub use webhook_events::{first_api_status, order_number};
 
 use crate::registry::Registry;

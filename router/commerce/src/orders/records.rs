@@ -78,7 +78,7 @@ pub struct Offer {
 /// Named after an auction that has sold. Its existence makes the handover idempotent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sale {
-    /// The start of the auction's closing hash, in hex.
+    /// The start of the auction's closing hash, in hex. Empty if a repair has withdrawn the close.
     pub closing_hash: String,
     /// The latest restore that rewound the auction before that close, or 0. It orders different closes.
     pub restore_epoch: u64,

@@ -4,10 +4,13 @@ use super::{
     aftersale,
     effects::{ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
     model::{
-        self, Action, Actor, CancelReason, Effect, EventKind, Order, PaymentMode, Request, Role, Transition,
-        ledger::Balances,
+        self, Action, Actor, CancelReason, Effect, EventKind, LineState, Order, PaymentMode, Request, RestoreAction,
+        Role, Transition, ledger::Balances,
     },
-    provider::{CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, watch_chargebacks},
+    provider::{
+        CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, earlier_charge, scan_pending,
+        watch_chargebacks,
+    },
     records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
     webhook_events::order_webhooks,
 };
@@ -77,8 +80,33 @@ pub(super) async fn release_due_payouts(tx: &mut Transaction<'_>, order: Order) 
 
 /// Buffers all of a transition, and returns the new order.
 pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
-    let order = write(tx, transition).await?;
+    check_scanned(tx, &transition).await?;
+    let added = transition.effects.iter().filter_map(|effect| match effect {
+        Effect::IndexLine(line) => Some(*line),
+        _ => None,
+    });
+    let added: Vec<usize> = added.collect();
+    let mut order = write(tx, transition).await?;
+    for line in added {
+        if let Some(earlier) = earlier_charge(tx, &order.lines[line]).await? {
+            let hold = system_request(tx, line, Action::AfterRestore(RestoreAction::Hold(earlier)));
+            order = write(tx, model::apply(&order, &hold)?).await?;
+        }
+    }
     release_due_payouts(tx, order).await
+}
+
+/// Refuses to end an unpaid sale until the card payments that a restore has lost are known. It may have been paid.
+async fn check_scanned(tx: &Transaction<'_>, transition: &Transition) -> Result<()> {
+    let lines = &transition.order.lines;
+    let ends_unpaid = transition.events.iter().any(|event| {
+        event.kind == EventKind::Canceled && event.lines.iter().any(|at| lines[*at].state == LineState::Canceled)
+    });
+    let needs_scan = ends_unpaid && tx.context().ports.payments.cards().is_some();
+    if needs_scan && tx.last_restore().await?.is_some_and(|restore| !restore.is_scanned) {
+        return Err(scan_pending());
+    }
+    Ok(())
 }
 
 async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
@@ -96,9 +124,11 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
     } else {
         tx.delete::<OpenOrder>(&name).await?;
     }
-    let sequences: Vec<u64> = events.iter().map(|_| tx.next_sequence()).collect();
-    for (event, sequence) in events.iter().zip(&sequences) {
-        tx.append(&format!("{name}.{}", sortable(*sequence)), event)?;
+    let mut sequences = Vec::new();
+    for event in &events {
+        let sequence = tx.next_sequence().await?;
+        tx.append(&format!("{name}.{}", sortable(sequence)), event)?;
+        sequences.push(sequence);
     }
     if !postings.is_empty() {
         post(tx, &order, events.first(), postings).await?;
@@ -149,7 +179,7 @@ async fn post(tx: &mut Transaction<'_>, order: &Order, cause: Option<&model::Eve
         at_ms: tx.now_ms(),
         postings,
     };
-    let name = sortable(tx.next_sequence());
+    let name = sortable(tx.next_sequence().await?);
     tx.append(&name, &entry)
 }
 
@@ -157,7 +187,9 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
     for webhook in order_webhooks(order, event, sequence) {
         webhooks::publish(tx, &webhook)?;
     }
-    record_outcome(tx, order, event)?;
+    for outcome in outcomes(order, event) {
+        tx.schedule(&outcome)?;
+    }
     warn_buyer(tx, order, event)?;
     if event.kind == EventKind::ChargebackOpened {
         watch_chargebacks(tx, order)?;
@@ -203,15 +235,17 @@ fn warn_buyer(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> 
 }
 
 /// Counts a paid order in its buyer's favour, and an abandoned win against them. A declined offer is no strike.
-fn record_outcome(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> Result<()> {
+pub(crate) fn outcomes(order: &Order, event: &model::Event) -> Vec<RecordOutcome> {
+    let mut outcomes = Vec::new();
     for line in event.lines.iter().map(|at| &order.lines[*at]) {
-        let is_buyers_fault = matches!(line.cancel_reason, Some(CancelReason::Buyer | CancelReason::Expired));
+        let is_buyers_fault = matches!(line.cancel_reason, Some(CancelReason::Buyer | CancelReason::Expired))
+            && line.earlier_charge.is_none();
         let unpaid = match event.kind {
             EventKind::Paid => None,
             EventKind::Canceled if is_buyers_fault && line.offer == 1 => Some(line.auction.clone()),
             _ => continue,
         };
-        tx.schedule(&RecordOutcome {
+        outcomes.push(RecordOutcome {
             bidder: line.buyer.clone(),
             order: OrderKey {
                 seller: order.seller.clone(),
@@ -219,9 +253,9 @@ fn record_outcome(tx: &mut Transaction<'_>, order: &Order, event: &model::Event)
             },
             unpaid,
             at_ms: event.at_ms,
-        })?;
+        });
     }
-    Ok(())
+    outcomes
 }
 
 async fn index_line(tx: &mut Transaction<'_>, order: &Order, line: usize, events: &[model::Event]) -> Result<()> {

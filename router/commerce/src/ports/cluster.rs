@@ -7,7 +7,7 @@ use bytes::Bytes;
 use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
-    record::{DueJobs, Record, RecordCommit, RecordQuery, RecordReply},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, ScanKey},
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -67,8 +67,14 @@ pub trait Cluster: Send + Sync + 'static {
     /// The number of shards, which are numbered from 1.
     fn shard_count(&self) -> u32;
 
+    /// The number of the shard that stores a partition.
+    fn shard_number(&self, partition: &Id) -> u32;
+
     /// Up to `limit` ids of a shard's closed auctions, sorted and starting after `after`, from its leader.
     async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>>;
+
+    /// A page of the keys of a shard that this node leads. A local read.
+    async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>>;
 
     /// Reads an auction. `None` if it does not exist, or a recovery has lost it.
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>>;

@@ -11,14 +11,14 @@
 
 use super::{
     model::Show,
-    store::{ONLY, find, get, replace},
+    store::{ONLY, find, get, modify, replace},
 };
 use crate::{
     context::Context,
     error::{Error, Result, ShowRefusal},
     ids::ShowId,
     ports::Consistency,
-    records::{Erasure, Export, RecordKind, Retention, Stored, contention},
+    records::{Erasure, Export, RecordKind, RecordStore, Retention, Stored, contention},
     registry::Registry,
 };
 use auction::{AuctionId, AuctionView, Id, Phase, Reason};
@@ -141,6 +141,24 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
     cx.records
         .put_if(lot, ONLY, &claim, old.map_or(0, |old| old.version))
         .await
+}
+
+/// The show that an auction's claim names, or the auction itself after a direct start.
+pub(crate) async fn claimant(records: &RecordStore, auction: &AuctionId) -> Result<Option<Id>> {
+    let claim = records.get::<LotClaim>(auction, ONLY).await?;
+    Ok(claim.map(|claim| claim.value.show))
+}
+
+/// Gives a show the claim of its lot, which a restore has rewound. If the show that has the claim lists the lot too,
+/// that one keeps it.
+pub(crate) async fn reclaim(cx: &Context, show: ShowId, lot: AuctionId) -> Result<()> {
+    match claim(cx, &read_draft(cx, &lot).await?, show.as_id(), None).await {
+        Err(Error::Show(ShowRefusal::InShow(_))) => {
+            let remove = |show: &mut Show| show.lots.retain(|own| own.auction != lot);
+            modify(cx, &show, remove).await.map(drop)
+        }
+        claimed => claimed?.then_some(()).ok_or_else(contention),
+    }
 }
 
 /// The show of which an auction is a lot.

@@ -24,7 +24,7 @@ use std::sync::LazyLock;
 /// The listings that the home page considers.
 const LISTINGS_MAX: usize = 1_000;
 
-static PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("shows"));
+pub(crate) static PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("shows"));
 
 pub(super) fn register(registry: &mut Registry) {
     registry
@@ -98,8 +98,8 @@ impl Operation for SetListing {
 }
 
 #[derive(Serialize, Deserialize)]
-struct CheckListing {
-    show: ShowId,
+pub(crate) struct CheckListing {
+    pub(crate) show: ShowId,
 }
 
 #[async_trait]

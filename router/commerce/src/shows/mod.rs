@@ -21,6 +21,7 @@ mod listings;
 mod model;
 mod polling;
 mod quota;
+pub(crate) mod repair;
 mod steps;
 mod store;
 

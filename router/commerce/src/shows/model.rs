@@ -170,7 +170,7 @@ impl Lot {
         matches!(self.status, LotStatus::Queued | LotStatus::Skipped)
     }
 
-    fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         matches!(self.status, LotStatus::Starting | LotStatus::Live)
     }
 }
@@ -287,7 +287,7 @@ impl Show {
     }
 
     /// The entry that the home page should have for the show.
-    pub(super) fn listing(&self, now_ms: u64) -> Option<Listing> {
+    pub(crate) fn listing(&self, now_ms: u64) -> Option<Listing> {
         let listing = Listing {
             is_live: self.live_at_ms.is_some(),
             has_video: self.stream.is_some(),

@@ -53,7 +53,7 @@ fn is_banned(view: &AuctionView, user: &Id) -> bool {
 }
 
 /// Submits a command whose id is derived from `purpose`. A rejection is returned as a verdict.
-async fn submit(cx: &Context, auction: &Id, actor: Actor, purpose: &str, action: Action) -> Result<Verdict> {
+pub(super) async fn submit(cx: &Context, auction: &Id, actor: Actor, purpose: &str, action: Action) -> Result<Verdict> {
     let command = Command {
         auction: auction.clone(),
         actor,

@@ -5,7 +5,7 @@ use crate::{
     context::Context,
     error::{Error, Result},
     ids::ShowId,
-    records::{Erasure, Export, Page, RecordKind, Retention, Stored, put_at},
+    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, put_at},
     registry::Registry,
 };
 use auction::Id;
@@ -78,10 +78,24 @@ pub(super) async fn insert(cx: &Context, show: Show) -> Result<Show> {
     let writes = vec![put_at(ONLY, &show, 0)?, put_at(ONLY, &ActiveShow {}, 0)?];
     let is_new = cx.records.commit(show.id.as_id(), writes).await?;
     let show = if is_new { show } else { get(cx, &show.id).await?.value };
-    let name = format!("{:016}-{}", show.created_at_ms, show.id);
-    let entry = SellerShow { show: show.id.clone() };
-    cx.records.put_if(&show.seller, &name, &entry, 0).await?;
+    add_to_account(cx, &show).await?;
     Ok(show)
+}
+
+fn entry_name(show: &Show) -> String {
+    format!("{:016}-{}", show.created_at_ms, show.id)
+}
+
+/// Adds a show to its seller's list, unless it is there.
+pub(crate) async fn add_to_account(cx: &Context, show: &Show) -> Result<()> {
+    let (name, entry) = (entry_name(show), SellerShow { show: show.id.clone() });
+    cx.records.put_if(&show.seller, &name, &entry, 0).await.map(drop)
+}
+
+/// Whether a show is in its seller's list.
+pub(crate) async fn is_in_account(records: &RecordStore, show: &Show) -> Result<bool> {
+    let entry = records.get::<SellerShow>(&show.seller, &entry_name(show)).await?;
+    Ok(entry.is_some())
 }
 
 /// Changes a show by compare-and-swap. `change` must be idempotent. A failed one writes nothing.

@@ -10,10 +10,13 @@
 mod cards;
 mod checkers;
 mod clients;
+mod consistency;
+mod erasure;
 mod formats;
 mod market;
 mod mutants;
 mod node;
+mod restores;
 mod scripts;
 mod services;
 mod shows;

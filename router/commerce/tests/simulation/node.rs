@@ -12,7 +12,7 @@ use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
     outbox,
-    record::{DueJobs, Record, RecordCommit, RecordQuery, RecordReply},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, ScanKey},
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -86,6 +86,9 @@ impl Node {
 
     /// A request that the leader answers after a round trip to its quorum.
     async fn with_quorum<T>(&self, shard: usize, serve: impl FnOnce() -> T) -> Result<T> {
+        if self.world.state().shards[shard].is_down {
+            return time_out().await;
+        }
         let is_remote = self.world.state().shards[shard].leader != self.index;
         let replicated = async {
             self.hop().await;
@@ -182,6 +185,9 @@ impl Cluster for Node {
 
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
         let mut all = DueJobs::default();
+        if self.world.state().has_stopped_jobs {
+            return all;
+        }
         let read = |replica: &Replica| replica.records.due_jobs(now_ms, limit);
         for due in (0..SHARDS).filter_map(|shard| self.read_led(shard, read)) {
             all.jobs.extend(due.jobs);
@@ -219,9 +225,18 @@ impl Cluster for Node {
         SHARDS as u32
     }
 
+    fn shard_number(&self, partition: &Id) -> u32 {
+        shard_of(partition) as u32 + 1
+    }
+
     async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>> {
         let read = |replica: &Replica| replica.auctions.closed_ids(after, limit);
         self.read(shard as usize - 1, Consistency::Leader, read).await
+    }
+
+    async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
+        let read = |replica: &Replica| scan.in_memory(&replica.auctions, &replica.records);
+        self.read_led(shard as usize - 1, read).ok_or(Error::Timeout)
     }
 
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>> {

@@ -143,6 +143,8 @@ pub(crate) struct Shard {
     pub(crate) leader: usize,
     /// A former leader that has not noticed yet, and its replica as it was then.
     pub(crate) deposed: Option<(usize, Replica)>,
+    /// It has no quorum, so requests that need one time out.
+    pub(crate) is_down: bool,
 }
 
 pub(crate) struct NodeSlot {
@@ -177,6 +179,8 @@ pub(crate) struct Request {
 pub(crate) struct State {
     rng: StdRng,
     pub(crate) has_faults: bool,
+    /// No runner finds a due job.
+    pub(crate) has_stopped_jobs: bool,
     pub(crate) shards: Vec<Shard>,
     pub(crate) nodes: Vec<NodeSlot>,
     pub(crate) provider: ProviderBooks,
@@ -263,6 +267,7 @@ impl World {
                 replica,
                 leader,
                 deposed: None,
+                is_down: false,
             }
         };
         let node = |_| NodeSlot {
@@ -275,6 +280,7 @@ impl World {
         let state = State {
             rng: StdRng::seed_from_u64(config.seed),
             has_faults: false,
+            has_stopped_jobs: false,
             shards: (0..SHARDS).map(shard).collect(),
             nodes: (0..NODES).map(node).collect(),
             provider: ProviderBooks::default(),
@@ -408,6 +414,7 @@ impl World {
         let open = backup.auctions.unclosed_views().map(|view| (view.id, view.seq));
         backup.rewound = (self.now_ms(), open.collect());
         outbox::after_recovery(&mut backup.records, shard as u32 + 1);
+        outbox::record_restore(&mut backup.records, &backup.auctions, shard as u32 + 1, self.now_ms());
         let mut state = self.state();
         state.shards[shard].replica = backup;
         state.wake_runner(state.shards[shard].leader);

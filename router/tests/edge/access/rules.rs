@@ -48,6 +48,8 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("get /api/v1/admin/tokens", "", "{}", "133333++33"),
     ("post /api/v1/admin/tokens", "", r#"{"name":"ci","scopes":["audit:read"]}"#, "133333+333"),
     ("delete /api/v1/admin/tokens/{id}", "", "{}", "1333334333"),
+    ("get /api/v1/admin/consistency", "", "{}", "133333++33"),
+    ("post /api/v1/admin/consistency/repair", "", "{}", "133333+333"),
     ("get /api/v1/admin/versions", "", "{}", "133333++33"),
     ("get /api/v1/admin/media-jobs", "", "{}", "133333++33"),
     ("post /api/v1/admin/media-jobs/{id}/{media}/retry", "", "{}", "1333334333"),

@@ -1,5 +1,6 @@
 //! What follows a sale, with dishonest parties and repeated requests: messages, disputes, ratings, and their erasure.
 
+mod consistency;
 mod disputes;
 mod messages;
 mod privacy;

@@ -14,7 +14,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     order::{self, Order, OrderResult},
     outbox,
-    record::{DueJobs, Record, RecordReply, RecordRequest},
+    record::{DueJobs, KeyScan, Record, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::{NodeId, ShardId};
@@ -257,6 +257,17 @@ impl Records for Fake {
         })
     }
 
+    async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, PortError> {
+        let (inner, map, limit) = (self.inner.lock(), self.map.borrow().clone(), scan.limit);
+        let all = KeyScan {
+            limit: usize::MAX,
+            ..scan
+        };
+        let keys = all.in_memory(&inner.shard, &inner.records).into_iter();
+        let own = keys.filter(|(partition, _)| map.shard_of(partition.as_str()) == shard);
+        Ok(own.take(limit).collect())
+    }
+
     fn led_records(&self, kind: &str) -> Vec<Record> {
         let inner = self.inner.lock();
         let records = inner.records.of_kind(kind).filter(|_| inner.leads_records);
@@ -336,6 +347,12 @@ impl MediaJobs for Fake {
         Ok(self
             .media
             .apply(request, |auction| inner.shard.seller(auction, Access::ItemMedia)))
+    }
+
+    fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
+        let mut galleries = self.media.all();
+        galleries.retain(|(auction, _)| self.map.borrow().shard_of(auction.as_str()) == shard);
+        galleries
     }
 
     fn pending_jobs(&self) -> Vec<MediaJob> {

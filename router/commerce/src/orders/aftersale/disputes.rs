@@ -150,14 +150,14 @@ pub(super) async fn open(tx: &mut Transaction<'_>, view: &OrderView, reason: Pro
 /// Makes the queue agree with one dispute: a job in the seller's partition, and an operation in the queue's. A dispute
 /// that is opened again has another time, and so its own job and entry.
 #[derive(Serialize, Deserialize)]
-struct SyncDispute {
+pub(crate) struct SyncDispute {
     seller: Id,
     at: LineRef,
     opened_ms: u64,
 }
 
 impl SyncDispute {
-    fn new(seller: &Id, at: LineRef, dispute: &OpenDispute) -> SyncDispute {
+    pub(crate) fn new(seller: &Id, at: LineRef, dispute: &OpenDispute) -> SyncDispute {
         SyncDispute {
             seller: seller.clone(),
             at,
@@ -165,7 +165,7 @@ impl SyncDispute {
         }
     }
 
-    fn entry_name(&self) -> String {
+    pub(crate) fn entry_name(&self) -> String {
         format!("{}.{}.{}", sortable(self.opened_ms), self.seller, record_name(self.at))
     }
 

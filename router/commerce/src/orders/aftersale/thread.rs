@@ -74,29 +74,29 @@ impl RecordKind for Message {
 
 /// The buyer or the seller of a thread.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Participant {
-    pub(super) id: Id,
+pub(crate) struct Participant {
+    pub(crate) id: Id,
     /// The number of messages that they have sent.
     sent: u32,
     /// The numbers of the messages that they have not read.
-    pub(super) unread: Vec<u32>,
+    pub(crate) unread: Vec<u32>,
 }
 
 /// The state of a thread, named by its order's id. It holds no text.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Thread {
+pub(crate) struct Thread {
     /// The lot of the last message.
-    pub(super) lot: LotLink,
+    pub(crate) lot: LotLink,
     buyer: Participant,
     seller: Participant,
     /// The number of the last message.
     pub(super) count: u32,
     /// The time of the last message.
-    pub(super) last_ms: u64,
+    pub(crate) last_ms: u64,
     /// The ids of the latest requests, each with the number of its message.
     requests: Vec<(String, u32)>,
     /// The buyer's account is erased, and the thread is kept only until the order's disputes end.
-    pub(super) is_erasure_pending: bool,
+    pub(crate) is_erasure_pending: bool,
 }
 
 impl RecordKind for Thread {
@@ -125,7 +125,7 @@ impl Thread {
         }
     }
 
-    pub(super) fn participants(&self) -> [(Role, &Participant); 2] {
+    pub(crate) fn participants(&self) -> [(Role, &Participant); 2] {
         [(Role::Buyer, &self.buyer), (Role::Seller, &self.seller)]
     }
 

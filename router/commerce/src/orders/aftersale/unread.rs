@@ -69,16 +69,20 @@ async fn confirm(cx: &Context, entry: Stored<UnreadThread>) -> Option<UnreadThre
 
 /// Makes a participant's list agree with a thread.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct SyncUnread {
+pub(crate) struct SyncUnread {
     order: u64,
     role: Role,
     user: Id,
 }
 
 impl SyncUnread {
-    pub(super) fn new(order: u64, role: Role, participant: &Participant) -> SyncUnread {
+    pub(crate) fn new(order: u64, role: Role, participant: &Participant) -> SyncUnread {
         let user = participant.id.clone();
         SyncUnread { order, role, user }
+    }
+
+    pub(crate) fn entry_name(&self, seller: &Id) -> String {
+        format!("{seller}.{}", job_key(self.order, self.role))
     }
 }
 
@@ -135,8 +139,7 @@ impl Operation for UpdateUnread {
             seller: self.seller.clone(),
             order,
         });
-        let name = format!("{}.{}", self.seller, job_key(order, role));
-        set_index_entry(tx, &name, entry.as_ref()).await
+        set_index_entry(tx, &self.job.entry_name(&self.seller), entry.as_ref()).await
     }
 }
 

@@ -14,7 +14,7 @@ mod convert;
 mod formats;
 pub(super) mod import;
 pub mod privacy;
-mod scan;
+pub(crate) mod scan;
 
 pub use formats::{AddressPointer, Fulfillment};
 

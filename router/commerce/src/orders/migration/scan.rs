@@ -14,19 +14,48 @@ use crate::{
         lists::offers_of,
         records::{LineRef, Purchase, list_name},
     },
+    records::Page,
     registry::Registry,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
-use marketplace::outbox::{JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, job_name, shard_of_partition, shard_partition};
+use futures_util::future::try_join_all;
+use marketplace::outbox::{
+    JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, job_name, queue_and_type, shard_of_partition, shard_partition,
+};
 use serde::{Deserialize, Serialize};
 
 const SCAN_DELAY_MS: u64 = 5_000;
 const AUCTIONS_PER_JOB: usize = 100;
+/// The partition of the job that starts the scans of all shards.
+const CLUSTER_PARTITION: &str = "migration";
+const RETRY_SUFFIX: &str = ".retry";
 
 pub(super) fn register(registry: &mut Registry) {
     registry.job::<ShardUpgraded>().job::<ScanCluster>().job::<ScanShard>();
     registry.operation::<ScheduleScan>();
+}
+
+/// Whether a scan is due or running, given the shards' own partitions. A page that is being retried does not count.
+///
+/// Each job schedules its successor before it is deleted, so reading the partitions in that order misses none.
+pub(crate) async fn is_running(cx: &Context, shards: &[Id]) -> Result<bool> {
+    for partitions in [shards, &[fixed_id(CLUSTER_PARTITION)], shards] {
+        let reads: Vec<_> = partitions.iter().map(|partition| has_scan_job(cx, partition)).collect();
+        if try_join_all(reads).await?.contains(&true) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn has_scan_job(cx: &Context, partition: &Id) -> Result<bool> {
+    let jobs = cx
+        .records
+        .list_raw(JOB_KIND, partition, Page::first(usize::MAX))
+        .await?;
+    let is_scan = |name: &str| queue_and_type(name).0 == MIGRATION_QUEUE && !name.ends_with(RETRY_SUFFIX);
+    Ok(jobs.iter().any(|job| is_scan(&job.name)))
 }
 
 /// Written by a shard when its outbox is turned on, and after its recovery.
@@ -43,7 +72,7 @@ impl Job for ShardUpgraded {
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if !is_new_shard(cx, attempt.partition).await? {
-            let partition = fixed_id("migration");
+            let partition = fixed_id(CLUSTER_PARTITION);
             cx.call(&ScheduleScan { partition, shard: None }).await?;
         }
         Ok(JobOutcome::Done)
@@ -159,7 +188,7 @@ impl Job for ScanShard {
 
     fn key(&self) -> String {
         let after = self.after.as_ref().map_or("", Id::as_str);
-        format!("{after}{}", if self.is_retry { ".retry" } else { "" })
+        format!("{after}{}", if self.is_retry { RETRY_SUFFIX } else { "" })
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {

@@ -1,0 +1,238 @@
+//! What a ban and the erasure of an account do to its sales and its records.
+
+mod restored;
+
+use crate::{
+    context::{Context, Operation, Transaction},
+    error::{Error, Result},
+    ids::system_actor,
+    jobs::{Job, JobAttempt, JobOutcome},
+    orders::{effects::ErasePurchases, guests::party_ids, handover::hand_over, sellers},
+    ports::Consistency,
+    processor,
+    registry::Registry,
+    seller_status::SellerStatus,
+    shows,
+};
+use async_trait::async_trait;
+use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Phase, Rights};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use marketplace::{
+    account::{Account, AccountOp, Relations},
+    outbox::{ACCOUNT_CHANGED, ACCOUNT_QUEUE},
+};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+const MAX_CONCURRENT_READS: usize = 16;
+/// How long a request works on an erasure before it leaves the rest to the job.
+const ERASURE_WAIT: Duration = Duration::from_secs(3);
+
+pub(crate) fn register(registry: &mut Registry) {
+    registry.job::<AccountChanged>();
+    registry.operation::<RefreshSeller>().operation::<EraseUser>();
+    restored::register(registry);
+}
+
+/// The auctions that the account lists as its own.
+fn own_auctions(account: &Account) -> Vec<AuctionId> {
+    let all = account.auctions.iter();
+    let own = all.filter(|(_, entry)| entry.relations.any(Relations::SELLS));
+    own.map(|(id, _)| id.clone()).collect()
+}
+
+async fn read_auctions(cx: &Context, ids: &[AuctionId]) -> Result<Vec<AuctionView>> {
+    let reads: Vec<_> = ids
+        .iter()
+        .map(|id| cx.ports.cluster.auction(id, Consistency::Linearizable))
+        .collect();
+    let views: Vec<_> = stream::iter(reads).buffered(MAX_CONCURRENT_READS).try_collect().await?;
+    Ok(views.into_iter().flatten().collect())
+}
+
+/// Whether an auction is scheduled or running.
+pub(crate) fn is_open(view: &AuctionView) -> bool {
+    !matches!(view.phase, Phase::Draft | Phase::Closed(_))
+}
+
+/// Written by the account's shard when the account is banned, unbanned or erased, and by a restore that repeats that.
+#[derive(Serialize, Deserialize)]
+struct AccountChanged {}
+
+#[async_trait]
+impl Job for AccountChanged {
+    const TYPE: &'static str = ACCOUNT_CHANGED;
+
+    fn queue(&self) -> String {
+        ACCOUNT_QUEUE.into()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let erased = restored::finish_erasure(cx, attempt.partition).await;
+        let banned = enforce_ban(cx, attempt.partition).await;
+        erased.and(banned).map(|()| JobOutcome::Done)
+    }
+}
+
+/// Copies the account's ban to its partition, and stops its shows and sales if it is banned.
+async fn enforce_ban(cx: &Context, seller: &Id) -> Result<()> {
+    if !cx.call(&RefreshSeller(seller.clone())).await?.is_banned {
+        return Ok(());
+    }
+    // Not `try_join`: a show's unavailable shard must not keep the seller's orders open.
+    let (shows, sales) = tokio::join!(shows::end_all(cx, seller), stop_sales(cx, seller));
+    shows.and(sales)
+}
+
+/// Cancels a banned seller's open auctions and unpaid orders.
+async fn stop_sales(cx: &Context, seller: &Id) -> Result<()> {
+    if let Ok(account) = cx.ports.cluster.account(seller, AccountOp::Read).await? {
+        cancel_open(cx, &own_auctions(&account)).await?;
+    }
+    sellers::cancel_unpaid(cx, seller).await
+}
+
+/// Cancels those of the auctions that are scheduled or running.
+async fn cancel_open(cx: &Context, auctions: &[AuctionId]) -> Result<()> {
+    let mut open = read_auctions(cx, auctions).await?;
+    open.retain(is_open);
+    for view in open {
+        // The only possible rejection is that the auction has closed meanwhile, and its order is cancelled then.
+        cx.ports.cluster.submit(cancel_command(view.id)).await?;
+    }
+    Ok(())
+}
+
+pub(crate) fn cancel_command(auction: AuctionId) -> Command {
+    Command {
+        auction,
+        actor: Actor {
+            rights: Rights::OPERATOR,
+            ..system_actor()
+        },
+        id: Id::parse("seller-banned"),
+        first_sent: None,
+        action: Action::Cancel {
+            reason: "The seller can no longer sell.".into(),
+        },
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct RefreshSeller(Id);
+
+#[async_trait]
+impl Operation for RefreshSeller {
+    const NAME: &'static str = "seller.refresh";
+    type Output = SellerStatus;
+
+    fn partition(&self) -> &Id {
+        &self.0
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<SellerStatus> {
+        SellerStatus::refresh(tx).await
+    }
+}
+
+fn unfinished_sales(count: u64) -> Error {
+    Error::WrongState(format!(
+        "the account has unfinished sales ({count}); deliver, refund or cancel them first"
+    ))
+}
+
+/// Fails if the account's erasure would leave an auction, a sale or a charge behind.
+pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
+    let views = read_auctions(cx, &own_auctions(account)).await?;
+    if let Some(AuctionView { id: auction, .. }) = views.iter().find(|view| is_open(view)) {
+        let why = format!("auction {auction} is scheduled or running; cancel it or let it close first");
+        return Err(Error::WrongState(why));
+    }
+    if cx.has_outbox() {
+        // A sale whose job has not run yet counts too.
+        let handovers: Vec<_> = views.iter().map(|view| hand_over(cx, &view.id)).collect();
+        let _: Vec<bool> = stream::iter(handovers)
+            .buffered(MAX_CONCURRENT_READS)
+            .try_collect()
+            .await?;
+    }
+    processor::cleanup::check_erasable(cx, &account.id).await?;
+    for id in party_ids(cx, &account.id).await? {
+        match sellers::open_order_count(cx, &id).await? {
+            0 => {}
+            count => return Err(unfinished_sales(count)),
+        }
+    }
+    Ok(())
+}
+
+/// Applies the erasure policy of every kind of record to an account and its claimed guests. Safe to repeat.
+pub async fn erase_records(cx: &Context, account: &Id) -> Result<()> {
+    if !cx.records.is_available() {
+        return Ok(());
+    }
+    // The account is last, because it lists the guests.
+    let ids: Vec<Id> = party_ids(cx, account).await?.into_iter().rev().collect();
+    if !cx.has_outbox() {
+        for id in &ids {
+            ErasePurchases::erase(cx, id).await?;
+        }
+    }
+    for id in &ids {
+        cx.call(&EraseUser(id.clone())).await?;
+    }
+    let finish = async {
+        for id in ids.iter().filter(|_| cx.has_outbox()) {
+            ErasePurchases::erase(cx, id).await?;
+        }
+        Ok::<(), Error>(())
+    };
+    if let Ok(Err(error)) = tokio::time::timeout(ERASURE_WAIT, finish).await {
+        tracing::debug!(%account, %error, "an erasure is left to its job");
+    }
+    Ok(())
+}
+
+/// Closes a partition to the sales of lots that have already opened, and deletes its records.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct EraseUser(pub(crate) Id);
+
+impl EraseUser {
+    async fn close_partition(tx: &mut Transaction<'_>) -> Result<()> {
+        let status = SellerStatus {
+            erased_ms: Some(tx.now_ms()),
+            ..SellerStatus::read(tx).await?
+        };
+        status.write(tx).await?;
+        tx.schedule(&ErasePurchases {})?;
+        processor::cleanup::erase_customer(tx).await
+    }
+
+    fn delete_records(tx: &mut Transaction<'_>) {
+        for kind in &tx.context().erased_kinds {
+            tx.clear(kind);
+        }
+    }
+}
+
+#[async_trait]
+impl Operation for EraseUser {
+    const NAME: &'static str = "user.erase";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.0
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        if tx.has_outbox() {
+            match sellers::open_orders(tx).await? {
+                0 => {}
+                count => return Err(unfinished_sales(count)),
+            }
+            EraseUser::close_partition(tx).await?;
+        }
+        EraseUser::delete_records(tx);
+        Ok(())
+    }
+}

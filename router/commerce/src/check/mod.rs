@@ -1,0 +1,178 @@
+//! The consistency check: audits the invariants that span partitions, and repairs what it safely can. See
+//! `docs/operations/consistency-check.md`.
+//!
+//! It makes one pass over the shards for each kind of object. All progress is in a [`Cursor`] of bounded size, so any
+//! node can continue, and a failed step can be repeated.
+//!
+//! ```text
+//!   readiness  whether every shard serves            scan       the passes, and pages of their keys
+//!   confirm    tells violations from work in flight  repair     runs and verifies repairs
+//!   suspect    what an invariant reports             violation  what the check reports
+//!   auctions, orders, buyers, shows, users, totals   the invariants, each with its repair
+//! ```
+
+mod auctions;
+mod buyers;
+mod confirm;
+mod orders;
+mod reader;
+mod readiness;
+mod repair;
+mod scan;
+mod shows;
+mod suspect;
+mod totals;
+mod users;
+mod violation;
+
+pub use repair::RepairLog;
+pub use violation::{Code, Outcome, Violation};
+
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    registry::Registry,
+};
+use futures_util::{
+    StreamExt as _, TryStreamExt as _,
+    future::{BoxFuture, try_join_all},
+    stream,
+};
+use marketplace::{outbox::OUTBOX_VERSION, record::ScanKey};
+use reader::Reader;
+use scan::{Pass, Position};
+use serde::{Deserialize, Serialize};
+use totals::{Progress, Tally};
+
+const MAX_CONCURRENT_CHECKS: usize = 32;
+/// Lower, because the repairs of one page often queue for the same partition.
+const MAX_CONCURRENT_REPAIRS: usize = 8;
+
+pub(crate) fn register(registry: &mut Registry) {
+    registry.operation::<scan::ScanKeys>();
+}
+
+/// Where a check continues. The default is its start.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Cursor {
+    /// `None` until the shards are ready.
+    position: Option<Position>,
+    /// The sellers whose orders are partly summed.
+    tallies: Vec<Tally>,
+}
+
+/// The results of some steps.
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// The number of objects that were checked.
+    pub checked: u64,
+    /// The number of them that a job or a request was still changing.
+    pub in_flight: u64,
+    /// The confirmed violations.
+    pub violations: Vec<Violation>,
+    /// The check has not begun, because the shards are still scanning their sales. Pause before the next step.
+    pub is_waiting: bool,
+}
+
+/// Does a bounded amount of work, and adds its results to `report`. Returns `None` after the last step. It repairs only
+/// if it has a `log`. A step that fails reports nothing but the repairs that it finished, so it can be repeated.
+pub async fn step(
+    cx: &Context,
+    cursor: Cursor,
+    log: Option<&dyn RepairLog>,
+    report: &mut Report,
+) -> Result<Option<Cursor>> {
+    if !cx.has_outbox() {
+        return Err(Error::NeedsVersion(OUTBOX_VERSION));
+    }
+    let Cursor { position, mut tallies } = cursor;
+    let Some(mut position) = position else {
+        report.is_waiting = readiness::is_scanning(cx).await?;
+        let position = (!report.is_waiting).then(Position::first);
+        return Ok(Some(Cursor { position, tallies }));
+    };
+    if tallies.is_empty() && !position.next_pass_if_done(cx) {
+        return Ok(None);
+    }
+    let work: BoxFuture<'_, Result<()>> = Box::pin(async {
+        if tallies.is_empty() {
+            let keys = position.next_keys(cx).await?;
+            if position.pass != Pass::Totals {
+                return check_page(cx, position.pass, &keys, log, report).await;
+            }
+            tallies = Tally::of_sellers(keys);
+        }
+        advance_tallies(cx, &mut tallies, log, report).await
+    });
+    if let Err(error) = work.await {
+        return Err(readiness::explain(cx, error).await);
+    }
+    let position = Some(position);
+    Ok(Some(Cursor { position, tallies }))
+}
+
+async fn check_page(
+    cx: &Context,
+    pass: Pass,
+    keys: &[ScanKey],
+    log: Option<&dyn RepairLog>,
+    report: &mut Report,
+) -> Result<()> {
+    let reader = Reader::without_quorum(cx);
+    let checks: Vec<_> = keys.iter().map(|key| pass.evidence(&reader, key)).collect();
+    let first_looks: Vec<_> = stream::iter(checks)
+        .buffered(MAX_CONCURRENT_CHECKS)
+        .try_collect()
+        .await?;
+
+    // All at once, so that the page waits only once for requests in flight.
+    let (mut suspect_keys, mut confirmations) = (Vec::new(), Vec::new());
+    for (key, evidence) in keys.iter().zip(first_looks) {
+        if !evidence.is_empty() {
+            suspect_keys.push(key);
+            confirmations.push(confirm::confirm(cx, pass, key, evidence));
+        }
+    }
+    let (mut in_flight, mut repairs) = (0, Vec::new());
+    for (key, confirmed) in suspect_keys.into_iter().zip(try_join_all(confirmations).await?) {
+        in_flight += u64::from(confirmed.is_in_flight);
+        repairs.push(repair::resolve(cx, log, Some((pass, key)), confirmed.suspects));
+    }
+    let results = stream::iter(repairs).buffered(MAX_CONCURRENT_REPAIRS).collect().await;
+    report.add(keys.len() as u64, in_flight, results)
+}
+
+async fn advance_tallies(
+    cx: &Context,
+    tallies: &mut Vec<Tally>,
+    log: Option<&dyn RepairLog>,
+    report: &mut Report,
+) -> Result<()> {
+    let steps: Vec<_> = tallies.drain(..).map(|tally| tally.advance(cx)).collect();
+    let (mut in_flight, mut results) = (0, Vec::new());
+    for progress in try_join_all(steps).await? {
+        match progress {
+            Progress::Partial(tally) => tallies.push(tally),
+            Progress::Changed => in_flight += 1,
+            Progress::Complete(suspects) => results.push(repair::resolve(cx, log, None, suspects).await),
+        }
+    }
+    report.add(results.len() as u64 + in_flight, in_flight, results)
+}
+
+impl Report {
+    fn add(&mut self, checked: u64, in_flight: u64, results: Vec<Result<Vec<Violation>>>) -> Result<()> {
+        let error = results.iter().find_map(|result| result.as_ref().err().cloned());
+        let violations = results.into_iter().flatten().flatten();
+        if let Some(error) = error {
+            // The repeated step finds the others again.
+            let repaired = violations.filter(|violation| matches!(violation.outcome, Outcome::Repaired(_)));
+            self.violations.extend(repaired);
+            return Err(error);
+        }
+        self.violations.extend(violations);
+        self.checked += checked;
+        self.in_flight += in_flight;
+        Ok(())
+    }
+}

@@ -1,0 +1,253 @@
+//! The passes of a check, and the pages of their keys.
+
+use super::{
+    auctions, buyers, orders,
+    reader::Reader,
+    shows,
+    suspect::{Evidence, Suspect},
+    users,
+};
+use crate::{
+    bidders::history::{PaidOrders, Strikes},
+    context::{Context, Operation, Transaction},
+    error::{Error, Result},
+    follows::{Follower, Following},
+    orders::{
+        aftersale::{disputes::OpenDispute, thread::Thread},
+        guests::{ClaimedGuest, GuestOwner},
+        model::{Order, ledger::Balances},
+        records::Purchase,
+    },
+    records::RecordKind,
+    shows::{Listing, Show},
+};
+use async_trait::async_trait;
+use auction::Id;
+use futures_util::future::{BoxFuture, try_join_all};
+use marketplace::{
+    outbox::shard_partition,
+    record::{KeyScan, KeySource, ScanKey},
+};
+use serde::{Deserialize, Serialize};
+
+/// Shards whose first pages are read together. Most are short in a cluster with little data.
+const SHARDS_PER_STEP: u32 = 16;
+
+/// A walk over all objects of one kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Pass {
+    ClaimedGuests,
+    GuestOwners,
+    Shows,
+    Listings,
+    UnclosedAuctions,
+    ClosedAuctions,
+    PaidOrders,
+    Strikes,
+    Orders,
+    Purchases,
+    Disputes,
+    Threads,
+    Follows,
+    Followers,
+    Totals,
+}
+
+impl Pass {
+    /// A pass comes before those that check what its repairs write.
+    const ALL: [Pass; 15] = [
+        Pass::ClaimedGuests,
+        Pass::GuestOwners,
+        Pass::Shows,
+        Pass::Listings,
+        Pass::UnclosedAuctions,
+        Pass::ClosedAuctions,
+        Pass::PaidOrders,
+        Pass::Strikes,
+        Pass::Orders,
+        Pass::Purchases,
+        Pass::Disputes,
+        Pass::Threads,
+        Pass::Follows,
+        Pass::Followers,
+        Pass::Totals,
+    ];
+
+    /// The kind of records that it walks. `None` for auctions.
+    fn kind(self) -> Option<&'static str> {
+        Some(match self {
+            Pass::UnclosedAuctions | Pass::ClosedAuctions => return None,
+            Pass::ClaimedGuests => ClaimedGuest::KIND,
+            Pass::GuestOwners => GuestOwner::KIND,
+            Pass::Shows => Show::KIND,
+            Pass::Listings => Listing::KIND,
+            Pass::PaidOrders => PaidOrders::KIND,
+            Pass::Strikes => Strikes::KIND,
+            Pass::Orders => Order::KIND,
+            Pass::Purchases => Purchase::KIND,
+            Pass::Disputes => OpenDispute::KIND,
+            Pass::Threads => Thread::KIND,
+            Pass::Follows => Following::KIND,
+            Pass::Followers => Follower::KIND,
+            Pass::Totals => Balances::KIND,
+        })
+    }
+
+    /// Smaller for objects that take many reads, and for the sellers that a cursor has to carry.
+    fn page_size(self) -> usize {
+        match self {
+            Pass::Shows | Pass::Totals => 8,
+            Pass::PaidOrders | Pass::Strikes => 32,
+            _ => 128,
+        }
+    }
+
+    /// Reads one object and whatever must agree with it.
+    pub(super) async fn examine<'a>(self, reader: &Reader<'a>, key: &ScanKey) -> Result<Vec<Suspect<'a>>> {
+        let (id, name) = (&key.0, key.1.as_str());
+        let examine: BoxFuture<'_, Result<Vec<Suspect<'a>>>> = match self {
+            Pass::ClaimedGuests => Box::pin(users::claimed_guest(reader, id, name)),
+            Pass::GuestOwners => Box::pin(users::guest_owner(reader, id, name)),
+            Pass::Shows => Box::pin(shows::show(reader, id, name)),
+            Pass::Listings => Box::pin(shows::listing(reader, name)),
+            Pass::UnclosedAuctions => Box::pin(auctions::unclosed(reader, id)),
+            Pass::ClosedAuctions => Box::pin(auctions::closed(reader, id)),
+            Pass::PaidOrders => Box::pin(buyers::paid_orders(reader, id)),
+            Pass::Strikes => Box::pin(buyers::strikes(reader, id)),
+            Pass::Orders => Box::pin(orders::order(reader, id, name)),
+            Pass::Purchases => Box::pin(buyers::purchase(reader, id, name)),
+            Pass::Disputes => Box::pin(orders::dispute(reader, id, name)),
+            Pass::Threads => Box::pin(orders::thread(reader, id, name)),
+            Pass::Follows => Box::pin(users::follow(reader, id, name)),
+            Pass::Followers => Box::pin(users::follower(reader, id, name)),
+            // A seller's totals take several steps. See `totals`.
+            Pass::Totals => return Ok(Vec::new()),
+        };
+        match examine.await {
+            Err(error @ (Error::Corrupt(_) | Error::NewerFormat(_))) => {
+                let object = format!("{} {id}/{name}", self.kind().unwrap_or("auction"));
+                Ok(vec![Suspect::unreadable(object, &error)])
+            }
+            result => result,
+        }
+    }
+
+    /// Like [`Pass::examine`], without the remedies.
+    pub(super) async fn evidence(self, reader: &Reader<'_>, key: &ScanKey) -> Result<Vec<Evidence>> {
+        let suspects = self.examine(reader, key).await?;
+        Ok(suspects.into_iter().map(|suspect| suspect.evidence).collect())
+    }
+}
+
+/// The next page of a pass.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Position {
+    pub(super) pass: Pass,
+    finished_shards: u32,
+    /// The last key that was read in the next shard.
+    after: Option<ScanKey>,
+}
+
+impl Position {
+    pub(super) fn first() -> Position {
+        Position::start_of(Pass::ALL[0])
+    }
+
+    fn start_of(pass: Pass) -> Position {
+        Position {
+            pass,
+            finished_shards: 0,
+            after: None,
+        }
+    }
+
+    /// Returns `false` after the last pass.
+    pub(super) fn next_pass_if_done(&mut self, cx: &Context) -> bool {
+        if self.finished_shards < cx.ports.cluster.shard_count() {
+            return true;
+        }
+        let next = Pass::ALL.into_iter().skip_while(|pass| *pass != self.pass).nth(1);
+        next.map(|pass| *self = Position::start_of(pass)).is_some()
+    }
+
+    /// Reads up to a page of keys, and moves past them.
+    pub(super) async fn next_keys(&mut self, cx: &Context) -> Result<Vec<ScanKey>> {
+        let (limit, left) = (
+            self.pass.page_size(),
+            cx.ports.cluster.shard_count() - self.finished_shards,
+        );
+        let count = if self.after.is_some() {
+            1
+        } else {
+            left.min(SHARDS_PER_STEP)
+        };
+        let mut reads = Vec::new();
+        for shard in self.finished_shards + 1..=self.finished_shards + count {
+            reads.push(read_keys(cx, self.pass, shard, self.after.take()));
+        }
+        let mut keys = Vec::new();
+        for page in try_join_all(reads).await? {
+            let wanted = limit - keys.len();
+            let is_last_of_shard = page.len() < wanted;
+            keys.extend(page.into_iter().take(wanted));
+            if !is_last_of_shard {
+                self.after = keys.last().cloned();
+                break;
+            }
+            self.finished_shards += 1;
+        }
+        if let (Pass::Totals, Some((_, name))) = (self.pass, &mut self.after) {
+            // A seller has a key for each currency, and is summed once.
+            *name = char::MAX.into();
+        }
+        Ok(keys)
+    }
+}
+
+async fn read_keys(cx: &Context, pass: Pass, shard: u32, after: Option<ScanKey>) -> Result<Vec<ScanKey>> {
+    let partition = shard_partition(shard).ok_or_else(|| Error::invalid("cursor", "there is no such shard"))?;
+    let scan = ScanKeys {
+        partition,
+        shard,
+        pass,
+        after,
+    };
+    cx.call(&scan).await
+}
+
+/// Reads a page of keys at a shard's leader. As an operation, it succeeds only if the shard has a quorum.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ScanKeys {
+    partition: Id,
+    shard: u32,
+    pass: Pass,
+    after: Option<ScanKey>,
+}
+
+#[async_trait]
+impl Operation for ScanKeys {
+    const NAME: &'static str = "check.scan_keys";
+    const IS_READ_ONLY: bool = true;
+    type Output = Vec<ScanKey>;
+
+    fn partition(&self) -> &Id {
+        &self.partition
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Vec<ScanKey>> {
+        let (cluster, limit) = (&tx.context().ports.cluster, self.pass.page_size());
+        if self.pass == Pass::ClosedAuctions {
+            let after = self.after.as_ref().map(|(auction, _)| auction);
+            let ids = cluster.closed_auctions(self.shard, after, limit).await?;
+            return Ok(ids.into_iter().map(|id| (id, String::new())).collect());
+        }
+        let records = self.pass.kind().map(|kind| KeySource::Records(kind.into()));
+        let scan = KeyScan {
+            source: records.unwrap_or(KeySource::UnclosedAuctions),
+            after: self.after.clone(),
+            limit,
+        };
+        cluster.scan_keys(self.shard, scan).await
+    }
+}

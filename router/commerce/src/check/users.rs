@@ -1,0 +1,133 @@
+//! The invariants between two users' partitions: claims of guests, and follows.
+
+use super::{
+    auctions::account_job,
+    reader::Reader,
+    suspect::{Remedy, Suspect, name_of},
+    violation::Code,
+};
+use crate::{
+    accounts::EraseUser,
+    error::{Error, Result},
+    follows::{Follower, Following, is_following},
+    ids::is_registered,
+    orders::guests::{ClaimGuest, ClaimedGuest, GuestOwner, OWNER_RECORD},
+    records::RecordKind,
+};
+use auction::Id;
+
+/// Parses the name of a record that is named after a user.
+fn named_user<T: RecordKind>(name: &str) -> Result<Id> {
+    Id::parse(name).ok_or_else(|| Error::Corrupt(T::KIND.into()))
+}
+
+/// A guest that an account lists names that account as its owner.
+pub(super) async fn claimed_guest<'a>(reader: &Reader<'a>, account: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {
+    let Some(entry) = reader.records.get::<ClaimedGuest>(account, name).await? else {
+        return Ok(Vec::new());
+    };
+    let (cx, guest) = (reader.cx, named_user::<ClaimedGuest>(name)?);
+    let object = format!("user {guest}");
+    let (description, remedy) = match reader.get::<GuestOwner>(&guest, OWNER_RECORD).await? {
+        Some(owner) if owner.account == *account => return Ok(Vec::new()),
+        Some(owner) => (
+            format!("The guest belongs to {}, but {account} lists it too.", owner.account),
+            Remedy::repair("Remove the guest from the account that does not own it.", async move {
+                cx.records.delete_unchanged(&entry).await.map(drop)
+            }),
+        ),
+        None => {
+            let description = format!("{account} lists the guest, but the guest has no owner.");
+            let account = account.clone();
+            let claim = async move { cx.call(&ClaimGuest { account, guest }).await };
+            (description, Remedy::repair("Claim the guest for the account.", claim))
+        }
+    };
+    Ok(vec![Suspect::new(
+        Code::GuestClaimMismatch,
+        object,
+        description,
+        remedy,
+    )])
+}
+
+/// A guest's owner lists it, unless both were erased.
+pub(super) async fn guest_owner<'a>(reader: &Reader<'a>, guest: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {
+    let Some(GuestOwner { account }) = reader.get(guest, name).await? else {
+        return Ok(Vec::new());
+    };
+    if reader.get::<ClaimedGuest>(&account, guest.as_str()).await?.is_some() {
+        return Ok(Vec::new());
+    }
+    let (owner, guest_erased_ms) = tokio::try_join!(reader.user(&account), reader.erased_ms(guest))?;
+    if owner.erased_ms.is_some() && guest_erased_ms.is_some() {
+        return Ok(Vec::new());
+    }
+    let (cx, object) = (reader.cx, format!("user {guest}"));
+    let claim = ClaimGuest {
+        account: account.clone(),
+        guest: guest.clone(),
+    };
+    let job = name_of(&claim);
+    let suspect = if owner.erased_ms.is_some() && owner.account.is_none() {
+        let description = format!("The guest's owner {account} was erased, but the guest was not.");
+        let erase = EraseUser(guest.clone());
+        let remedy = Remedy::repair("Erase the guest's data.", async move { cx.call(&erase).await });
+        Suspect::new(Code::ErasureIncomplete, object, description, remedy).unless_job(guest, account_job())
+    } else {
+        let description = format!("The guest belongs to {account}, who does not list it.");
+        let remedy = Remedy::run_job("Add the guest to its account.", cx, guest, claim);
+        Suspect::new(Code::GuestClaimMismatch, object, description, remedy)
+    };
+    Ok(vec![suspect.unless_job(guest, job)])
+}
+
+/// A follow is in its seller's index, unless the seller's erasure has emptied that.
+pub(super) async fn follow<'a>(reader: &Reader<'a>, user: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {
+    let Some(follow) = reader.get::<Following>(user, name).await? else {
+        return Ok(Vec::new());
+    };
+    let (cx, seller) = (reader.cx, named_user::<Following>(name)?);
+    if reader.get::<Follower>(&seller, user.as_str()).await?.is_some() {
+        return Ok(Vec::new());
+    }
+    let followed = reader.user(&seller).await?;
+    if followed.is_erased_since(follow.since_ms) || (is_registered(&seller) && followed.account.is_none()) {
+        return Ok(Vec::new());
+    }
+    let description = format!("They follow {seller}, whose followers lack them.");
+    let (object, user) = (format!("user {user}"), user.clone());
+    let remedy = Remedy::repair("Add them to the seller's followers.", async move {
+        cx.records
+            .put_if(&seller, user.as_str(), &Follower {}, 0)
+            .await
+            .map(drop)
+    });
+    let suspect = Suspect::new(Code::FollowMismatch, object, description, remedy);
+    Ok(vec![suspect.unless_request()])
+}
+
+/// An entry of a seller's index has its follow.
+pub(super) async fn follower<'a>(reader: &Reader<'a>, seller: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {
+    let Some(entry) = reader.records.get::<Follower>(seller, name).await? else {
+        return Ok(Vec::new());
+    };
+    let (cx, user) = (reader.cx, named_user::<Follower>(name)?);
+    if is_following(&reader.records, &user, seller).await? {
+        return Ok(Vec::new());
+    }
+    let description = format!("They are among the followers of {seller}, but do not follow that seller.");
+    let (object, version) = (format!("user {user}"), entry.version);
+    let remedy = Remedy::repair("Remove them from the seller's followers.", async move {
+        cx.records.delete_unchanged(&entry).await?;
+        // A new follow finds the entry in place, and does not write it again.
+        if is_following(&cx.records, &user, &entry.partition).await? {
+            cx.records
+                .put_if(&entry.partition, &entry.name, &Follower {}, 0)
+                .await?;
+        }
+        Ok(())
+    });
+    let suspect = Suspect::new(Code::FollowMismatch, object, description, remedy);
+    Ok(vec![suspect.at_version(version).unless_request()])
+}
