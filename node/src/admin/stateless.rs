@@ -1,6 +1,7 @@
 //! The admin backend of a node without the `shard` role. It forwards requests and audit records to a shard node.
 //!
-//! Backups and restores are not forwarded, for the reasons in `super::backup_restore`.
+//! Backups and restores over HTTP are not forwarded, for the reasons in `super::backup_restore`. The command line reaches
+//! the shard nodes through `super::tunnel`.
 
 use super::ActivityMonitor;
 use super::convert::encode_change;
@@ -225,6 +226,10 @@ impl AdminBackend for StatelessAdmin {
 
     fn settings(&self) -> Option<pb::SettingsReport> {
         Some(self.settings.report())
+    }
+
+    fn is_stateless(&self) -> bool {
+        true
     }
 
     fn stop(&self) -> Result<(), PortError> {

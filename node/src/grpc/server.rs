@@ -1,6 +1,7 @@
 //! The gRPC servers of `shard/v1` and `cluster/v1`, which delegate to the traits in `backend`.
 
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
+use super::propagation::clock::clock_of;
 use super::subscriptions::{self, Sources};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, command_server, convert};
 use async_trait::async_trait;
@@ -80,7 +81,12 @@ impl Shards for ShardsService {
             shards: self.local.clone(),
             chats: self.chats.clone(),
         };
-        Ok(Response::new(subscriptions::serve(sources, request.into_inner())))
+        let clock = clock_of(&request);
+        Ok(Response::new(subscriptions::serve(
+            sources,
+            request.into_inner(),
+            clock,
+        )))
     }
 
     async fn commands(
@@ -88,9 +94,9 @@ impl Shards for ShardsService {
         request: Request<Streaming<pb::CommandBatch>>,
     ) -> Result<Response<Self::CommandsStream>, Status> {
         let (out, replies) = mpsc::channel(REPLIES_MAX);
-        let (local, in_flight) = (self.local.clone(), self.limits.in_flight);
+        let (local, in_flight, clock) = (self.local.clone(), self.limits.in_flight, clock_of(&request));
         tokio::spawn(async move {
-            if let Err(error) = command_server::serve(local, request.into_inner(), out, in_flight).await {
+            if let Err(error) = command_server::serve(local, request.into_inner(), out, in_flight, clock).await {
                 tracing::debug!(%error, "a command stream ended");
             }
         });
@@ -388,14 +394,17 @@ pub(crate) struct ClusterService {
 #[async_trait]
 impl Cluster for ClusterService {
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
-        if request.get_ref().settings_only {
-            return Ok(Response::new(StatusReply {
+        let mut reply = if request.get_ref().settings_only {
+            StatusReply {
                 node: self.me.0,
                 settings: self.node.settings(),
                 ..StatusReply::default()
-            }));
-        }
-        Ok(Response::new(self.node.status().await))
+            }
+        } else {
+            self.node.status().await
+        };
+        (reply.serves_tunnel, reply.stateless) = (true, self.node.is_stateless());
+        Ok(Response::new(reply))
     }
 
     async fn stop(&self, request: Request<StopRequest>) -> Result<Response<StopReply>, Status> {

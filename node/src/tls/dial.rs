@@ -10,6 +10,7 @@
 use super::error;
 use super::lifetime::ConnectionDeadline;
 use super::{Identity, Tls, TlsError, identity};
+use futures_util::TryFutureExt as _;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use std::future::Future;
@@ -79,6 +80,28 @@ pub(crate) async fn connect(tls: Option<&Tls>, endpoint: &Endpoint) -> Result<Ch
     }
 }
 
+/// Like `connect`, but over the byte streams that `open` creates instead of TCP.
+pub(crate) async fn connect_over<S, F>(
+    tls: Option<&Tls>,
+    endpoint: &Endpoint,
+    open: impl Fn() -> F + Send + 'static,
+) -> Result<Channel, tonic::transport::Error>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    F: Future<Output = io::Result<S>> + Send + 'static,
+{
+    let Some(tls) = tls.cloned() else {
+        let plaintext = service_fn(move |_: Uri| open().map_ok(TokioIo::new));
+        return endpoint.connect_with_connector(plaintext).await;
+    };
+    let connector = Connector { tls, node: None };
+    let encrypted = service_fn(move |_: Uri| {
+        let (connector, opening) = (connector.clone(), open());
+        async move { connector.handshake(opening.await?).await.map(TokioIo::new) }
+    });
+    endpoint.connect_with_connector(encrypted).await
+}
+
 #[derive(Clone)]
 struct Connector {
     tls: Tls,
@@ -86,7 +109,7 @@ struct Connector {
 }
 
 impl tower::Service<Uri> for Connector {
-    type Response = TokioIo<ClientStream>;
+    type Response = TokioIo<ClientStream<TcpStream>>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
 
@@ -114,8 +137,11 @@ impl tower::Service<Uri> for Connector {
 }
 
 impl Connector {
-    async fn dial(&self, to: &Uri) -> io::Result<ClientStream> {
-        let stream = connect_tcp(to, 443).await?;
+    async fn dial(&self, to: &Uri) -> io::Result<ClientStream<TcpStream>> {
+        self.handshake(connect_tcp(to, 443).await?).await
+    }
+
+    async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<ClientStream<S>> {
         let name = ServerName::try_from(identity::dns_name(self.node)).map_err(io::Error::other)?;
         let ours = self.tls.current();
         let connector = TlsConnector::from(ours.client.clone());
@@ -150,19 +176,19 @@ impl Connector {
 }
 
 /// A TLS stream that adds codes to its errors, and fails reads once its `ConnectionDeadline` expires.
-pub(crate) struct ClientStream {
-    stream: BufReader<TlsStream<TcpStream>>,
+pub(crate) struct ClientStream<S> {
+    stream: BufReader<TlsStream<S>>,
     lifetime: ConnectionDeadline,
 }
 
-impl AsyncRead for ClientStream {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for ClientStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.lifetime.check(cx)?;
         Pin::new(&mut self.stream).poll_read(cx, buf).map_err(error::with_code)
     }
 }
 
-impl AsyncWrite for ClientStream {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ClientStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, buf).map_err(error::with_code)
     }

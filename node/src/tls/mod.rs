@@ -14,7 +14,8 @@
 //! **Rotation.** Replaced files apply from the next handshake. An open connection keeps its certificates until they
 //! expire (`lifetime`). New files are used only if they are valid together. A mismatched key (the files are written one
 //! at a time), another node's certificate or an expired one is logged, and the old files stay in use. To rotate the CA,
-//! use a CA file that contains both the old and the new one for a while.
+//! use a CA file that contains both the old and the new one for a while. An operator can also renew a running node's
+//! certificate over gRPC (`renewal`).
 //!
 //! Both ends report each rejection with an error code such as `tls_expired` (`error`).
 //!
@@ -31,17 +32,23 @@ mod identity;
 pub(crate) mod issue;
 mod lifetime;
 mod load;
+mod pair;
+mod probe;
+mod renewal;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use accept::{Caller, Incoming};
 pub(crate) use authz::AuthzLayer;
 pub(crate) use certificates::Certificates;
-pub(crate) use dial::{channel, connect, member_channel};
+pub(crate) use dial::{channel, connect, connect_over, member_channel};
 pub(crate) use error::TlsError;
 pub(crate) use https::HttpsCertificate;
 pub(crate) use identity::Identity;
-pub(crate) use load::{is_valid_for_host, read_expiry};
+pub(crate) use load::{expiry, is_valid_for_host, read_expiry};
+pub(crate) use pair::PairFiles;
+pub(crate) use probe::{claimed_node_id, presented_certificate};
+pub(crate) use renewal::RenewalService;
 
 use arc_swap::ArcSwap;
 use load::{LoadedCerts, TlsFiles};
@@ -58,7 +65,12 @@ pub(crate) struct Tls {
 impl Tls {
     /// Loads and validates the files. If `node` is given, the certificate must name that node.
     pub(crate) fn open(ca: PathBuf, cert: PathBuf, key: PathBuf, node: Option<u64>) -> Result<Tls, TlsError> {
-        let files = TlsFiles { ca, cert, key, node };
+        Tls::open_pair(ca, PairFiles::new(cert, key), node)
+    }
+
+    /// Like `open`, for a pair that may have been renewed.
+    pub(crate) fn open_pair(ca: PathBuf, pair: PairFiles, node: Option<u64>) -> Result<Tls, TlsError> {
+        let files = TlsFiles { ca, pair, node };
         let loaded = LoadedCerts::read(&files)?;
         crate::metrics::initialize_tls(&error::CODES);
         Ok(Tls {
@@ -74,7 +86,7 @@ impl Tls {
             (Identity::Node(_), false) => "would let this stateless node take part in Raft; issue it with --stateless",
             _ => return Ok(()),
         };
-        let message = format!("{} {advice}", self.files.cert.display());
+        let message = format!("{} {advice}", self.current().pair.cert_path.display());
         Err(TlsError::new("tls_wrong_name", message))
     }
 
@@ -85,13 +97,28 @@ impl Tls {
             return Ok(());
         }
         let new = LoadedCerts::read(&self.files)?;
+        self.check_same_node(&new)?;
+        tracing::info!(identity = %new.identity, expires = %new.expiry_date(), "reloaded the TLS certificates");
+        self.loaded.store(Arc::new(new));
+        crate::metrics::tls_rotated();
+        Ok(())
+    }
+
+    /// Stores a renewed pair and starts using it. An invalid pair changes nothing.
+    fn install(&self, key_pem: &str, cert_pem: &str) -> Result<(), TlsError> {
+        let pair = self.files.pair.prepare_renewed(key_pem, cert_pem)?;
+        let new = LoadedCerts::with_pair(&self.files, pair)?;
+        self.check_same_node(&new)?;
+        new.pair.store_renewed()?;
+        self.reload()
+    }
+
+    fn check_same_node(&self, new: &LoadedCerts) -> Result<(), TlsError> {
+        let current = self.current();
         if self.files.node.is_some() && new.identity != current.identity {
             let message = format!("the certificate is for {}, not for {}", new.identity, current.identity);
             return Err(TlsError::new("tls_wrong_name", message));
         }
-        tracing::info!(identity = %new.identity, expires = %new.expiry_date(), "reloaded the TLS certificates");
-        self.loaded.store(Arc::new(new));
-        crate::metrics::tls_rotated();
         Ok(())
     }
 

@@ -4,4 +4,5 @@ pub(crate) mod busy_shard;
 pub(crate) mod cli;
 pub(crate) mod five_nodes;
 pub(crate) mod http;
+pub(crate) mod one_port;
 pub(crate) mod tokens;

@@ -125,8 +125,8 @@ async fn every_shard_node_lists_stateless_nodes_until_they_leave_or_expire() {
         matches!(row[..], [_, "edge", "tokyo", sockets, "-", "-", "no"] if sockets.starts_with("1/")),
         "{table}"
     );
-    let (code, _, error) = run_admin(&cluster.nodes[EDGE], &["status"]);
-    assert!(code == 3 && error.contains("name a shard node"), "{error}");
+    let through_edge = wait_for_entry(&cluster.nodes[EDGE], EDGE_ID, |edge| !edge.is_null()).await;
+    assert_eq!(through_edge["roles"], json!(["edge"]));
 
     // A draining SFU waits for its publisher, and is marked meanwhile.
     cluster.nodes[SFU].signal(Signal::TERM).unwrap();
