@@ -26,6 +26,14 @@ const LIMIT: &str = "rushroom_node_limit";
 const LAST_EXIT: &str = "rushroom_node_last_exit";
 const LOG_DROPPED: &str = "rushroom_node_log_dropped_lines_total";
 const ADMIN_CHANGES: &str = "rushroom_node_admin_changes_total";
+const BACKUP_ENABLED: &str = "rushroom_backup_enabled";
+const BACKUP_AGE: &str = "rushroom_backup_age_seconds";
+const BACKUP_WINDOW_START: &str = "rushroom_backup_window_start_timestamp_seconds";
+const BACKUP_WINDOW_END: &str = "rushroom_backup_window_end_timestamp_seconds";
+const BACKUP_UPLOADED: &str = "rushroom_backup_uploaded_bytes_total";
+const MEDIA_BACKUP_AGE: &str = "rushroom_backup_media_age_seconds";
+const MEDIA_BACKUP_FAILURES: &str = "rushroom_backup_media_failures_total";
+const BACKUP_FAILURES: &str = "rushroom_backup_failures_total";
 
 /// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
 const ALIASES: &[(&str, &str)] = &[
@@ -110,6 +118,7 @@ pub(crate) fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
         "Log lines dropped because stderr was stalled, closed or full"
     );
     describe_tls();
+    describe_backup();
     ShardTraffic::describe();
     raft_store::metrics::describe();
     router::metrics::describe();
@@ -284,6 +293,57 @@ fn describe_tls() {
     );
     metrics::describe_counter!(TLS_ROTATED, "Successful certificate reloads");
     metrics::describe_counter!(UNAUTHORIZED, "gRPC calls rejected because the caller is not authorized");
+}
+
+fn describe_backup() {
+    metrics::describe_gauge!(
+        MEDIA_BACKUP_AGE,
+        "Age of the oldest file of item media or recordings that this node still has to back up; 0 if there is none"
+    );
+    metrics::describe_counter!(
+        MEDIA_BACKUP_FAILURES,
+        "Failed attempts to back up item media or recordings; each is retried"
+    );
+    metrics::describe_gauge!(
+        BACKUP_ENABLED,
+        "1 if this shard node runs continuous backup (backup.url), else 0"
+    );
+    metrics::describe_gauge!(
+        BACKUP_AGE,
+        "Time since the end of the restore window or, without a window, since this node started backing up"
+    );
+    metrics::describe_gauge!(
+        BACKUP_WINDOW_START,
+        "The earliest Unix time to which the cluster can be restored; 0 if there is none"
+    );
+    metrics::describe_gauge!(
+        BACKUP_WINDOW_END,
+        "The latest Unix time to which the cluster can be restored; 0 if there is none"
+    );
+    metrics::describe_counter!(
+        BACKUP_UPLOADED,
+        "Bytes of log and snapshots that this node has backed up"
+    );
+    metrics::describe_counter!(BACKUP_FAILURES, "Failed attempts of continuous backup; each is retried");
+}
+
+/// Exports the state of continuous backup. While it is off there is no age, which would read as a fresh backup.
+pub(crate) fn backup_status(health: &proto::cluster::v1::BackupHealth, uploaded_bytes: u64, failures: u64) {
+    metrics::gauge!(BACKUP_ENABLED).set(f64::from(u8::from(health.enabled)));
+    if !health.enabled {
+        return;
+    }
+    let seconds = |ms: Option<u64>| ms.unwrap_or_default() as f64 / 1_000.0;
+    metrics::gauge!(BACKUP_AGE).set(seconds(health.age_ms));
+    metrics::gauge!(BACKUP_WINDOW_START).set(seconds(health.restorable_from_ms));
+    metrics::gauge!(BACKUP_WINDOW_END).set(seconds(health.restorable_until_ms));
+    metrics::counter!(BACKUP_UPLOADED).absolute(uploaded_bytes);
+    metrics::counter!(BACKUP_FAILURES).absolute(failures);
+}
+
+pub(crate) fn media_backup(age: std::time::Duration, failures: u64) {
+    metrics::gauge!(MEDIA_BACKUP_AGE).set(age.as_secs_f64());
+    metrics::counter!(MEDIA_BACKUP_FAILURES).absolute(failures);
 }
 
 pub(crate) fn archived(events: u64) {

@@ -25,6 +25,8 @@ pub(crate) struct ClusterOverview {
     pub(crate) warnings: Vec<String>,
     /// The roles and load of all nodes, including the stateless ones.
     pub(crate) roster: Roster,
+    /// The state of continuous backup.
+    pub(crate) backup: pb::BackupHealth,
 }
 
 pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
@@ -45,6 +47,7 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         may_be_old: overview.may_be_stale,
         warnings: overview.warnings.clone(),
         roster: overview.roster.members.values().map(encode_member).collect(),
+        backup: Some(overview.backup.clone()),
     }
 }
 
@@ -63,6 +66,7 @@ pub(crate) fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOvervie
         blocked: proto.waits.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
         may_be_stale: proto.may_be_old,
         warnings: proto.warnings,
+        backup: proto.backup.unwrap_or_default(),
     })
 }
 

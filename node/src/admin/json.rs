@@ -1,6 +1,7 @@
 //! JSON form of admin responses, shared by `rushroom admin --json` and `/api/v1/admin/*`.
 
 use super::convert::ClusterOverview;
+use crate::storage::backup::ClusterId;
 use placement::roster::{Load, Member, Roster};
 use placement::{ClusterMap, PlacementExplanation, ReplicaMove, ShardId};
 use proto::cluster::v1 as pb;
@@ -48,10 +49,19 @@ pub(crate) fn overview(overview: &ClusterOverview) -> Value {
         "node": overview.node.0, "epoch": map.epoch, "version": map.rebalance.version, "paused": map.rebalance.paused,
         "may_be_old": overview.may_be_stale, "warnings": overview.warnings,
         "nodes": nodes.collect::<Vec<_>>(), "shards": shards.collect::<Vec<_>>(), "moves": moves.collect::<Vec<_>>(),
-        "roster": roster(&overview.roster),
+        "roster": roster(&overview.roster), "backup": backup_health(&overview.backup),
         "sealed": fenced_shards(map),
         "waits": overview.blocked.iter().map(|(s, why)| json!({"shard": s.0, "why": why})).collect::<Vec<_>>(),
         "overrides": overrides(&map.rebalance.overrides), "history": history(map), "audit": audit(map),
+    })
+}
+
+fn backup_health(backup: &pb::BackupHealth) -> Value {
+    json!({
+        "enabled": backup.enabled, "encrypted": backup.encrypted,
+        "cluster": (backup.cluster_id != 0).then(|| ClusterId(backup.cluster_id).to_string()),
+        "restorable_from_ms": backup.restorable_from_ms, "restorable_until_ms": backup.restorable_until_ms,
+        "age_ms": backup.age_ms, "stale": backup.stale, "error": backup.error,
     })
 }
 

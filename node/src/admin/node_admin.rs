@@ -7,6 +7,7 @@ use super::json as admin_json;
 use super::leaders::ReplicaReports;
 use crate::adapters::ShardAdapter;
 use crate::grpc::PeerPool;
+use crate::observability::backup::BackupMonitor;
 use crate::roster::RosterHub;
 use crate::tasks::settings_monitor::SettingsMonitor;
 use crate::wall_clock::wall_ms;
@@ -14,7 +15,7 @@ use async_trait::async_trait;
 use auction::ShardTime;
 use futures_util::stream::BoxStream;
 use placement::{ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS, roster::Roster};
-use proto::cluster::v1::{Replica, SettingsReport, StatusReply, Stream};
+use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
     Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, ShardClocks as _,
@@ -56,6 +57,8 @@ pub(crate) struct NodeAdmin {
     pub(crate) roster: watch::Receiver<Arc<Roster>>,
     /// The reports of the stateless nodes.
     pub(crate) hub: Arc<RosterHub>,
+    /// The state of continuous backup.
+    pub(crate) backup: BackupMonitor,
     /// The other nodes.
     pub(crate) peers: Arc<PeerPool>,
     /// Configuration problems of this node and its peers.
@@ -157,7 +160,17 @@ impl NodeAdmin {
             map: (*map).clone(),
             leaders,
             blocked,
+            backup: self.backup_health(),
         }
+    }
+
+    /// One failing node stalls the whole restore window, so the overview shows a peer's error if this node has none.
+    fn backup_health(&self) -> BackupHealth {
+        let mut health = self.backup.health();
+        let own = health.error.take().map(|error| (self.shards.me, error));
+        let failure = own.or_else(|| self.settings.peer_backup_error());
+        health.error = failure.map(|(node, error)| format!("node {}: {error}", node.0));
+        health
     }
 
     /// Transfers a shard's leadership to `to`, which becomes its preferred leader, or else to any eligible replica.
@@ -312,7 +325,7 @@ impl NodeAdmin {
             replicas,
             streams: stream_statuses(self.media.as_ref()),
             clock: Some(clock_status(&self.host)),
-            settings: None,
+            ..StatusReply::default()
         }
     }
 
@@ -506,7 +519,10 @@ impl crate::grpc::AdminBackend for NodeAdmin {
         self.local_status().await
     }
     fn settings(&self) -> Option<SettingsReport> {
-        Some(self.settings.report())
+        Some(SettingsReport {
+            backup_error: self.backup.health().error,
+            ..self.settings.report()
+        })
     }
     fn stop(&self) -> Result<(), PortError> {
         stop_in_demo(self.demo)

@@ -34,13 +34,15 @@ use self::reload::{ReloadTargets, Reloader};
 use self::signals::ShutdownSignal;
 use crate::config::{Config, secrets};
 use crate::metrics::{self, Exporter};
+use crate::observability::backup::BackupMonitor;
 use crate::observability::exit_status::{ExitMarker, exit_error};
 use crate::observability::health;
 use crate::observability::log_queue::LogQueue;
 use crate::roster::{LocalMember, Membership};
+use crate::tasks::media_backup::MediaBackup;
 use crate::tasks::readiness::Readiness;
 use crate::tasks::settings_monitor::SettingsMonitor;
-use crate::tls::{Certificates, Tls};
+use crate::tls::Certificates;
 use anyhow::{Context as _, Result};
 use archive::Outbox;
 use raft_store::Host;
@@ -62,7 +64,9 @@ struct RunningNode {
     outbox: Outbox,
     stripe: Option<Arc<stripe_client::Stripe>>,
     settings: Arc<SettingsMonitor>,
-    tls: Option<Tls>,
+    /// Absent on a stateless node.
+    backup: Option<BackupMonitor>,
+    media_backup: MediaBackup,
     grpc_stop: oneshot::Sender<()>,
     /// Background tasks, aborted when the node is dropped.
     tasks: JoinSet<()>,
@@ -86,16 +90,16 @@ pub(crate) async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQu
     let pid = std::process::id();
     tracing::info!(node = config.node_id, pid, http = %http.public.local_addr()?, grpc = %grpc.local_addr()?, "starting");
 
-    let mut node = wiring::build(&config, grpc).await?;
+    let certificates = Certificates {
+        cluster: config.open_tls().context("reading tls.*")?,
+        https: http.certificate.clone(),
+    };
+    let mut node = wiring::build(&config, grpc, certificates.clone()).await?;
     // Only now, because `build` has locked the data directory.
     let (exit_marker, last_exit) = ExitMarker::begin(&config.node_dir);
     metrics::last_exit(last_exit);
     permissions::restrict_data_directory(&config);
     node.settings.set_secrets(&secrets::load(&config)?);
-    let certificates = Certificates {
-        cluster: node.tls.clone(),
-        https: http.certificate.clone(),
-    };
     let targets = ReloadTargets {
         certificates: certificates.clone(),
         edge: node.edge.clone(),
@@ -156,15 +160,21 @@ fn start_health(
     let readiness = Readiness::new(node.membership.clone(), node.edge.clone(), node.settings.clone());
     node.tasks.spawn(readiness.clone().sample());
     let host = node.membership.host().cloned();
-    let measured = certificates.clone();
+    let (measured, backup) = (certificates.clone(), node.backup.clone());
+    let (media_backup, measured_backup) = (node.media_backup.clone(), node.media_backup.clone());
     let measure = move || {
+        measured_backup.update_metrics();
         host.iter().for_each(Host::update_gauges);
+        backup.iter().for_each(BackupMonitor::update_metrics);
         measured.update_gauges();
         metrics::log_lines_dropped(log.dropped());
     };
+    let backup = node.backup.clone();
     let state = move || {
         let mut state = readiness.state();
         state.warnings.extend(certificates.warnings());
+        state.warnings.extend(media_backup.warnings());
+        state.warnings.extend(backup.as_ref().and_then(BackupMonitor::warning));
         state
     };
     health::routes(Arc::new(state), Arc::new(measure), exporter)

@@ -187,6 +187,7 @@ test('an operator downloads a backup, and a token gives read-only access until i
   const { page } = operator;
   await ops.openConsole(page, cluster.base(node(1)));
   await ops.openTab(page, 'backups');
+  await page.waitForSelector(`${b.at('backup-state')}[data-state=off]`);
   const remote = (await overview()).shards.find(({ id, leader }) => id > 0 && leader !== 1);
   await page.selectOption('#backup-shard', String(remote.id));
   const [download] = await Promise.all([page.waitForEvent('download'), page.click('[data-action=backup]')]);

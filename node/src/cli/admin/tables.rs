@@ -5,6 +5,7 @@ use placement::roster::{Load, Member, Roles};
 use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
 use proto::cluster::v1 as pb;
 use std::fmt::Write as _;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Renders a table with a header row. Columns fit their content, and numeric columns are right-aligned.
 pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
@@ -103,7 +104,7 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
     let mut out = format!(
         "{} shards plus meta: {led} of {} have a leader, {fully_replicated} have all replicas up\n{} nodes: {} up\n\
          cluster map: epoch {}, version {}{paused}\n\
-         moves: {} in progress, {} shards left to move\n\n",
+         moves: {} in progress, {} shards left to move\n{}\n",
         map.shards,
         map.placement.len(),
         map.nodes.len(),
@@ -112,6 +113,7 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         map.rebalance.version,
         map.rebalance.moves.len(),
         map.rebalance.target.len(),
+        backup(&o.backup),
     );
     for (shard, fence) in &map.rebalance.fenced {
         let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
@@ -134,6 +136,35 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
     if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
         out += "\n";
         out += &moves(o);
+    }
+    out
+}
+
+/// The state of continuous backup and its restore window.
+fn backup(health: &pb::BackupHealth) -> String {
+    if !health.enabled {
+        return "continuous backup: off; set backup.url on every shard node to turn it on\n".into();
+    }
+    let state = match (&health.error, health.stale) {
+        (Some(_), _) => "FAILING",
+        (None, true) => "STALE",
+        (None, false) => "on",
+    };
+    let encryption = if health.encrypted { "encrypted" } else { "not encrypted" };
+    let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
+    let age = ago(0, health.age_ms.unwrap_or_default());
+    let window = match health.restorable_from_ms.zip(health.restorable_until_ms) {
+        // With milliseconds, so that either end is a valid `restore --at`.
+        Some((from, until)) => format!(
+            "{} to {} ({age})",
+            humantime::format_rfc3339_millis(time(from)),
+            humantime::format_rfc3339_millis(time(until))
+        ),
+        None => format!("none known to this node, which started backing up {age}"),
+    };
+    let mut out = format!("continuous backup: {state}, {encryption}\nrestore window: {window}\n");
+    if let Some(error) = &health.error {
+        let _ = writeln!(out, "backup error: {error}");
     }
     out
 }
@@ -444,6 +475,27 @@ mod tests {
             "SHARD  FROM  TO  STEP             BLOCKED BY                  REASON\n    \
              7     3   -  leader transfer  a live auction closes soon  node 3 is draining\n"
         );
+    }
+
+    #[test]
+    fn status_describes_continuous_backup() {
+        let mut o = ClusterOverview::default();
+        let check = |o: &ClusterOverview, lines: &str| assert!(status(o).contains(lines), "{}", status(o));
+        check(&o, "continuous backup: off; set backup.url");
+        (o.backup.enabled, o.backup.age_ms) = (true, Some(4_000));
+        check(
+            &o,
+            "on, not encrypted\nrestore window: none known to this node, which started backing up 4 s ago\n",
+        );
+        (o.backup.restorable_from_ms, o.backup.restorable_until_ms) = (Some(1_500), Some(60_000));
+        (o.backup.encrypted, o.backup.stale, o.backup.age_ms) = (true, true, Some(300_000));
+        check(
+            &o,
+            "STALE, encrypted\nrestore window: 1970-01-01T00:00:01.500Z to 1970-01-01T00:01:00.000Z (5 min ago)\n",
+        );
+        o.backup.error = Some("node 2: access denied".into());
+        check(&o, "continuous backup: FAILING");
+        check(&o, "backup error: node 2: access denied\n");
     }
 
     #[test]

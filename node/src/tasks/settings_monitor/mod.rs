@@ -3,6 +3,7 @@
 //! Each node polls the shard nodes for a `SettingsReport`. A peer that is down, or runs a release that sends none, is left out.
 
 mod fingerprints;
+mod shared;
 
 use crate::config::{Config, is_wildcard};
 use crate::grpc::PeerPool;
@@ -13,7 +14,7 @@ use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, NodeState};
 use proto::cluster::v1::SettingsReport;
 use router::Secret;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -40,6 +41,8 @@ pub(crate) struct SettingsMonitor {
     map: watch::Receiver<Arc<ClusterMap>>,
     peers: Arc<PeerPool>,
     fingerprints: Mutex<Vec<u64>>,
+    /// Empty on a stateless node without `backup.url`, which is optional there.
+    shared_settings: HashMap<String, u64>,
     secrets_changed: Notify,
     latest: Mutex<Poll>,
     has_compared: AtomicBool,
@@ -57,6 +60,10 @@ impl SettingsMonitor {
             map,
             peers,
             fingerprints: Mutex::default(),
+            shared_settings: match config.node_roles.shard || !config.backup_url.is_empty() {
+                true => shared::fingerprints(&config.backup_url, &config.backup_recipients),
+                false => HashMap::new(),
+            },
             secrets_changed: Notify::new(),
             latest: Mutex::default(),
             has_compared: AtomicBool::new(false),
@@ -133,6 +140,9 @@ impl SettingsMonitor {
             reasons: Vec::new(),
             warnings: ignored_settings(&self.config, &map),
         };
+        state
+            .warnings
+            .extend(shared::differences(&self.shared_settings, &latest.reports));
         // A node that was down when it was decommissioned gets no new map, and learns it only from its peers.
         let mut reports = latest.reports.values();
         if is_decommissioned(&map, self.me()) || reports.any(|report| report.decommissioned.contains(&self.me().0)) {
@@ -159,12 +169,22 @@ impl SettingsMonitor {
             .collect();
         warnings.extend(ignored_settings(&self.config, &map));
         warnings.extend(self.latest.lock().mismatch.as_ref().map(ToString::to_string));
+        warnings.extend(shared::differences(&self.shared_settings, &self.latest.lock().reports));
         let decommissioned = map.nodes.keys().filter(|node| is_decommissioned(&map, **node));
         SettingsReport {
             secret_fingerprints: self.fingerprints.lock().clone(),
             warnings,
             decommissioned: decommissioned.map(|node| node.0).collect(),
+            shared_settings: self.shared_settings.clone(),
+            backup_error: None,
         }
+    }
+
+    /// The first peer on which continuous backup failed at the latest poll, with its error.
+    pub(crate) fn peer_backup_error(&self) -> Option<(NodeId, String)> {
+        let latest = self.latest.lock();
+        let mut reports = latest.reports.iter();
+        reports.find_map(|(node, report)| Some((*node, report.backup_error.clone()?)))
     }
 
     /// The warnings of all nodes in `map`, for `admin status`.
@@ -182,6 +202,13 @@ impl SettingsMonitor {
                 )),
                 None => {}
             }
+        }
+        let members = map.nodes.keys().filter(|node| !is_decommissioned(map, **node));
+        if self.config.items_store.is_empty() && members.count() > 1 {
+            warnings.push(
+                "items.store: is empty, so each image and video is on one node only; set a store that all nodes share"
+                    .to_owned(),
+            );
         }
         warnings
     }

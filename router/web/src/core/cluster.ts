@@ -38,6 +38,27 @@ export interface Override { shard: number; wish: 'pin' | 'exclude' | 'prefer-lea
 
 export interface AuditEntry { at_ms: number; who: string; what: string; why?: string | null }
 
+/** Continuous backup. The cluster can be restored to any time in the window, which is `null` until it has one. */
+export interface BackupHealth {
+  enabled: boolean;
+  encrypted: boolean;
+  cluster: string | null;
+  restorable_from_ms: number | null;
+  restorable_until_ms: number | null;
+  age_ms: number | null;
+  stale: boolean;
+  error: string | null;
+}
+
+export type BackupState = 'off' | 'starting' | 'current' | 'stale' | 'failing';
+
+export function backupState(backup: BackupHealth): BackupState {
+  if (!backup.enabled) return 'off';
+  if (backup.error !== null) return 'failing';
+  if (backup.stale) return 'stale';
+  return backup.restorable_until_ms === null ? 'starting' : 'current';
+}
+
 export interface Overview {
   node: number;
   version: number;
@@ -53,6 +74,8 @@ export interface Overview {
   overrides: Override[];
   history: Move[];
   audit: AuditEntry[];
+  /** Absent while the admin API is disabled, and from release 0.2.0. */
+  backup?: BackupHealth;
 }
 
 export interface Sample {

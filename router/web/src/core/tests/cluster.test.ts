@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { axisMax, isCoveredBy, type MapNode, mergeSamples, type Move, nodesOf, type Overview, pendingShards, type Relay, type RelayTree, relayTrees, replicaState, type Sample, type Shard, shardHealth } from '../cluster';
+import { axisMax, type BackupHealth, backupState, isCoveredBy, type MapNode, mergeSamples, type Move, nodesOf, type Overview, pendingShards, type Relay, type RelayTree, relayTrees, replicaState, type Sample, type Shard, shardHealth } from '../cluster';
 
 const node = (id: number, more: Partial<MapNode> = {}): MapNode => ({ id, zone: 'a', region: 'x', http: '', weight: 1, alive: true, standing: 'active', ...more });
 const shard: Shard = { id: 1, leader: 1, replicas: [1, 2, 3], goal: null };
@@ -49,3 +49,14 @@ it('replaces repeated samples and drops old ones', () => {
 });
 
 it('rounds an axis up', () => expect([10, 11, 200, 4_300, 5_001].map(axisMax)).toEqual([10, 20, 200, 5_000, 10_000]));
+
+it.each<[Partial<BackupHealth>, string]>([
+  [{}, 'current'],
+  [{ enabled: false }, 'off'],
+  [{ restorable_until_ms: null }, 'starting'],
+  [{ restorable_until_ms: null, stale: true }, 'stale'],
+  [{ stale: true, error: 'node 2: access denied' }, 'failing'],
+])('a continuous backup with %o is %s', (more, state) => {
+  const backup = { enabled: true, encrypted: true, cluster: null, restorable_from_ms: 1, restorable_until_ms: 2, age_ms: 0, stale: false, error: null };
+  expect(backupState({ ...backup, ...more })).toBe(state);
+});

@@ -1,8 +1,8 @@
-/** Backups: when they were last taken, a download of one shard, and the commands for all of them. */
+/** Backups: the restore window of continuous backup, recent manual backups, a download of one shard, and the commands for all of them. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Overview } from '../../core/cluster';
-import { t } from '../../i18n';
+import { type BackupHealth, type BackupState, backupState, type Overview } from '../../core/cluster';
+import { locale, t } from '../../i18n';
 import { type AdminError, adminError, downloadBackup } from '../../net/admin';
 import { hasScope } from '../../state/cluster';
 import { Download } from '../icons';
@@ -16,6 +16,32 @@ function save(blob: Blob, name: string): void {
   const link = Object.assign(document.createElement('a'), { href: URL.createObjectURL(blob), download: name });
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+}
+
+const TONES: Record<BackupState, string> = { off: 'warn', starting: '', current: 'good', stale: 'bad', failing: 'bad' };
+
+function formatAge(ms: number): string {
+  const [unit, unitMs] = ms < 120_000 ? ['second', 1_000] as const : ms < 7_200_000 ? ['minute', 60_000] as const : ['hour', 3_600_000] as const;
+  return new Intl.RelativeTimeFormat(locale.value).format(-Math.floor(ms / unitMs), unit);
+}
+
+function ContinuousBackup({ backup }: { backup: BackupHealth }): VNode {
+  const state = backupState(backup);
+  const [from, until] = [backup.restorable_from_ms, backup.restorable_until_ms];
+  const badge = <span class={`badge ${TONES[state]}`} data-testid="backup-state" data-state={state}>{t(`cluster.backup.state.${state}`)}</span>;
+  return (
+    <Section title={t('cluster.backup.continuous')} hint={t(backup.enabled ? 'cluster.backup.continuousHint' : 'cluster.backup.offHint')} tools={badge}>
+      {backup.enabled && (
+        <dl class="facts ops-facts">
+          <dt>{t('cluster.backup.from')}</dt><dd>{from === null ? '–' : formatDate(from)}</dd>
+          <dt>{t('cluster.backup.until')}</dt><dd>{until === null ? '–' : `${formatDate(until)} (${formatAge(backup.age_ms ?? 0)})`}</dd>
+          <dt>{t('cluster.backup.encryption')}</dt><dd>{t(backup.encrypted ? 'cluster.backup.encrypted' : 'cluster.backup.unencrypted')}</dd>
+          <dt>{t('cluster.backup.cluster')}</dt><dd>{backup.cluster ?? '–'}</dd>
+        </dl>
+      )}
+      {backup.error !== null && <div class="banner bad ops-note"><p>{t('cluster.backup.failing')}</p><code lang="en">{backup.error}</code></div>}
+    </Section>
+  );
 }
 
 function DownloadForm({ overview }: { overview: Overview }): VNode {
@@ -47,8 +73,9 @@ export function BackupsTab({ overview }: { overview: Overview }): VNode {
   return (
     <div class="ops-pair">
       <div class="stack">
+        {overview.backup && <ContinuousBackup backup={overview.backup} />}
         <Section title={t('cluster.backup.recent')} hint={t('cluster.backup.recentHint')}>
-          {recent.length === 0 ? <p class="banner warn">{t('cluster.backup.none')}</p> : (
+          {recent.length === 0 ? <p class={overview.backup?.enabled ? 'empty' : 'banner warn'}>{t('cluster.backup.none')}</p> : (
             <Table label={t('cluster.backup.recent')} heads={[t('cluster.col.time'), t('cluster.col.who')]}>
               {recent.map((entry) => <tr key={entry.at_ms} data-testid="backup"><td>{formatDate(entry.at_ms)}</td><td>{entry.who}</td></tr>)}
             </Table>
