@@ -11,6 +11,7 @@
 //!
 //! The run fails if an alert has no scenario, does not fire or does not resolve.
 
+mod backup;
 mod faults;
 mod load;
 mod prometheus;
@@ -240,7 +241,7 @@ mod tests {
     #[test]
     fn every_alert_has_a_scenario() {
         let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/ops/alerts.yml");
-        let source = include_str!("alerts/scenarios.rs");
+        let source = concat!(include_str!("alerts/scenarios.rs"), include_str!("alerts/backup.rs"));
         let names = super::prometheus::names(&rules).unwrap();
         let missing: Vec<_> = names
             .iter()

@@ -462,6 +462,90 @@ tests:
       - alertname: RushroomWorkGivenUp
         eval_time: 1m45s
         exp_alerts: []
+  - name: RushroomWebhooksDropped
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_edge_webhook_deliveries_total{instance="n1",outcome="dropped"}', values: '0x8 1x40'}
+      - {series: 'rushroom_edge_webhook_deliveries_total{instance="n1",outcome="failed"}', values: '0+1x48'}
+    alert_rule_test:
+      - alertname: RushroomWebhooksDropped
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "Webhook events were dropped without being delivered"
+              runbook: docs/operations/runbooks.md#rushroomwebhooksdropped
+      - alertname: RushroomWebhooksDropped
+        eval_time: 1m
+        exp_alerts: []
+  - name: RushroomBackupStale
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_age_seconds{instance="n1"}', values: '0+15x40'}
+      - {series: 'rushroom_backup_age_seconds{instance="n2"}', values: '2x40'}
+    alert_rule_test:
+      - alertname: RushroomBackupStale
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "Continuous backup is stale: a restore would lose the last 6m 0s or more"
+              runbook: docs/operations/runbooks.md#rushroombackupstale
+      - alertname: RushroomBackupStale
+        eval_time: 5m
+        exp_alerts: []
+  - name: RushroomBackupFailing
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_failures_total{instance="n1"}', values: '0+1x80'}
+      - {series: 'rushroom_backup_failures_total{instance="n2"}', values: '0 1x79'}
+    alert_rule_test:
+      - alertname: RushroomBackupFailing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1: continuous backup keeps failing"
+              runbook: docs/operations/runbooks.md#rushroombackupfailing
+      - alertname: RushroomBackupFailing
+        eval_time: 14m
+        exp_alerts: []
+  - name: RushroomBackupOff
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_enabled{instance="n1"}', values: '0x260'}
+      - {series: 'rushroom_map_peers{instance="n1"}', values: '2x260'}
+      - {series: 'rushroom_backup_enabled{instance="n2"}', values: '1x260'}
+      - {series: 'rushroom_map_peers{instance="n2"}', values: '2x260'}
+      - {series: 'rushroom_backup_enabled{instance="alone"}', values: '0x260'}
+      - {series: 'rushroom_map_peers{instance="alone"}', values: '0x260'}
+    alert_rule_test:
+      - alertname: RushroomBackupOff
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: "info"}
+            exp_annotations:
+              summary: "Continuous backup is off on 1 shard nodes of a multi-node cluster"
+              runbook: docs/operations/runbooks.md#rushroombackupoff
+      - alertname: RushroomBackupOff
+        eval_time: 50m
+        exp_alerts: []
+  - name: RushroomMediaBackupStale
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_media_age_seconds{instance="n1"}', values: '0+15x120'}
+      - {series: 'rushroom_backup_media_age_seconds{instance="n2"}', values: '0x120'}
+    alert_rule_test:
+      - alertname: RushroomMediaBackupStale
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1: a media file has waited 30m 0s for its backup"
+              runbook: docs/operations/runbooks.md#rushroommediabackupstale
+      - alertname: RushroomMediaBackupStale
+        eval_time: 20m
+        exp_alerts: []
   - name: RushroomChargesStuck
     interval: 15s
     input_series:

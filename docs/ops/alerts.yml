@@ -211,6 +211,44 @@ groups:
         annotations:
           summary: "{{ $value }} image or video jobs failed after all retries"
           runbook: docs/operations/runbooks.md#rushroomworkgivenup
+      - alert: RushroomWebhooksDropped
+        expr: sum(increase(rushroom_edge_webhook_deliveries_total{outcome="dropped"}[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Webhook events were dropped without being delivered"
+          runbook: docs/operations/runbooks.md#rushroomwebhooksdropped
+
+  - name: rushroom-backups
+    rules:
+      - alert: RushroomBackupStale
+        expr: max(rushroom_backup_age_seconds) > 30
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Continuous backup is stale: a restore would lose the last {{ $value | humanizeDuration }} or more"
+          runbook: docs/operations/runbooks.md#rushroombackupstale
+      # Snapshots and retention can fail while the log is uploaded and the backup stays fresh.
+      - alert: RushroomBackupFailing
+        expr: increase(rushroom_backup_failures_total[5m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: continuous backup keeps failing"
+          runbook: docs/operations/runbooks.md#rushroombackupfailing
+      - alert: RushroomBackupOff
+        expr: count(rushroom_backup_enabled == 0 and on (instance) rushroom_map_peers > 0) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "Continuous backup is off on {{ $value }} shard nodes of a multi-node cluster"
+          runbook: docs/operations/runbooks.md#rushroombackupoff
+      - alert: RushroomMediaBackupStale
+        expr: rushroom_backup_media_age_seconds > 600
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: a media file has waited {{ $value | humanizeDuration }} for its backup"
+          runbook: docs/operations/runbooks.md#rushroommediabackupstale
 
   - name: rushroom-payments
     rules:

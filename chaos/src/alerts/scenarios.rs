@@ -4,7 +4,7 @@
 //! cannot be undone.
 
 use super::{
-    AlertTest,
+    AlertTest, backup,
     faults::{FakeMetrics, PartitionProxy, SlowDisk, SmallDisk},
     load,
 };
@@ -33,7 +33,8 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("cold-corruption", "cold"), ("clock-stall", "frozen"), ("slow-fsync", "slow"), ("late-close", "late"),
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
-    ("payments", "payments"), ("rolling-upgrade", "roll"),
+    ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
+    ("dropped-webhooks", "dropped-webhooks"), ("rolling-upgrade", "roll"),
 ];
 
 /// Runs the selected scenarios and returns their failures.
@@ -77,6 +78,15 @@ pub(super) async fn run_all(
             "expiring-certificate" => expiring_certificate(test).await,
             "stuck-move" => stuck_move(test).await,
             "payments" => payments(test).await,
+            "backup" => backup::full_store(test).await,
+            "stale-media-backup" => {
+                let alert = ("RushroomMediaBackupStale", "rushroom_backup_media_age_seconds");
+                forge(test, &[alert], 86_400).await
+            }
+            "dropped-webhooks" => {
+                let series = "rushroom_edge_webhook_deliveries_total{outcome=\"dropped\"}";
+                forge(test, &[("RushroomWebhooksDropped", series)], 1).await
+            }
             _ => rolling_upgrade(test).await,
         };
         if let Err(error) = result {
@@ -489,6 +499,11 @@ async fn payments(test: &mut AlertTest) -> Result<()> {
         ("RushroomChargebackOpened", "rushroom_commerce_chargebacks_total{state=\"open\"}"),
         ("RushroomPaymentWebhooksRejected", "rushroom_commerce_processor_webhooks_total{outcome=\"rejected\"}"),
     ];
+    forge(test, &alerts, 1).await
+}
+
+/// Fires each of `alerts` by raising a fake series, the second of its pair, from 0 to `value`.
+async fn forge(test: &mut AlertTest, alerts: &[(&str, &'static str)], value: u64) -> Result<()> {
     let (mut targets, mut servers) = (test.cluster.urls(), Vec::new());
     for (_, series) in alerts {
         let metrics = FakeMetrics::serve(series).await?;
@@ -499,8 +514,8 @@ async fn payments(test: &mut AlertTest) -> Result<()> {
     // A counter's increase needs an earlier sample.
     tokio::time::sleep(Duration::from_secs(4)).await;
     test.start_timer();
-    servers.iter().for_each(|metrics| metrics.set(1));
-    let names = alerts.map(|(name, _)| name);
+    servers.iter().for_each(|metrics| metrics.set(value));
+    let names: Vec<&str> = alerts.iter().map(|(name, _)| *name).collect();
     test.expect_firing("forged: a fake value of the metric", &names).await?;
     test.start_timer();
     test.scrape_all()?;

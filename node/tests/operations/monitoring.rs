@@ -140,7 +140,12 @@ fn assert_promtool_accepts(page: &str) {
 /// metric would never fire.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_monitored_metric_is_exported() {
-    let cluster = Cluster::start("[telemetry]\ndeprecated_metrics = false").await;
+    let backups = tempfile::tempdir().unwrap();
+    let url = local_cluster::toml_path("file://", backups.path());
+    let cluster = Cluster::start(&format!(
+        "[telemetry]\ndeprecated_metrics = false\n[backup]\nurl = {url}"
+    ))
+    .await;
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 1).await;
     let (selling, bidding) = (api.with_token(&seller.token), api.with_token(&bidders[0].token));

@@ -39,6 +39,9 @@ pub fn describe() {
     for state in ["open", "won", "lost"] {
         counter!(CHARGEBACKS, "state" => state).increment(0);
     }
+    for outcome in ["delivered", "failed", "dropped"] {
+        counter!(WEBHOOKS, "outcome" => outcome).increment(0);
+    }
     for outcome in ["accepted", "rejected", "failed"] {
         counter!(PROCESSOR_WEBHOOKS, "outcome" => outcome).increment(0);
     }
