@@ -146,8 +146,8 @@ async fn restore_all_restores_every_shard_or_none() {
     for (index, (id, _)) in lots.iter().enumerate().take(3) {
         photos.push(add_photo(&cluster, index, &token, id).await);
     }
-    take_audited_actions(&cluster.nodes[0], "olga");
-    let audited = wait_for_audit_entries(&cluster.nodes[0], "olga", AUDITED_ACTIONS).await;
+    take_audited_actions(&cluster.nodes[0], "vera");
+    let audited = wait_for_audit_entries(&cluster.nodes[0], "vera", AUDITED_ACTIONS).await;
     let dir = tempfile::tempdir().unwrap();
     let (dir, url) = (dir.path(), &url(dir.path()));
     let backup = StalledBackup::start(&cluster.nodes[0], dir).await;
@@ -184,7 +184,7 @@ async fn restore_all_restores_every_shard_or_none() {
     }
     assert!(api.auction("late").await.is_err());
     assert_photos_are_on_every_node(&cluster, &token, &photos).await;
-    assert_eq!(wait_for_audit_entries(node, "olga", AUDITED_ACTIONS).await, audited);
+    assert_eq!(wait_for_audit_entries(node, "vera", AUDITED_ACTIONS).await, audited);
     assert_eq!(
         wait_for_audit_entries(node, "nina", 2).await.len(),
         2,
