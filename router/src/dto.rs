@@ -338,7 +338,8 @@ pub(crate) struct MediaBody {
     pub(crate) work: &'static str,
     /// Progress in parts per million.
     pub(crate) done_ppm: u32,
-    /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`.
+    /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`. `lost`
+    /// means that the stored files are missing. The next upload replaces them, even after the close.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) why: Option<String>,
     /// With `too_large` and `too_long`, the limit in English.

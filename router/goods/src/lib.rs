@@ -30,7 +30,7 @@ mod vips;
 
 pub use decode::IMAGE_BYTES_MAX;
 pub use jpeg::ensure_jpeg;
-pub use store::{MediaStore, UploadMeta, content_type};
+pub use store::{Backup, MediaStore, UploadMeta, content_type};
 
 use serde::{Deserialize, Serialize};
 
@@ -164,6 +164,8 @@ pub async fn process(
     if let Some(avif_input) = renditions.avif_input {
         avif::spawn_encode(store, auction, upload, avif_input);
     }
+    // The caller now marks the media as ready, and a restore to any later moment needs its files.
+    store.flush_backup(auction, upload).await;
     Ok(renditions.info)
 }
 

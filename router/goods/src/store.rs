@@ -1,9 +1,10 @@
 //! Object storage for uploads and their renditions, in a local directory or a bucket.
 
-use crate::sandbox::check_free_space;
+use crate::{MediaInfo, sandbox::check_free_space};
 use bytes::{Bytes, BytesMut};
 use futures_util::{
     Stream, StreamExt, TryStreamExt,
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
 use object_store::{
@@ -91,6 +92,18 @@ struct Chunk {
 /// Returns whether there is free space for this many more bytes.
 type SpaceCheck = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 
+/// Follows the changes to a store's renditions, to back them up. A directory is `AUCTION/ID`.
+pub trait Backup: Send + Sync {
+    /// A file was stored. Must not block.
+    fn stored(&self, directory: &str, name: &str);
+
+    /// Waits for a short time until the files stored in this directory are backed up.
+    fn flush<'a>(&'a self, directory: &'a str) -> BoxFuture<'a, ()>;
+
+    /// The directory is about to be deleted.
+    fn deleting<'a>(&'a self, directory: &'a str) -> BoxFuture<'a, ()>;
+}
+
 /// The store of uploads and renditions. Cheap to clone.
 #[derive(Clone)]
 pub struct MediaStore {
@@ -101,6 +114,7 @@ pub struct MediaStore {
     presign_origin: Arc<OnceLock<String>>,
     shared: bool,
     space_check: Option<SpaceCheck>,
+    backup: Option<Arc<dyn Backup>>,
     /// Parent of the temporary directories used for processing.
     scratch_root: Arc<std::path::Path>,
     /// Where this node's last append to each unfinished upload ended.
@@ -124,6 +138,7 @@ impl MediaStore {
             presign_origin: Arc::default(),
             shared,
             space_check: None,
+            backup: None,
             scratch_root: std::env::temp_dir().into(),
             known_offsets: Arc::default(),
         }
@@ -134,6 +149,13 @@ impl MediaStore {
     pub fn with_space_check(self, space_check: impl Fn(u64) -> bool + Send + Sync + 'static) -> MediaStore {
         let space_check: Option<SpaceCheck> = Some(Arc::new(space_check));
         MediaStore { space_check, ..self }
+    }
+
+    /// Reports all changes of renditions to `backup`.
+    #[must_use]
+    pub fn with_backup(self, backup: Arc<dyn Backup>) -> MediaStore {
+        let backup = Some(backup);
+        MediaStore { backup, ..self }
     }
 
     /// Sets the directory for temporary files, instead of the system's, which may be in memory. Deletes any files that
@@ -481,10 +503,45 @@ impl MediaStore {
             .await
         {
             Err(object_store::Error::NotImplemented { .. } | object_store::Error::NotSupported { .. }) => {
-                self.objects.put(&path, PutPayload::from_bytes(bytes)).await.map(drop)
+                self.objects.put(&path, PutPayload::from_bytes(bytes)).await?
             }
-            put => put.map(drop),
+            put => put?,
+        };
+        if let Some(backup) = &self.backup {
+            backup.stored(&format!("{auction}/{media_id}"), name);
         }
+        Ok(())
+    }
+
+    pub(crate) async fn flush_backup(&self, auction: &str, media_id: &str) {
+        if let Some(backup) = &self.backup {
+            backup.flush(&format!("{auction}/{media_id}")).await;
+        }
+    }
+
+    /// Whether the store has every image that `info` lists, and a video's playlist.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn has_renditions(&self, auction: &str, media_id: &str, info: &MediaInfo) -> Result<bool> {
+        let mut names: Vec<String> = info.sizes.iter().map(|width| format!("w{width}.webp")).collect();
+        names.extend(info.film_ms.map(|_| "index.m3u8".to_owned()));
+        for name in names {
+            if self.size(auction, media_id, &name).await?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The auctions that have files in the store.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn auctions(&self) -> Result<Vec<String>> {
+        let all = self.objects.list_with_delimiter(Some(&self.path(&["items"]))).await?;
+        let names = all.common_prefixes.iter().filter_map(Path::filename);
+        Ok(names.map(str::to_owned).collect())
     }
 
     /// Size of a rendition file, or `None` if it does not exist.
@@ -524,6 +581,9 @@ impl MediaStore {
     /// # Errors
     /// Fails if the store does.
     pub async fn delete_media(&self, auction: &str, media_id: &str) -> Result<()> {
+        if let Some(backup) = &self.backup {
+            backup.deleting(&format!("{auction}/{media_id}")).await;
+        }
         self.delete_prefix(&["items", auction, media_id]).await
     }
 }

@@ -83,13 +83,18 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
                 None => "",
             };
             let is_ready = media.status == JobStatus::Ready;
+            let why = match media.status {
+                JobStatus::Ready => "",
+                JobStatus::Lost => "lost",
+                _ => &media.detail,
+            };
             MediaBody {
                 id: String::from(&media.id),
                 kind: media.kind.as_str(),
                 name: media.name.clone(),
                 work: media.status.as_str(),
                 done_ppm: media.progress_ppm,
-                why: Some(media.detail.clone()).filter(|why| !is_ready && !why.is_empty()),
+                why: (!why.is_empty()).then(|| why.to_owned()),
                 limit: goods::describe_limit(&media.detail),
                 at: base_url(state, host, auction, &media.id),
                 shown: is_ready

@@ -213,12 +213,17 @@ async fn send(
 ) -> Result<Response, Problem> {
     let cache_control = format!("public, max-age={max_age_s}, immutable");
     let sent = send_one(state, auction, media, name, headers, &cache_control).await;
-    match (sent, name.strip_suffix(".avif")) {
-        (Err(problem), Some(stem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => {
+    let is_missing = |problem: &Problem| problem.status == StatusCode::NOT_FOUND.as_u16();
+    let sent = match (sent, name.strip_suffix(".avif")) {
+        (Err(problem), Some(stem)) if is_missing(&problem) => {
             send_one(state, auction, media, &format!("{stem}.webp"), headers, FALLBACK_CACHE).await
         }
         (sent, _) => sent,
+    };
+    if sent.as_ref().is_err_and(is_missing) {
+        state.suspects.add(auction, media);
     }
+    sent
 }
 
 async fn send_one(

@@ -35,7 +35,7 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::{StreamExt, stream};
 use goods::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMeta, VIDEO_BYTES_MAX};
-use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted};
+use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, check_can_add};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
@@ -152,14 +152,18 @@ pub(crate) async fn create(
     if view.definition.seller != user.id {
         return Err(Problem::reason(Reason::Auth).with_detail("only the seller may upload images and videos"));
     }
-    check_access(view.phase, phase::Access::ItemMedia).map_err(Problem::reason)?;
+    let is_closed = check_access(view.phase, phase::Access::ItemMedia).is_err();
+    let can_add = check_can_add(&worker::read_gallery(&state, &auction).await?, is_closed);
+    if can_add == Err(Reason::Closed) {
+        return Err(Problem::reason(Reason::Closed));
+    }
     if bytes == 0 {
         return Err(Problem::edge(EdgeCode::BadRequest).with_detail("the file must not be empty"));
     }
     if bytes > VIDEO_BYTES_MAX {
         return Err(Problem::edge(EdgeCode::TooLarge).with_detail(format!("at most {VIDEO_BYTES_MAX} bytes")));
     }
-    if count_undeleted(&worker::read_gallery(&state, &auction).await?) >= MEDIA_PER_ITEM_MAX {
+    if can_add.is_err() {
         return Err(
             Problem::reason(Reason::Invalid).with_detail(format!("at most {MEDIA_PER_ITEM_MAX} images and videos"))
         );

@@ -12,7 +12,7 @@
 //! store is unreachable no job is claimed and failures do not count as attempts, so an outage of any length loses
 //! nothing.
 
-use super::ItemMediaState;
+use super::{ItemMediaState, has_left};
 use crate::{
     http::problem::Problem,
     metrics,
@@ -28,6 +28,7 @@ use marketplace::item_media::{
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::HashMap,
     sync::{
         Arc, Weak,
         atomic::{AtomicU32, Ordering},
@@ -91,13 +92,18 @@ pub(crate) async fn command(
     Ok(result)
 }
 
-/// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
-pub(crate) async fn read_gallery(state: &ItemMediaState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
+/// Reads an auction's media from a replica.
+pub(super) async fn read_replica(state: &ItemMediaState, auction: &AuctionId) -> Result<MediaResult, Problem> {
     let (shard, port) = (state.routes.shard_of(auction), &state.jobs);
     let response = state
         .routes
         .nearest(shard, |node| port.media_command(node, shard, auction, None));
-    match response.await? {
+    Ok(response.await?)
+}
+
+/// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
+pub(crate) async fn read_gallery(state: &ItemMediaState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
+    match read_replica(state, auction).await? {
         Ok(gallery) => Ok(gallery),
         Err(Reason::NotFound) => Ok(Arc::new(load_manifest(state, auction).await.unwrap_or_default())),
         Err(reason) => Err(Problem::reason(reason)),
@@ -302,6 +308,29 @@ async fn purge(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, 
     report(state, auction, action).await;
 }
 
+/// Deleted media in per-node stores, with the time at which this node first saw it.
+type Deletions = HashMap<Id, time::Instant>;
+
+/// Purges deleted media from per-node stores. A restore puts a copy on every node, so each deletes its own, and the
+/// holder leaves the entry in the shard until the others have polled. The leader stands in for a holder that has left.
+async fn purge_copies(state: &ItemMediaState, store: &MediaStore, jobs: Vec<MediaJob>, seen: &Deletions) -> Deletions {
+    let (map, me, mut current) = (state.routes.map(), state.routes.me(), Deletions::new());
+    for MediaJob { auction, media, .. } in jobs {
+        let since = match seen.get(&media.id) {
+            Some(since) => *since,
+            None if delete_files(store, &auction, &media.id).await => time::Instant::now(),
+            None => continue,
+        };
+        current.insert(media.id.clone(), since);
+        let is_leader = state.routes.clocks.leader(state.routes.shard_of(&auction)) == Some(me);
+        let is_ours = media.node == me.0 || is_leader && has_left(&map, NodeId(media.node));
+        if is_ours && since.elapsed() >= 2 * POLL_INTERVAL {
+            purge(state, store, &auction, media.id).await;
+        }
+    }
+    current
+}
+
 /// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
 /// every other node is queried once for the shards that it leads. A leaderless shard is picked up by a later poll.
 async fn unclaimed_jobs(state: &ItemMediaState, store: &MediaStore) -> Vec<MediaJob> {
@@ -360,7 +389,7 @@ fn should_claim(media: &ItemMedia, me: NodeId, shared: bool, leader: Option<Node
 
 /// Polls for jobs until the edge is dropped.
 pub(crate) async fn run(state: Weak<ItemMediaState>) {
-    let mut swept = time::Instant::now();
+    let (mut swept, mut deletions) = (time::Instant::now(), Deletions::new());
     loop {
         time::sleep(POLL_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
@@ -371,6 +400,12 @@ pub(crate) async fn run(state: Weak<ItemMediaState>) {
         let mut jobs = unclaimed_jobs(&state, &store).await;
         if !jobs.is_empty() && store.ping().await.is_err() {
             jobs.clear();
+        }
+        if !store.is_shared() {
+            let deleted = jobs
+                .extract_if(.., |job| job.media.status == JobStatus::Deleted)
+                .collect();
+            deletions = purge_copies(&state, &store, deleted, &deletions).await;
         }
         for MediaJob { auction, media, .. } in jobs {
             let leader = state.routes.clocks.leader(state.routes.shard_of(&auction));

@@ -5,11 +5,16 @@
 //!              |-- Fail, Postpone, or the lease expires --> waiting --Claim--> working, on any node
 //!              |-- permanent Fail --> rejected
 //!              '-- too many attempts --> failed --Retry, by an operator--> waiting, with attempts reset
+//!   ready --MarkLost--> lost --MarkFound--> ready, or --another upload completes in its place--> deleted
 //!   any status --Delete--> deleted --permanent Fail, by the node that deleted its files--> removed
 //! ```
 //!
 //! This module records which files exist, their display order and who holds each job, so that another node can take
 //! over from a dead one. Workers' file descriptions are stored verbatim. The `goods` crate handles the files.
+
+mod lost;
+
+pub use lost::LOST_MEDIA_VERSION;
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};
 use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
@@ -75,17 +80,20 @@ pub enum JobStatus {
     Deleted,
     /// Out of attempts. The file may be valid, so an operator can retry it.
     Failed,
+    /// Its files are missing from the store. It keeps its description, in case they come back.
+    Lost,
 }
 
 impl JobStatus {
     /// Every status.
-    pub const ALL: [JobStatus; 6] = [
+    pub const ALL: [JobStatus; 7] = [
         JobStatus::Working,
         JobStatus::Waiting,
         JobStatus::Ready,
         JobStatus::Rejected,
         JobStatus::Deleted,
         JobStatus::Failed,
+        JobStatus::Lost,
     ];
 
     /// The statuses of unfinished jobs.
@@ -98,7 +106,8 @@ impl JobStatus {
             JobStatus::Working => "working",
             JobStatus::Waiting => "waiting",
             JobStatus::Ready => "ready",
-            JobStatus::Rejected => "refused",
+            // Released clients know no other permanent failure. The API tells the two apart by the reason.
+            JobStatus::Rejected | JobStatus::Lost => "refused",
             JobStatus::Deleted => "gone",
             JobStatus::Failed => "given_up",
         }
@@ -212,6 +221,20 @@ pub enum MediaAction {
         /// The media id.
         id: Id,
         /// The worker.
+        node: u64,
+    },
+    /// Reports that the files of ready media are missing.
+    MarkLost {
+        /// The media id.
+        id: Id,
+        /// The node that should have had them. The report is stale if the media has another one by now.
+        node: u64,
+    },
+    /// Reports that a node has the files of lost or ready media, and serves them from now on.
+    MarkFound {
+        /// The media id.
+        id: Id,
+        /// The node.
         node: u64,
     },
     /// Retries a failed job, with its attempts reset.
@@ -345,6 +368,8 @@ fn apply_worker_action(items: &mut Vec<ItemMedia>, now_ms: u64, action: &MediaAc
         | MediaAction::Complete { id, node, .. }
         | MediaAction::Fail { id, node, .. }
         | MediaAction::Postpone { id, node } => (id, *node),
+        MediaAction::MarkLost { id, node } => return lost::mark_lost(items, id, *node),
+        MediaAction::MarkFound { id, node } => return lost::mark_found(items, id, *node),
         MediaAction::Add { .. }
         | MediaAction::Delete { .. }
         | MediaAction::Reorder { .. }
@@ -382,6 +407,7 @@ fn apply_worker_action(items: &mut Vec<ItemMedia>, now_ms: u64, action: &MediaAc
         MediaAction::Complete { detail, .. } => {
             (media.status, media.progress_ppm) = (JobStatus::Ready, 1_000_000);
             media.detail.clone_from(detail);
+            lost::replace_with(items, at, now_ms);
         }
         MediaAction::Fail { error, .. } if error.len() > NAME_MAX => return Err(Reason::Invalid),
         MediaAction::Fail { error, permanent, .. } => media.fail(error, *permanent, now_ms),
@@ -390,9 +416,9 @@ fn apply_worker_action(items: &mut Vec<ItemMedia>, now_ms: u64, action: &MediaAc
         | MediaAction::Add { .. }
         | MediaAction::Delete { .. }
         | MediaAction::Reorder { .. }
-        | MediaAction::Retry { .. } => {
-            return Err(Reason::Stale);
-        }
+        | MediaAction::MarkLost { .. }
+        | MediaAction::MarkFound { .. }
+        | MediaAction::Retry { .. } => return Err(Reason::Stale),
     }
     Ok(())
 }
@@ -406,7 +432,7 @@ fn apply_retry(items: &mut [ItemMedia], now_ms: u64, id: &Id) -> Result<(), Reas
     match media.status {
         JobStatus::Failed => (media.status, media.until_ms, media.attempts) = (JobStatus::Waiting, now_ms, 0),
         JobStatus::Working | JobStatus::Waiting => {}
-        JobStatus::Ready | JobStatus::Rejected | JobStatus::Deleted => return Err(Reason::Stale),
+        JobStatus::Ready | JobStatus::Rejected | JobStatus::Deleted | JobStatus::Lost => return Err(Reason::Stale),
     }
     Ok(())
 }
@@ -420,9 +446,6 @@ fn apply_seller_action(
 ) -> Result<(), Reason> {
     match action {
         MediaAction::Add { id, .. } if items.iter().any(|media| media.id == *id) => {}
-        MediaAction::Add { .. } if is_closed => return Err(Reason::Closed),
-        MediaAction::Add { .. } if count_undeleted(items) >= MEDIA_PER_ITEM_MAX => return Err(Reason::Invalid),
-        MediaAction::Add { name, .. } if name.len() > NAME_MAX => return Err(Reason::Invalid),
         MediaAction::Add {
             id,
             kind,
@@ -430,6 +453,10 @@ fn apply_seller_action(
             node,
             lease_ms,
         } => {
+            check_can_add(items, is_closed)?;
+            if name.len() > NAME_MAX {
+                return Err(Reason::Invalid);
+            }
             let mut media = ItemMedia {
                 id: id.clone(),
                 kind: *kind,
@@ -462,15 +489,23 @@ fn apply_seller_action(
         | MediaAction::Complete { .. }
         | MediaAction::Fail { .. }
         | MediaAction::Postpone { .. }
+        | MediaAction::MarkLost { .. }
+        | MediaAction::MarkFound { .. }
         | MediaAction::Retry { .. } => return Err(Reason::Auth),
     }
     Ok(())
 }
 
-/// Counts the media that are not deleted.
-#[must_use]
-pub fn count_undeleted(items: &[ItemMedia]) -> usize {
-    items.iter().filter(|media| media.status != JobStatus::Deleted).count()
+/// Checks that the seller may upload one more file. A closed auction accepts only replacements for lost media.
+pub fn check_can_add(items: &[ItemMedia], is_closed: bool) -> Result<(), Reason> {
+    let counts = |media: &&ItemMedia| !matches!(media.status, JobStatus::Deleted | JobStatus::Lost);
+    if is_closed && !lost::awaits_replacement(items) {
+        Err(Reason::Closed)
+    } else if items.iter().filter(counts).count() >= MEDIA_PER_ITEM_MAX {
+        Err(Reason::Invalid)
+    } else {
+        Ok(())
+    }
 }
 
 impl Digestible for Gallery {

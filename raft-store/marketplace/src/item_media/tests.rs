@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use JobStatus::{Deleted, Failed, Ready, Rejected, Waiting, Working};
+use JobStatus::{Deleted, Failed, Lost, Ready, Rejected, Waiting, Working};
 use alloc::vec;
 
 fn id(text: &str) -> Id {
@@ -17,6 +17,18 @@ fn add(name: &str) -> MediaAction {
         name: "a.jpg".into(),
         node: 1,
         lease_ms: 100,
+    }
+}
+
+fn count_undeleted(items: &[ItemMedia]) -> usize {
+    items.iter().filter(|media| media.status != Deleted).count()
+}
+
+fn complete(name: &str) -> MediaAction {
+    MediaAction::Complete {
+        id: id(name),
+        node: 1,
+        detail: name.into(),
     }
 }
 
@@ -314,4 +326,67 @@ fn jobs_are_paginated_with_failed_ones_first() {
         [Failed, Ready, Working].map(|status| galleries.count_by_status(status)),
         [3, 1, 1]
     );
+}
+
+#[test]
+fn lost_media_returns_with_its_description() {
+    let lost = |node| MediaAction::MarkLost { id: id("a"), node };
+    let found = |node| MediaAction::MarkFound { id: id("a"), node };
+    let galleries = run_steps(&[
+        (0, "sel", add("a"), Ok((Working, 1))),
+        (0, "node", lost(1), Err(Reason::Stale)),
+        (0, "node", found(2), Err(Reason::Stale)),
+        (0, "node", complete("a"), Ok((Ready, 1))),
+        (0, "sel", lost(1), Err(Reason::Auth)),
+        (0, "node", lost(1), Ok((Lost, 1))),
+        (0, "op", MediaAction::Retry { id: id("a") }, Err(Reason::Stale)),
+        (999, "node", claim(2), Err(Reason::Stale)),
+        (999, "node", found(2), Ok((Ready, 2))),
+        // The former holder's report arrives late.
+        (999, "node", lost(1), Err(Reason::Stale)),
+    ]);
+    assert_eq!(galleries.get(&id("lot")).unwrap().items[0].detail, "a");
+}
+
+#[test]
+fn a_closed_auction_accepts_one_replacement_for_each_lost_image() {
+    let mut galleries = run_steps(&[
+        (0, "sel", add("a"), Ok((Working, 1))),
+        (0, "node", complete("a"), Ok((Ready, 1))),
+        (0, "sel", add("b"), Ok((Ready, 1))),
+        (0, "node", complete("b"), Ok((Ready, 1))),
+    ]);
+    let reject = MediaAction::Fail {
+        id: id("bad"),
+        node: 1,
+        error: "damaged".into(),
+        permanent: true,
+    };
+    let (seller, node) = (Rights::MEMBER, Rights::SYSTEM);
+    for (rights, action, expected) in [
+        (seller, add("new"), Err(Reason::Closed)),
+        (node, MediaAction::MarkLost { id: id("a"), node: 1 }, Ok(())),
+        (seller, add("bad"), Ok(())),
+        (seller, add("new"), Err(Reason::Closed)),
+        (node, reject, Ok(())),
+        (seller, add("new"), Ok(())),
+        (node, complete("new"), Ok(())),
+        (seller, add("more"), Err(Reason::Closed)),
+        (
+            node,
+            MediaAction::MarkFound { id: id("a"), node: 1 },
+            Err(Reason::Stale),
+        ),
+    ] {
+        let command = MediaCommand {
+            auction: id("lot"),
+            actor: Actor { id: id("sel"), rights },
+            now_ms: 0,
+            action,
+        };
+        assert_eq!(galleries.apply(&command, |_| None).map(drop), expected, "{command:?}");
+    }
+    let items = galleries.get(&id("lot")).unwrap().items.iter();
+    let items: Vec<_> = items.map(|media| (media.id.as_str(), media.status)).collect();
+    assert_eq!(items, [("new", Ready), ("b", Ready), ("bad", Rejected), ("a", Deleted)]);
 }

@@ -2,7 +2,7 @@
 
 use auction::{Actor, AuctionId, Id, Reason, Rights};
 use marketplace::item_media::{
-    Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page,
+    Galleries, Gallery, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page,
 };
 use parking_lot::Mutex;
 use std::sync::OnceLock;
@@ -103,6 +103,11 @@ impl FakeMedia {
         let galleries = self.galleries.lock();
         let gallery = galleries.get(auction).ok_or(Reason::NotFound)?;
         Ok(gallery.items.clone())
+    }
+
+    pub(crate) fn all(&self) -> Vec<(AuctionId, Gallery)> {
+        let galleries = self.galleries.lock();
+        galleries.iter().map(|(id, one)| (id.clone(), one.clone())).collect()
     }
 
     pub(crate) fn jobs(&self, filter: &JobFilter, limit: usize) -> Vec<MediaJob> {

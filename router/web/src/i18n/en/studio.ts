@@ -260,6 +260,7 @@ export const studio = {
   'goods.why.kind': 'Use a JPEG, PNG, HEIC, AVIF, WebP or GIF photo, or an MP4, MOV, WebM or MKV video.',
   'goods.why.too_large': 'This file is too large. Photos can be up to 100 MB, 250 megapixels and 32,766 pixels per side, and videos up to 2 GB and 8192 × 4352.',
   'goods.why.too_long': 'Videos can be up to 10 minutes long.',
+  'goods.why.lost': 'We lost this file, so buyers can’t see it. Upload it again and it will take this one’s place.',
   'goods.givenUp': 'We couldn’t process this file. Remove it and upload it again.',
 
   'work.title': 'Media processing',

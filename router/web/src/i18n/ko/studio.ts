@@ -262,6 +262,7 @@ export const studio: Record<keyof typeof english, string> = {
   'goods.why.kind': 'JPEG, PNG, HEIC, AVIF, WebP, GIF 사진이나 MP4, MOV, WebM, MKV 동영상을 올려 주세요.',
   'goods.why.too_large': '파일이 너무 커요. 사진은 100MB, 2억 5천만 화소, 한 변 32,766픽셀까지, 동영상은 2GB, 8192 × 4352까지 올릴 수 있어요.',
   'goods.why.too_long': '동영상은 10분까지 올릴 수 있어요.',
+  'goods.why.lost': '서버에서 파일이 유실되어 구매자에게 보이지 않아요. 다시 올리면 이 자리를 대신해요.',
   'goods.givenUp': '파일을 처리하지 못했어요. 삭제한 뒤 다시 올려 주세요.',
 
   'work.title': '미디어 처리 현황',

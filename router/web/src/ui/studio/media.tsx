@@ -90,7 +90,7 @@ export function MediaPicker({ files, onChange }: { files: readonly File[]; onCha
   );
 }
 
-/** Edits the media of an auction or show. Changes apply immediately. */
+/** Edits the media of an auction or show. Changes apply immediately. Lost media can be replaced even without `canAdd`. */
 export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: boolean }): VNode {
   const [items = [], setItems] = useLooks(POLL_MS, (signal) => listGoods(owner, 'seller', signal), [owner]);
   const action = useAction();
@@ -120,7 +120,7 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
             </Tile>
           </li>
         ))}
-        {canAdd && <AddTile onFiles={(files) => void startUploads(owner, files)} />}
+        {(canAdd || items.some(({ why }) => why === 'lost')) && <AddTile onFiles={(files) => void startUploads(owner, files)} />}
       </ul>
       {errors.map((error) => <p key={error} class="field-error" role="alert">{error}</p>)}
       {(canAdd || items.length === 0) && <p class="hint">{t(canAdd ? 'goods.hint' : 'goods.none')}</p>}
