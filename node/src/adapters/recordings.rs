@@ -4,6 +4,7 @@ use super::ShardAdapter;
 use super::session_router::split_owner;
 use crate::config::Config;
 use crate::grpc::{PeerPool, READ_BYTES_MAX};
+use crate::storage::media_backup::Mirror;
 use crate::storage::recordings::RecordingStorage;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -44,16 +45,12 @@ pub(crate) struct RecordingAdapter {
 
 impl RecordingAdapter {
     /// Opens the store if this node records, or if `media.record_to` is set.
-    pub(crate) fn open(config: &Config, peers: Arc<PeerPool>) -> Result<RecordingAdapter> {
-        let own = std::path::absolute(config.node_dir.join("recordings")).context("node.dir")?;
-        let own = format!("file://{}", own.display());
-        let url = match config.media_record_to.as_str() {
-            "" => config.media_record.then_some(own.as_str()),
-            url => Some(url),
-        };
-        let open = |url| RecordingStorage::open(url, config.media_record_free_bytes).context("opening media.record_to");
+    pub(crate) fn open(config: &Config, peers: Arc<PeerPool>, backup: Option<Arc<Mirror>>) -> Result<RecordingAdapter> {
+        let location = config.recordings_location().context("node.dir")?;
+        let store = location.map(|(url, _)| RecordingStorage::open(&url, config.media_record_free_bytes));
+        let store = store.transpose().context("opening media.record_to")?;
         Ok(RecordingAdapter {
-            store: url.map(open).transpose()?.map(Arc::new),
+            store: store.map(|store| Arc::new(store.with_backup(backup))),
             shared: !config.media_record_to.is_empty(),
             peers,
             remote_reads: Arc::new(Semaphore::new(REMOTE_READS_MAX)),

@@ -3,7 +3,7 @@
 use super::options::stripe_settings;
 use crate::admin::Forwarder;
 use crate::config::{Config, PaymentsProvider};
-use crate::storage::location;
+use crate::storage::{location, media_backup::Mirror};
 use anyhow::{Context as _, Result};
 use archive::{Archive, Outbox};
 use router::RedisState;
@@ -28,7 +28,11 @@ pub(super) struct OptionalServices {
 
 impl OptionalServices {
     /// A stateless node passes its `forwarder`, which takes the place of an embedded archive.
-    pub(super) fn open(config: &Config, forwarder: Option<Forwarder>) -> Result<OptionalServices> {
+    pub(super) fn open(
+        config: &Config,
+        forwarder: Option<Forwarder>,
+        media_backup: Option<Arc<Mirror>>,
+    ) -> Result<OptionalServices> {
         let mut stripe = None;
         let payments: Arc<dyn Payments> = match config.payments_provider {
             PaymentsProvider::Direct => Arc::new(Direct),
@@ -53,7 +57,7 @@ impl OptionalServices {
         let notes = config.node_dir.join("notes");
         let outbox = Outbox::start(archive.clone(), &notes, config.archive_backlog as usize);
         Ok(OptionalServices {
-            item_media: open_item_media(config)?,
+            item_media: open_item_media(config, media_backup)?,
             redis,
             outbox: outbox.with_context(|| notes.display().to_string())?,
             archive,
@@ -63,20 +67,15 @@ impl OptionalServices {
     }
 }
 
-/// A stateless node has no store of its own, because the files would be lost with it.
-fn open_item_media(config: &Config) -> Result<Option<goods::MediaStore>> {
-    let (roles, dir) = (
-        config.node_roles,
-        std::path::absolute(&config.node_dir).context("node.dir")?,
-    );
-    let own = format!("file://{}", dir.join("items").display());
-    let store = match config.items_store.as_str() {
-        "" if roles.shard => location::open_item_media(&own, false, config.items_free_bytes),
-        url if !url.is_empty() && (roles.shard || roles.edge) => {
-            location::open_item_media(url, true, config.items_free_bytes)
-        }
-        _ => return Ok(None),
+fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>) -> Result<Option<goods::MediaStore>> {
+    let Some((url, is_shared)) = config.item_media_location().context("node.dir")? else {
+        return Ok(None);
     };
-    let store = store.context("opening items.store")?;
-    Ok(Some(store.with_scratch_dir(&dir.join("workshop")).context("node.dir")?))
+    let store = location::open_item_media(&url, is_shared, config.items_free_bytes);
+    let mut store = store.context("opening items.store")?;
+    if let Some(backup) = backup {
+        store = store.with_backup(backup);
+    }
+    let scratch = std::path::absolute(config.node_dir.join("workshop")).context("node.dir")?;
+    Ok(Some(store.with_scratch_dir(&scratch).context("node.dir")?))
 }

@@ -30,6 +30,7 @@ pub(crate) use update::Update;
 pub(crate) use validate::{parse_operators, split_list};
 pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
+use crate::tls::{PairFiles, Tls, TlsError};
 use placement::{Node, NodeId, roster::Member};
 
 /// A configuration error or warning.
@@ -84,6 +85,57 @@ impl Config {
     /// Whether a file, a variable or a flag sets `key`.
     pub(crate) fn is_set(&self, key: &str) -> bool {
         self.origin(key) != "default"
+    }
+
+    /// Loads the node's certificates for mutual TLS, if it has any.
+    pub(crate) fn open_tls(&self) -> Result<Option<Tls>, TlsError> {
+        if self.tls_cert.is_empty() {
+            return Ok(None);
+        }
+        let tls = Tls::open_pair(self.tls_ca.clone().into(), self.tls_files(), Some(self.node_id))?;
+        tls.check_roles(self.node_roles.shard)?;
+        Ok(Some(tls))
+    }
+
+    pub(crate) fn tls_files(&self) -> PairFiles {
+        PairFiles::new(&self.tls_cert, &self.tls_key).renewed_in(self.renewed_pair("cluster.pem"))
+    }
+
+    pub(crate) fn https_files(&self) -> PairFiles {
+        PairFiles::new(&self.http_tls_cert, &self.http_tls_key).renewed_in(self.renewed_pair("https.pem"))
+    }
+
+    /// `None` for a stateless node that works in a temporary directory.
+    fn renewed_pair(&self, name: &str) -> Option<std::path::PathBuf> {
+        let is_persistent = self.node_roles.shard || self.is_set("node.dir");
+        is_persistent.then(|| self.node_dir.join("tls").join(name))
+    }
+
+    /// The URL of this node's store of item media, and whether all nodes share it. A stateless node has no store of its
+    /// own, because the files would be lost with it.
+    pub(crate) fn item_media_location(&self) -> std::io::Result<Option<(String, bool)>> {
+        let roles = self.node_roles;
+        Ok(match self.items_store.as_str() {
+            "" if roles.shard => Some((self.own_location("items")?, false)),
+            url if !url.is_empty() && (roles.shard || roles.edge) => Some((url.to_owned(), true)),
+            _ => None,
+        })
+    }
+
+    /// The URL of this node's store of recordings, and whether all nodes share it.
+    pub(crate) fn recordings_location(&self) -> std::io::Result<Option<(String, bool)>> {
+        Ok(match self.media_record_to.as_str() {
+            "" if self.media_record => Some((self.own_location("recordings")?, false)),
+            "" => None,
+            url => Some((url.to_owned(), true)),
+        })
+    }
+
+    fn own_location(&self, name: &str) -> std::io::Result<String> {
+        Ok(format!(
+            "file://{}",
+            std::path::absolute(self.node_dir.join(name))?.display()
+        ))
     }
 
     /// Whether the Stripe key is a test key or a live one. `None` if it is neither.

@@ -1,9 +1,11 @@
 //! The object store for recordings. The media plane writes to it, and the edge reads from it.
 
 use crate::storage::location::{self, OpenError};
+use crate::storage::media_backup::Mirror;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
+use goods::Backup as _;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt as _, PutPayload};
 use sfu::record::manifest::{FORMAT, Manifest};
@@ -27,6 +29,7 @@ pub(crate) struct RecordingStorage {
     pub(super) prefix: Path,
     /// For a local directory: its path, and the free space to leave on its disk, in bytes.
     local_dir: Option<(PathBuf, u64)>,
+    backup: Option<Arc<Mirror>>,
 }
 
 impl RecordingStorage {
@@ -38,7 +41,34 @@ impl RecordingStorage {
             store,
             prefix,
             local_dir: dir,
+            backup: None,
         })
+    }
+
+    /// Reports all changes to `backup`.
+    pub(crate) fn with_backup(self, backup: Option<Arc<Mirror>>) -> RecordingStorage {
+        RecordingStorage { backup, ..self }
+    }
+
+    /// A path relative to the location.
+    fn key<'a>(&self, path: &'a Path) -> &'a str {
+        let key = path.as_ref().strip_prefix(self.prefix.as_ref());
+        key.unwrap_or_default().trim_start_matches('/')
+    }
+
+    pub(super) async fn write(&self, path: &Path, bytes: Bytes) -> object_store::Result<()> {
+        self.store.put(path, PutPayload::from_bytes(bytes)).await?;
+        if let Some((backup, (directory, name))) = self.backup.as_ref().zip(self.key(path).rsplit_once('/')) {
+            backup.stored(directory, name);
+        }
+        Ok(())
+    }
+
+    /// Call before a recording's files are deleted.
+    pub(super) async fn announce_deletion(&self, recording: &Path) {
+        if let Some(backup) = &self.backup {
+            backup.deleting(self.key(recording)).await;
+        }
     }
 
     /// Builds an object path. Separators inside a part are escaped, which prevents path traversal.
@@ -132,7 +162,7 @@ impl RecordingStore for RecordingStorage {
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.check_free_space(bytes.len())?;
         let path = self.path(path.split('/'));
-        let put = self.store.put(&path, PutPayload::from_bytes(bytes));
-        put.await.map(|_| ()).map_err(|error| StoreError(error.to_string()))
+        let written = self.write(&path, bytes).await;
+        written.map_err(|error| StoreError(error.to_string()))
     }
 }

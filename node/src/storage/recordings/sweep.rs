@@ -9,7 +9,7 @@ use super::RecordingStorage;
 use auction::AuctionId;
 use futures_util::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStoreExt as _, PutPayload};
+use object_store::{ObjectMeta, ObjectStoreExt as _};
 use sfu::record::MANIFEST;
 
 /// The result of one sweep.
@@ -106,7 +106,7 @@ impl RecordingStorage {
             source: error.into(),
         })?;
         let path = recording.clone().join(MANIFEST);
-        self.store.put(&path, PutPayload::from(bytes)).await?;
+        self.write(&path, bytes.into()).await?;
         Ok(true)
     }
 
@@ -126,6 +126,7 @@ impl RecordingStorage {
 
     /// Deletes the manifest last, so that the next sweep resumes an interrupted deletion.
     async fn delete(&self, recording: &Path) -> object_store::Result<()> {
+        self.announce_deletion(recording).await;
         let files: Vec<ObjectMeta> = self.store.list(Some(recording)).try_collect().await?;
         let (manifest, files): (Vec<ObjectMeta>, Vec<ObjectMeta>) = files
             .into_iter()
