@@ -128,11 +128,14 @@ async fn ignored_settings_are_logged_and_shown_through_other_nodes() {
     wait_for_status_warnings(&cluster.nodes[0], |text| text.contains(zone) && text.contains(shards)).await;
     let (_, table, _) = run_admin(&cluster.nodes[0], &["status"]);
     assert!(table.contains("warning: node 3: node.zone"), "{table}");
+    assert!(table.contains("warning: items.store: is empty"), "{table}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_node_with_another_secret_is_unready() {
-    let mut cluster = Cluster::start("[tls]\nreload_interval_ms = 100").await;
+    let items = tempfile::tempdir().unwrap();
+    let settings = format!("[items]\nstore = 'file://{}'", items.path().display());
+    let mut cluster = Cluster::start(&format!("{settings}\n[tls]\nreload_interval_ms = 100")).await;
     cluster.kill(&[2]);
     cluster.edit_config(2, SECRET, OTHER_SECRET);
     cluster.spawn_all();

@@ -38,12 +38,37 @@ pub(super) fn after_init(dir: &Path, inventory: &Inventory, warnings: &[String])
     }
     let _ = writeln!(
         out,
-        "The certificates expire in {} days: run `rushroom cluster renew` before then.\n\
+        "The certificates expire in {} days: run `rushroom cluster renew --online` daily, or enable its timer.\n\
          Back up {} and keep it off the hosts: it holds the CA's key.",
         inventory.days,
         dir.display()
     );
-    out + &warning_lines(warnings)
+    if inventory.settings.values().any(|value| value.starts_with("s3://")) {
+        out += "Give each host the S3 credentials as AWS_* variables, in /etc/rushroom/environment for the package.\n";
+    }
+    out + &warning_lines(warnings) + &warning_lines(&durability_warnings(inventory))
+}
+
+/// Warns about data that would have a single copy, and about an unencrypted backup.
+fn durability_warnings(inventory: &Inventory) -> Vec<String> {
+    let lacks = |key: &str| inventory.settings.get(key).is_none_or(String::is_empty);
+    let warnings = [
+        (
+            inventory.hosts.len() > 1 && lacks("items.store"),
+            "each item image and video is on one host only: unavailable while that host is down, and lost with its \
+             disk. Use a shared store: --item-store, or items.store on each host",
+        ),
+        (
+            lacks("backup.url"),
+            "this cluster has no continuous backup. Use --backup-url, or backup.url on each host",
+        ),
+        (
+            !lacks("backup.url") && lacks("backup.recipients"),
+            "the backup will hold personal data unencrypted. Use --backup-recipient, or backup.recipients on each host",
+        ),
+    ];
+    let applying = warnings.into_iter().filter(|(applies, _)| *applies);
+    applying.map(|(_, text)| text.to_owned()).collect()
 }
 
 pub(super) fn after_add_host(dir: &Path, inventory: &Inventory, host: &Host, warnings: &[String]) -> String {
@@ -53,7 +78,8 @@ pub(super) fn after_add_host(dir: &Path, inventory: &Inventory, host: &Host, war
     } else {
         "It serves clients as soon as it starts"
     };
-    let (dir, warnings) = (dir.display(), warning_lines(warnings));
+    let warnings = warning_lines(warnings) + &warning_lines(&durability_warnings(inventory));
+    let dir = dir.display();
     format!("Added a host to {dir}:\n\n{steps}\n{effect}; see `rushroom admin status`.\n{warnings}")
 }
 

@@ -1,4 +1,4 @@
-//! `rushroom cluster`: generates everything that the hosts of a cluster need, without contacting any of them.
+//! `rushroom cluster`: generates everything that the hosts of a cluster need. Only `renew --online` contacts them.
 //!
 //! ```text
 //!   DIR/cluster.toml                  the inventory, for `add-host` and `renew`
@@ -10,14 +10,16 @@
 mod files;
 mod instructions;
 mod inventory;
+mod renew;
 
 use self::inventory::{HostSpec, Https, Inventory};
-use crate::tls::{HttpsCertificate, Identity};
+use crate::tls::{HttpsCertificate, Identity, PairFiles};
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use placement::roster::Roles;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 #[derive(Subcommand)]
 pub(super) enum SetupCommand {
@@ -26,7 +28,22 @@ pub(super) enum SetupCommand {
     /// Write the files of one more host, which joins the running cluster when it starts.
     AddHost(AddHostArgs),
     /// Reissue the certificates of all hosts and of the first operator.
-    Renew(DirArg),
+    ///
+    /// Without --online, this only writes new files, which you then install on each host.
+    Renew(RenewArgs),
+}
+
+#[derive(Args)]
+pub(super) struct RenewArgs {
+    /// Renew only the certificates that are near expiry, directly on the running nodes. Safe to run unattended. The exit
+    /// code is 1 if a host could not be checked or renewed.
+    #[arg(long)]
+    online: bool,
+    /// With --online: how near to expiry a certificate must be, such as 30d. The default is a third of its validity.
+    #[arg(long, value_name = "DURATION", requires = "online", value_parser = humantime::parse_duration)]
+    within: Option<Duration>,
+    #[command(flatten)]
+    dir: DirArg,
 }
 
 #[derive(Args)]
@@ -38,8 +55,8 @@ pub(super) struct DirArg {
 
 #[derive(Args)]
 pub(super) struct InitArgs {
-    /// Comma-separated hosts: IP addresses, DNS names that resolve here, or NAME=IP. Nodes reach each other at the IP
-    /// address, and browsers use the name.
+    /// Comma-separated hosts: IP addresses, DNS names that resolve here and on every host, or NAME=IP. With NAME=IP,
+    /// nodes reach each other at the IP address, and only browsers use the name.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', required = true)]
     hosts: Vec<HostSpec>,
     /// The failure domain of each host, comma-separated. By default each host is its own.
@@ -79,6 +96,16 @@ pub(super) struct InitArgs {
     /// Where a host keeps its data. The default is /var/lib/rushroom, and data/{host} in --dir for loopback hosts.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
+    /// The store for item images and videos that all hosts share: s3://BUCKET/PREFIX or file:///DIRECTORY. Without it,
+    /// each file is on one host only.
+    #[arg(long, value_name = "URL")]
+    item_store: Option<String>,
+    /// Back up continuously to this location, which all hosts share: s3://BUCKET/PREFIX or file:///DIRECTORY.
+    #[arg(long, value_name = "URL")]
+    backup_url: Option<String>,
+    /// Encrypt the backup to this age public key (`age1…`). Repeatable: any one of the keys can decrypt it.
+    #[arg(long, value_name = "KEY", requires = "backup_url")]
+    backup_recipient: Vec<String>,
     /// A setting for all hosts, as in `--set redis.url=redis://cache:6379`. Repeatable.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
@@ -88,7 +115,7 @@ pub(super) struct InitArgs {
 
 #[derive(Args)]
 pub(super) struct AddHostArgs {
-    /// An IP address, a DNS name that resolves here, or NAME=IP.
+    /// An IP address, a DNS name that resolves here and on every host, or NAME=IP.
     #[arg(value_name = "HOST")]
     host: HostSpec,
     /// Its failure domain. By default it is its own.
@@ -112,7 +139,14 @@ pub(super) fn run(command: SetupCommand) -> Result<String> {
     match command {
         SetupCommand::Init(args) => init(&args),
         SetupCommand::AddHost(args) => add_host(&args),
-        SetupCommand::Renew(DirArg { dir }) => renew(&dir),
+        SetupCommand::Renew(args) if args.online => {
+            let runtime = super::runtime()?;
+            let renewed = runtime.block_on(renew::run(&args.dir.dir, args.within));
+            // A DNS lookup that timed out may still be blocking a thread.
+            runtime.shutdown_background();
+            renewed.map(|()| String::new())
+        }
+        SetupCommand::Renew(args) => reissue_files(&args.dir.dir),
     }
 }
 
@@ -126,7 +160,7 @@ fn init(args: &InitArgs) -> Result<String> {
     );
     let own_certificate = args.https_cert.as_deref().zip(args.https_key.as_deref());
     if let Some((cert, key)) = own_certificate {
-        let opened = HttpsCertificate::open(cert, key).and_then(|pair| pair.check_expiry());
+        let opened = HttpsCertificate::open(PairFiles::new(cert, key)).and_then(|pair| pair.check_expiry());
         opened.context("reading --https-cert and --https-key")?;
     }
     let mut hosts = Vec::new();
@@ -171,6 +205,17 @@ fn shared_settings(args: &InitArgs) -> Result<BTreeMap<String, String>> {
     if let Some(url) = &args.url {
         settings.insert("auth.url".to_owned(), url.trim_end_matches('/').to_owned());
     }
+    if let Some(url) = &args.item_store {
+        crate::storage::location::validate_url(url).context("items.store")?;
+    }
+    let recipients = Some(args.backup_recipient.join(",")).filter(|keys| !keys.is_empty());
+    for (key, value) in [
+        ("items.store", &args.item_store),
+        ("backup.url", &args.backup_url),
+        ("backup.recipients", &recipients),
+    ] {
+        settings.extend(value.clone().map(|value| (key.to_owned(), value)));
+    }
     for pair in &args.sets {
         // The argument is not quoted, because it may contain a secret.
         let (key, value) = pair.split_once('=').context("--set takes KEY=VALUE")?;
@@ -197,7 +242,7 @@ fn add_host(args: &AddHostArgs) -> Result<String> {
     Ok(instructions::after_add_host(dir, &inventory, &host, &warnings))
 }
 
-fn renew(dir: &Path) -> Result<String> {
+fn reissue_files(dir: &Path) -> Result<String> {
     let (inventory, _lock) = files::open(dir)?;
     for host in &inventory.hosts {
         files::issue_host_certificates(dir, &inventory, host)?;

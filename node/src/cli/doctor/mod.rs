@@ -4,6 +4,7 @@
 //! removes the files that it writes. A failure stops the node or one of its configured features, and a warning is a risk.
 
 mod certificates;
+mod durability;
 mod machine;
 mod payments;
 mod peers;
@@ -131,6 +132,7 @@ async fn check_environment(config: &Config) -> Vec<Finding> {
     findings.extend(peers.findings);
     findings.extend(machine::check_sandbox(config).await);
     findings.extend(Box::pin(services::check(config)).await);
+    findings.extend(durability::check(config));
     findings.extend(Box::pin(payments::check(config)).await);
     findings
 }

@@ -19,6 +19,7 @@ use tonic::transport::Uri;
 const CHECK: &str = "service";
 /// The first connection to a CQL database creates the schema.
 const TIMEOUT: Duration = Duration::from_secs(15);
+const PROBE: &[u8] = b"rushroom doctor";
 const STUN_ATTEMPTS: usize = 3;
 /// The header of a STUN Binding request, up to the transaction id (RFC 8489, section 5).
 const STUN_BINDING_REQUEST: [u8; 8] = [0, 1, 0, 0, 0x21, 0x12, 0xa4, 0x42];
@@ -41,6 +42,11 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             "media.record_to",
             &config.media_record_to,
             store(&config.media_record_to).boxed_local(),
+        ),
+        (
+            "backup.url",
+            &config.backup_url,
+            store(&config.backup_url).boxed_local(),
         ),
         (
             "telemetry.otlp",
@@ -102,12 +108,17 @@ async fn cql(url: &str) -> Result<()> {
 /// Writes, reads and deletes an object.
 async fn store(url: &str) -> Result<()> {
     if let Some(dir) = url.strip_prefix("file://") {
-        let file = nearest_existing(Path::new(dir)).and_then(tempfile::tempfile_in);
-        return file.map(drop).with_context(|| format!("cannot write to {dir}"));
+        let probe = || {
+            let file = tempfile::NamedTempFile::new_in(nearest_existing(Path::new(dir))?)?;
+            std::fs::write(&file, PROBE)?;
+            std::fs::read(&file)?;
+            file.close()
+        };
+        return probe().with_context(|| format!("cannot write to {dir}"));
     }
     let (store, prefix) = location::open(url)?;
     let path = prefix.join(format!("doctor-{:016x}", rand::random::<u64>()));
-    store.put(&path, PutPayload::from_static(b"rushroom doctor")).await?;
+    store.put(&path, PutPayload::from_static(PROBE)).await?;
     let read = store.get(&path).await.map(drop);
     store.delete(&path).await?;
     Ok(read?)
