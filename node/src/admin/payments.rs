@@ -39,6 +39,7 @@ impl payments_server::Payments for PaymentsService {
             differences: encode(page.differences),
             in_flight: encode(page.in_flight),
             next: page.next,
+            adopted: page.adopted,
         }))
     }
 }

@@ -63,6 +63,9 @@ pub struct ReconciliationPage {
     pub payments: u64,
     /// The number of sellers whose ledgers were compared with their orders.
     pub ledgers: u64,
+    /// The number of the charges that a restore had lost, and that an order has adopted. Only the CLI reports it.
+    #[serde(skip)]
+    pub adopted: u64,
     /// What needs an operator.
     pub differences: Vec<ReconciliationFinding>,
     /// Calls to the processor that a job will finish.
@@ -114,6 +117,7 @@ pub(crate) async fn page(cx: &Context, since_ms: u64, cursor: Option<&str>) -> R
         charges: report.charges,
         payments: report.payments,
         ledgers: report.ledgers,
+        adopted: report.adopted,
         differences: differences.into_iter().map(Into::into).collect(),
         in_flight: in_flight.into_iter().map(Into::into).collect(),
         next: next.map(|cursor| URL_SAFE_NO_PAD.encode(serde_json::to_vec(&cursor).unwrap_or_default())),

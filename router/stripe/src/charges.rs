@@ -6,17 +6,17 @@
 use crate::api::objects::{PaymentIntent, Session};
 use crate::api::{Endpoint, Error, ErrorDetails, Request, Result};
 use crate::client::Client;
-use crate::currency;
+use crate::{attempts, currency};
 use commerce::ports::cards::{ChargeOutcome, ChargeRequest, ChargeSource, DeclineReason, PreparedCharge};
 use serde::de::DeserializeOwned;
 
 pub(crate) async fn prepare(client: &Client, charge: &ChargeRequest<'_>) -> Result<PreparedCharge> {
     currency::check(&client.currencies, charge.currency, charge.amount).map_err(Error::Invalid)?;
     let amount = currency::to_stripe(charge.currency, charge.amount).map_err(Error::Invalid)?;
-    let (code, tags) = (
-        currency::stripe_code(charge.currency),
-        client.payment_tags(&charge.payment),
-    );
+    let code = currency::stripe_code(charge.currency);
+    let tags = client.payment_tags(&charge.payment).into_iter();
+    let tags = tags.map(|(name, value)| (name.to_owned(), value));
+    let tags: Vec<_> = tags.chain(attempts::lot_tags(charge.lots)).collect();
     let description = format!("Order {}", charge.order_number);
     let start = |endpoint| {
         let request = client.api.request(endpoint).map("metadata", &tags);

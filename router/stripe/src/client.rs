@@ -10,6 +10,7 @@ const USER: &str = "rushroom_user";
 const SELLER: &str = "rushroom_seller";
 const ORDER: &str = "rushroom_order";
 const PAYMENT: &str = "rushroom_payment";
+const EPOCH: &str = "rushroom_restore_epoch";
 pub(crate) const KEY: &str = "rushroom_key";
 pub(crate) const LINE: &str = "rushroom_line";
 
@@ -51,6 +52,7 @@ impl Client {
             (SELLER, payment.seller.to_string()),
             (ORDER, payment.order.to_string()),
             (PAYMENT, payment.payment.to_string()),
+            (EPOCH, payment.restore_epoch.to_string()),
         ]
     }
 
@@ -74,6 +76,7 @@ impl Client {
             seller: Id::parse(metadata.get(SELLER)?)?,
             order: metadata.get(ORDER)?.parse().ok()?,
             payment: metadata.get(PAYMENT)?.parse().ok()?,
+            restore_epoch: metadata.get(EPOCH).map_or(Ok(0), str::parse).ok()?,
         })
     }
 

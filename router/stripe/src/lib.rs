@@ -11,6 +11,7 @@
 
 mod accounts;
 mod api;
+mod attempts;
 mod charges;
 pub mod checks;
 mod client;

@@ -4,12 +4,12 @@ use crate::api::{Error, Result};
 use crate::client::Client;
 use crate::settings::{Mode, Secrets, Settings};
 use crate::transfers::RefundStatus;
-use crate::{accounts, charges, currency, records, transfers, webhook};
+use crate::{accounts, attempts, charges, currency, records, transfers, webhook};
 use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce::ports::cards::{
-    CardProcessor, CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, Chargeback, EventError,
-    HostedPage, PreparedCharge, ProcessorEvent, ProviderResult,
+    AttemptPage, CardProcessor, CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, Chargeback,
+    EventError, HostedPage, PreparedCharge, ProcessorEvent, ProviderResult,
 };
 use commerce::ports::payments::{AuthorizeRequest, PaymentError, Payments, TransferRequest};
 use std::sync::Arc;
@@ -178,5 +178,9 @@ impl CardProcessor for Stripe {
 
     async fn charges(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ChargePage> {
         retried(records::page(&self.client, since_ms, cursor).await)
+    }
+
+    async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage> {
+        retried(attempts::page(&self.client, since_ms, cursor).await)
     }
 }

@@ -8,11 +8,11 @@ use crate::api::{self, Error};
 use crate::client::Client;
 use crate::settings::{Mode, Settings};
 use crate::transfers::RefundStatus;
-use crate::{accounts, charges, checks, currency, records, transfers};
+use crate::{accounts, attempts, charges, checks, currency, records, transfers};
 use auction::{Currency, Id, Money};
 use commerce::ids::fixed_id;
 use commerce::ports::cards::{
-    CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, DeclineReason, PaymentRef, PreparedCharge,
+    CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, ChargedLot, DeclineReason, PaymentRef, PreparedCharge,
 };
 use commerce::ports::payments::TransferRequest;
 use std::fmt::Debug;
@@ -100,6 +100,11 @@ fn expect<T: PartialEq + Debug>(found: T, expected: T) -> api::Result<()> {
     }
 }
 
+fn yesterday_ms() -> u64 {
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    now.saturating_sub(Duration::from_hours(24)).as_millis() as u64
+}
+
 struct Test<'a> {
     client: Client,
     user: Id,
@@ -137,6 +142,8 @@ impl Test<'_> {
         self.step("refund the rest and reverse the rest of the payout, once", rest)
             .await?;
         self.step("list the charge for reconciliation", self.find_in_list(&hold))
+            .await?;
+        self.step("find the charge as a restore does", self.find_attempt(&hold))
             .await?;
         self.step("read a chargeback", self.chargeback(6, &customer)).await?;
         self.step("remove the card and the customer", self.remove(&customer, &card))
@@ -180,15 +187,24 @@ impl Test<'_> {
         .await
     }
 
+    fn lots(&self) -> Vec<ChargedLot> {
+        vec![ChargedLot {
+            auction: fixed_id("test-lot"),
+            offer: 1,
+            buyer: self.user.clone(),
+            price: PRICE * self.unit,
+            shipping_fee: 0,
+            has_base_fee: true,
+            commission_bps: 0,
+        }]
+    }
+
     async fn prepare(&self, order: u64, source: &ChargeSource) -> api::Result<PreparedCharge> {
         let (seller, name) = (self.user.clone(), format!("TEST-{order}"));
         let request = ChargeRequest {
             key: &name,
-            payment: PaymentRef {
-                seller,
-                order,
-                payment: 0,
-            },
+            payment: PaymentRef::new(seller, order, 0),
+            lots: &self.lots(),
             amount: PRICE * self.unit,
             currency: self.currency,
             order_number: &name,
@@ -323,8 +339,7 @@ impl Test<'_> {
     }
 
     async fn find_in_list(&self, hold: &str) -> api::Result<()> {
-        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let (since_ms, mut cursor) = (now.saturating_sub(Duration::from_hours(24)).as_millis() as u64, None);
+        let (since_ms, mut cursor) = (yesterday_ms(), None);
         loop {
             let page = records::page(&self.client, since_ms, cursor.as_deref()).await?;
             if page.charges.iter().any(|charge| charge.hold == hold) {
@@ -334,6 +349,18 @@ impl Test<'_> {
                 page.next
                     .ok_or_else(|| Error::Unexpected(format!("{hold} is not listed")))?,
             );
+        }
+    }
+
+    async fn find_attempt(&self, hold: &str) -> api::Result<()> {
+        let (since_ms, mut cursor) = (yesterday_ms(), None);
+        loop {
+            let page = attempts::page(&self.client, since_ms, cursor.as_deref()).await?;
+            if let Some(found) = page.attempts.into_iter().find(|attempt| attempt.id == hold) {
+                return expect((found.is_paid, found.lots), (true, self.lots()));
+            }
+            let missing = || Error::Unexpected(format!("{hold} is not listed"));
+            cursor = Some(page.next.ok_or_else(missing)?);
         }
     }
 

@@ -27,7 +27,7 @@ pub(crate) async fn pay_out(client: &Client, payout: &TransferRequest<'_>) -> Re
     let Some(amount) = stripe_amount(payout, net(payout)?)? else {
         return Ok(());
     };
-    // By line rather than by key, which a restore from a backup can change.
+    // By line rather than by key, because a reversal finds the payout in the same way.
     if let Some(existing) = find(payouts(client, payout.hold).await?, LINE, payout.line) {
         return with_amount(existing, amount).map(drop);
     }

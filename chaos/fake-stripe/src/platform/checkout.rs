@@ -176,6 +176,18 @@ impl Platform {
         Ok(self.sessions.get(&call.id)?.to_json())
     }
 
+    pub(super) fn list_sessions(&mut self, call: &Call) -> ApiResult {
+        let sessions = self
+            .sessions
+            .iter()
+            .filter(|session| session.fields.status == Status::Open);
+        let open: Vec<String> = sessions.map(|session| session.id.clone()).collect();
+        for id in open {
+            self.is_session_open(&id)?;
+        }
+        self.sessions.list("/v1/checkout/sessions", None, &call.params)
+    }
+
     pub(super) fn get_setup_intent(&mut self, call: &Call) -> ApiResult {
         Ok(self.setup_intents.get(&call.id)?.to_json())
     }

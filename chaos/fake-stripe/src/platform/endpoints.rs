@@ -37,6 +37,7 @@ static ENDPOINTS: &[Endpoint] = &[
         "payment_intent_data[description]", "payment_intent_data[metadata]*",
         "setup_intent_data[description]", "setup_intent_data[metadata]*",
     ]),
+    endpoint("GET /v1/checkout/sessions", Platform::list_sessions, &["created*", "limit", "starting_after"]),
     endpoint("GET /v1/checkout/sessions/{}", Platform::get_session, &[]),
     endpoint("POST /v1/checkout/sessions/{}/expire", Platform::expire_session, &[]),
     endpoint("GET /v1/setup_intents/{}", Platform::get_setup_intent, &[]),

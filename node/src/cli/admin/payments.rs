@@ -5,15 +5,22 @@ use crate::cli::{print_stderr, print_stdout};
 use crate::wall_clock::wall_ms;
 use anyhow::Result;
 use clap::Subcommand;
+use marketplace::outbox::OUTBOX_VERSION;
 use proto::cluster::v1 as pb;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Exit code of a reconciliation that finished and found a difference.
 const EXIT_DIFFERENCES: u8 = 5;
 /// The pauses before the retries of one page, so that a failover does not end a long run.
-const RETRY_DELAYS_S: [u64; 4] = [1, 2, 4, 8];
+const RETRY_DELAYS_S: &[u64] = &[1, 2, 4, 8];
+/// After a restore, a page also waits for the cluster to look up the charges that it has lost.
+const RESTORE_RETRY_DELAYS_S: &[u64] = &[1, 1, 2, 2, 4, 4, 8, 8, 15, 15, 30, 30];
+/// A charge that succeeded after a restore point can have been prepared this long before it.
+const RESTORE_LOOKBACK_MS: u64 = 900_000;
+/// How a node without a card processor refuses a reconciliation.
+const NO_PROCESSOR: &str = "[wrong_phase]";
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum PaymentsCommand {
@@ -45,6 +52,7 @@ struct Totals {
     charges: u64,
     payments: u64,
     ledgers: u64,
+    adopted: u64,
     differences: usize,
     in_flight: usize,
 }
@@ -54,6 +62,7 @@ impl Totals {
         self.charges += page.charges;
         self.payments += page.payments;
         self.ledgers += page.ledgers;
+        self.adopted += page.adopted;
         self.differences += page.differences.len();
         self.in_flight += page.in_flight.len();
     }
@@ -65,6 +74,7 @@ impl Totals {
             ledgers,
             differences,
             in_flight,
+            ..
         } = self;
         if as_json {
             let totals = json!({
@@ -80,25 +90,29 @@ impl Totals {
     }
 }
 
-/// One line for each finding of a page.
-fn finding_lines(page: &pb::ReconcileReply, as_json: bool) -> String {
+/// The findings of a page, each with its type.
+fn findings(page: &pb::ReconcileReply) -> impl Iterator<Item = (&'static str, &pb::ReconcileFinding)> {
     let differences = page.differences.iter().map(|finding| ("difference", finding));
-    let in_flight = page.in_flight.iter().map(|finding| ("in_flight", finding));
-    let line = |(label, finding): (&str, &pb::ReconcileFinding)| {
-        if !as_json {
-            return format!("{}: {}\n", label.replace('_', " "), finding.explanation);
-        }
-        let finding = json!({
-            "type": label, "kind": finding.kind, "seller": finding.seller, "order": finding.order,
-            "charge": finding.charge, "explanation": finding.explanation,
-        });
-        format!("{finding}\n")
-    };
-    differences.chain(in_flight).map(line).collect()
+    differences.chain(page.in_flight.iter().map(|finding| ("in_flight", finding)))
 }
 
-async fn read_page(client: &NodeClient, request: &pb::ReconcileRequest) -> Result<pb::ReconcileReply, RequestError> {
-    let mut delays = RETRY_DELAYS_S.into_iter();
+fn finding_text((label, finding): (&str, &pb::ReconcileFinding)) -> String {
+    format!("{}: {}", label.replace('_', " "), finding.explanation)
+}
+
+fn finding_json((label, finding): (&str, &pb::ReconcileFinding)) -> Value {
+    json!({
+        "type": label, "kind": finding.kind, "seller": finding.seller, "order": finding.order,
+        "charge": finding.charge, "explanation": finding.explanation,
+    })
+}
+
+async fn read_page(
+    client: &NodeClient,
+    request: &pb::ReconcileRequest,
+    retry_delays_s: &[u64],
+) -> Result<pb::ReconcileReply, RequestError> {
+    let mut delays = retry_delays_s.iter();
     loop {
         let status = match client.payments().reconcile(request.clone()).await {
             Ok(reply) => return Ok(reply.into_inner()),
@@ -109,7 +123,7 @@ async fn read_page(client: &NodeClient, request: &pb::ReconcileRequest) -> Resul
             return Err(client.payments_error(&status));
         };
         print_stderr(&format!("{}; retrying in {delay_s} s", status.message()));
-        tokio::time::sleep(Duration::from_secs(delay_s)).await;
+        tokio::time::sleep(Duration::from_secs(*delay_s)).await;
     }
 }
 
@@ -119,8 +133,12 @@ pub(super) async fn run(client: &NodeClient, command: &PaymentsCommand, as_json:
     let (since_ms, mut totals) = (since.unwrap_or(0), Totals::default());
     let mut request = pb::ReconcileRequest { since_ms, cursor: None };
     loop {
-        let page = read_page(client, &request).await?;
-        print_stdout(&finding_lines(&page, as_json))?;
+        let page = read_page(client, &request, RETRY_DELAYS_S).await?;
+        let line = |finding| match as_json {
+            true => format!("{}\n", finding_json(finding)),
+            false => format!("{}\n", finding_text(finding)),
+        };
+        print_stdout(&findings(&page).map(line).collect::<String>())?;
         totals.add(&page);
         request.cursor = page.next;
         if request.cursor.is_none() {
@@ -132,6 +150,58 @@ pub(super) async fn run(client: &NodeClient, command: &PaymentsCommand, as_json:
         0 => success,
         _ => ExitCode::from(EXIT_DIFFERENCES),
     })
+}
+
+fn rfc3339(unix_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
+}
+
+/// Reconciles the charges since shortly before the restore point, and reports on stderr. The cluster's jobs adopt the
+/// charges that match an order, with or without this command, which only waits for them.
+pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> Result<Value> {
+    if client.overview().await?.map.cluster_version() < OUTBOX_VERSION {
+        print_stderr(&format!(
+            "payments: not reconciled, because that needs cluster version {OUTBOX_VERSION}"
+        ));
+        return Ok(json!({"status": "skipped"}));
+    }
+    let since_ms = restored_to_ms.saturating_sub(RESTORE_LOOKBACK_MS);
+    let (mut request, mut totals, mut listed) = (
+        pb::ReconcileRequest { since_ms, cursor: None },
+        Totals::default(),
+        Vec::new(),
+    );
+    loop {
+        let page = match read_page(client, &request, RESTORE_RETRY_DELAYS_S).await {
+            Err(RequestError::Denied(why)) if why.starts_with(NO_PROCESSOR) => {
+                print_stderr(&format!(
+                    "payments: there is no card processor; direct payments reported after {} must be confirmed again",
+                    rfc3339(restored_to_ms)
+                ));
+                return Ok(json!({"status": "no_card_processor"}));
+            }
+            page => page?,
+        };
+        for finding in findings(&page) {
+            print_stderr(&format!("payments: {}", finding_text(finding)));
+            listed.push(finding_json(finding));
+        }
+        totals.add(&page);
+        request.cursor = page.next;
+        if request.cursor.is_none() {
+            break;
+        }
+    }
+    let (since, charges, adopted, differences) =
+        (rfc3339(since_ms), totals.charges, totals.adopted, totals.differences);
+    print_stderr(&format!(
+        "payments: {charges} charges since {since}, {adopted} adopted by their orders, {differences} differences\n\
+         payments: to find the lost refunds and payouts of older charges, run `admin payments reconcile`"
+    ));
+    Ok(json!({
+        "status": "reconciled", "since_ms": since_ms, "charges": charges, "adopted": adopted,
+        "differences": differences, "in_flight": totals.in_flight, "findings": listed,
+    }))
 }
 
 #[cfg(test)]

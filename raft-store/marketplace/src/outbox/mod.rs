@@ -4,7 +4,10 @@
 //! and older entries replay as they always did. From then on auctions, accounts and shows write jobs, and the shard
 //! refuses the order writes of earlier cluster versions. The `commerce` crate runs the jobs.
 
+mod restores;
+
 pub use crate::job::{JOB_KIND, MARKER_KIND, due_and_body, job_name, job_value, queue_and_type};
+pub use restores::{RESTORE_KIND, RESTORE_QUEUE, SHARD_RESTORED, record_restore};
 
 use crate::{
     account::{AccountCommand, AccountOp, AccountResult},

@@ -4,10 +4,12 @@
 //! partition's head record.
 
 mod locks;
+mod restore;
 #[cfg(test)]
 mod tests;
 mod transaction;
 
+pub(crate) use restore::Restore;
 pub(crate) use transaction::PartitionHead;
 pub use transaction::Transaction;
 
@@ -19,6 +21,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use auction::Id;
+use futures_util::future::BoxFuture;
 use locks::PartitionLocks;
 use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -50,6 +53,9 @@ pub(crate) struct ForwardedOperation {
     pub(crate) input: Box<RawValue>,
 }
 
+/// Erases what the host stores about a user outside that user's partition. It must be safe to repeat.
+pub type ErasureHook = for<'a> fn(&'a Context, &'a Id) -> BoxFuture<'a, Result<()>>;
+
 /// What every feature works with.
 pub struct Context {
     /// The operator's settings.
@@ -60,16 +66,23 @@ pub struct Context {
     pub records: RecordStore,
     /// The kinds of records that declare `Erasure::Delete`.
     pub(crate) erased_kinds: Vec<&'static str>,
+    pub(crate) erasure_hook: Option<ErasureHook>,
     locks: PartitionLocks,
 }
 
 impl Context {
-    pub(crate) fn new(options: Options, ports: Ports, erased_kinds: Vec<&'static str>) -> Context {
+    pub(crate) fn new(
+        options: Options,
+        ports: Ports,
+        erased_kinds: Vec<&'static str>,
+        erasure_hook: Option<ErasureHook>,
+    ) -> Context {
         Context {
             options,
             records: RecordStore::new(ports.cluster.clone()),
             ports,
             erased_kinds,
+            erasure_hook,
             locks: PartitionLocks::default(),
         }
     }

@@ -3,7 +3,7 @@
 //! The head covers every record that is only ever written in transactions. Each overwritten record is checked by its
 //! own version too, which covers `RecordStore`'s writes and those of older releases.
 
-use super::Context;
+use super::{Context, Restore};
 use crate::{
     error::Result,
     ports::Consistency,
@@ -13,6 +13,7 @@ use auction::Id;
 use marketplace::record::{Change, Record, RecordWrite};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use tokio::sync::OnceCell;
 
 /// The record that every transaction of a partition rewrites.
 #[derive(Default, Serialize, Deserialize)]
@@ -39,6 +40,8 @@ pub struct Transaction<'a> {
     store: RecordStore,
     /// The head and its version. `None` below cluster version 6, where older nodes would not maintain it.
     head: Option<(PartitionHead, u64)>,
+    /// The latest restore of the partition's shard, once it has been read.
+    restore: OnceCell<Option<Restore>>,
     reads: BTreeMap<RecordKey, Option<Record>>,
     /// Kinds to clear, before `writes`.
     cleared: Vec<&'static str>,
@@ -60,6 +63,7 @@ impl<'a> Transaction<'a> {
             now_ms: cx.now_ms(),
             store,
             head,
+            restore: OnceCell::new(),
             reads: BTreeMap::new(),
             cleared: Vec::new(),
             writes: BTreeMap::new(),
@@ -92,12 +96,20 @@ impl<'a> Transaction<'a> {
         self.head.is_some()
     }
 
-    /// The next number of a counter that belongs to the partition, from 1. Always 0 without the outbox.
-    pub fn next_sequence(&mut self) -> u64 {
-        self.head.as_mut().map_or(0, |(head, _)| {
-            head.sequence += 1;
+    /// The latest restore of the partition's shard.
+    pub(crate) async fn last_restore(&self) -> Result<Option<Restore>> {
+        let read = || self.cx.last_restore(self.partition);
+        self.restore.get_or_try_init(read).await.copied()
+    }
+
+    /// The next number of a counter that belongs to the partition, from 1. Always 0 without the outbox. After a restore
+    /// it skips ahead, so that no number from the discarded history gets another meaning.
+    pub async fn next_sequence(&mut self) -> Result<u64> {
+        let floor = self.last_restore().await?.map_or(0, Restore::sequence_floor);
+        Ok(self.head.as_mut().map_or(0, |(head, _)| {
+            head.sequence = head.sequence.max(floor) + 1;
             head.sequence
-        })
+        }))
     }
 
     /// Reads a record, or this transaction's own write to it.

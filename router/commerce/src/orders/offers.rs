@@ -161,7 +161,8 @@ impl Operation for MakeOffer {
             created_ms: previous.created_ms,
             ..Line::new(previous.auction, number, buyer.clone(), price.price, previous.terms)
         };
-        let order = Order::new(tx.next_sequence(), view.order.seller.clone(), view.order.currency, None);
+        let id = tx.next_sequence().await?;
+        let order = Order::new(id, view.order.seller.clone(), view.order.currency, None);
         let at = add_line(tx, &order, line, &view.actor).await?;
         view.sale.runners_up.remove(0);
         view.sale.offers.push(Offer { number, buyer, at });

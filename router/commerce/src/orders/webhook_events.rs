@@ -94,7 +94,7 @@ fn webhook_data(order: &Order, at: usize) -> Value {
     })
 }
 
-/// `sequence` is the event's number in the seller's partition. A restore can repeat it, but not with the same time.
+/// `sequence` is the event's number in the seller's partition. It does not repeat, even after a restore.
 pub(super) fn order_webhooks(order: &Order, event: &Event, sequence: u64) -> Vec<WebhookEvent> {
     let Some(kind) = webhook_type(event.kind) else {
         return Vec::new();

@@ -6,7 +6,7 @@
 
 use super::payments::PaymentError;
 use async_trait::async_trait;
-use auction::{Currency, Id, Money};
+use auction::{AuctionId, Currency, Id, Money};
 use serde::{Deserialize, Serialize};
 
 /// The result of a call to the processor.
@@ -52,6 +52,54 @@ pub struct PaymentRef {
     pub order: u64,
     /// The payment's index in the order.
     pub payment: usize,
+    /// The latest restore of the seller's shard when the charge was prepared, or 0. A restore lets an index repeat.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub restore_epoch: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+impl PaymentRef {
+    /// A payment with a restore epoch of 0.
+    #[must_use]
+    pub fn new(seller: Id, order: u64, payment: usize) -> PaymentRef {
+        PaymentRef {
+            seller,
+            order,
+            payment,
+            restore_epoch: 0,
+        }
+    }
+}
+
+/// A lot that a charge pays for. The processor stores it with the charge, so that an order can adopt the charge after a
+/// restore. Its JSON is a stored format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChargedLot {
+    /// The lot.
+    pub auction: AuctionId,
+    /// The number of its offer.
+    pub offer: u32,
+    /// The buyer.
+    pub buyer: Id,
+    /// The price.
+    pub price: Money,
+    /// Its share of the shipping fee.
+    pub shipping_fee: Money,
+    /// Whether that share is its parcel's base fee.
+    pub has_base_fee: bool,
+    /// The operator's share of the price, in hundredths of a percent.
+    pub commission_bps: u32,
+}
+
+impl ChargedLot {
+    /// Its part of the charge.
+    #[must_use]
+    pub fn total(&self) -> Money {
+        self.price.saturating_add(self.shipping_fee)
+    }
 }
 
 /// How a charge is paid. Its JSON is a stored format.
@@ -76,6 +124,8 @@ pub struct ChargeRequest<'a> {
     pub key: &'a str,
     /// The payment.
     pub payment: PaymentRef,
+    /// The lots that it covers.
+    pub lots: &'a [ChargedLot],
     /// The amount in ISO 4217 minor units, including shipping.
     pub amount: Money,
     /// The currency.
@@ -177,6 +227,36 @@ pub struct ChargeRecord {
     pub chargeback: Option<Chargeback>,
 }
 
+impl ChargeRecord {
+    /// Whether the buyer has all of it back.
+    #[must_use]
+    pub fn is_returned(&self) -> bool {
+        self.refunded >= self.amount || self.chargeback == Some(Chargeback::Lost)
+    }
+}
+
+/// A charge of this site that has succeeded, or still can.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChargeAttempt {
+    /// The hold if it is paid, and otherwise [`PreparedCharge::id`].
+    pub id: String,
+    /// Whether it has succeeded.
+    pub is_paid: bool,
+    /// The payment that it was made for.
+    pub payment: PaymentRef,
+    /// The lots that it covers. Empty if they cannot be read.
+    pub lots: Vec<ChargedLot>,
+}
+
+/// A page of [`CardProcessor::attempts`].
+#[derive(Clone, Debug, Default)]
+pub struct AttemptPage {
+    /// The attempts. There may be none although more follow.
+    pub attempts: Vec<ChargeAttempt>,
+    /// The cursor of the next page. `None` on the last.
+    pub next: Option<String>,
+}
+
 /// A page of [`CardProcessor::charges`].
 #[derive(Clone, Debug, Default)]
 pub struct ChargePage {
@@ -226,7 +306,7 @@ pub trait CardProcessor: Send + Sync + 'static {
     /// Charges the saved card if that has not been tried, or reads the state of the payment page.
     async fn collect(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome>;
 
-    /// Closes a payment page unless it has been paid, and returns its state afterwards.
+    /// Closes a payment page, or cancels a saved card's charge, unless it has been paid. Returns its state afterwards.
     async fn close_page(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome>;
 
     /// Reads the chargeback of a successful charge.
@@ -240,4 +320,8 @@ pub trait CardProcessor: Send + Sync + 'static {
 
     /// Lists this site's successful charges that were prepared at or after a Unix time.
     async fn charges(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ChargePage>;
+
+    /// Lists the attempts that were prepared at or after a Unix time. The listing must be consistent: whatever has
+    /// succeeded by its end was listed, as paid or as unfinished.
+    async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage>;
 }

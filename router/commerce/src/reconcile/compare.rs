@@ -69,7 +69,8 @@ pub struct Finding {
 /// A payment that an order has received through the processor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReceivedPayment {
-    order: u64,
+    /// The order that the charge names. `None` if it was adopted after a restore, and may name a lost one.
+    order: Option<u64>,
     number: String,
     pub(super) hold: String,
 }
@@ -88,7 +89,7 @@ pub(super) fn received_payments(order: &Order, since_ms: u64) -> Vec<ReceivedPay
             && payment.received_ms.unwrap_or(0) >= since_ms
     });
     let received = received.map(|(at, payment)| ReceivedPayment {
-        order: order.id,
+        order: (!payment.is_adopted).then_some(order.id),
         number: number_of(order, at).unwrap_or_default(),
         hold: payment.reference.clone(),
     });
@@ -102,7 +103,9 @@ pub(super) fn compare_payment(
     charge: Option<&ChargeRecord>,
 ) -> Option<Finding> {
     let ReceivedPayment { order, number, hold } = payment;
-    let is_found = charge.is_some_and(|charge| charge.payment.seller == *seller && charge.payment.order == *order);
+    let is_found = charge.is_some_and(|charge| {
+        charge.payment.seller == *seller && order.is_none_or(|order| order == charge.payment.order)
+    });
     (!is_found).then(|| Finding {
         kind: FindingKind::MissingCharge,
         is_in_flight: false,
@@ -169,8 +172,7 @@ impl ChargeFindings<'_> {
                 &format!("{amount} were charged, which the order has yet to record."),
             );
         }
-        let is_returned = charge.refunded >= charge.amount || charge.chargeback == Some(Chargeback::Lost);
-        if is_returned && charge.paid_out == 0 {
+        if charge.is_returned() && charge.paid_out == 0 {
             return;
         }
         let cause = match order {
@@ -181,7 +183,7 @@ impl ChargeFindings<'_> {
             0 => "Refund the charge in the processor's dashboard.",
             _ => "The seller was paid from it. If the sale did not complete, refund it and reverse its transfers.",
         };
-        let text = format!("{amount} were charged, but {cause}. A restore from a backup causes this. {advice}");
+        let text = format!("{amount} were charged, but {cause}. {advice}");
         self.add(kind, false, &text);
     }
 
@@ -259,7 +261,7 @@ impl ChargeFindings<'_> {
     }
 }
 
-fn minor_units(amount: i128, currency: &str) -> String {
+pub(super) fn minor_units(amount: i128, currency: &str) -> String {
     format!("{amount} {currency} minor units")
 }
 

@@ -6,6 +6,7 @@
 
 mod compare;
 mod ledger_scan;
+mod lost_charges;
 mod sellers;
 #[cfg(test)]
 mod tests;
@@ -15,7 +16,7 @@ pub use compare::{Finding, FindingKind};
 use crate::{
     context::Context,
     error::{Error, Result},
-    orders::{effects::LoadOrder, model::Order},
+    orders::provider::{LocateCharge, LocatedCharge, LostChargeState, scanned_epoch},
     ports::cards::ChargeRecord,
     processor::require_cards,
     registry::Registry,
@@ -74,6 +75,8 @@ pub struct Report {
     pub payments: u64,
     /// The number of sellers whose ledgers were compared with their orders.
     pub ledgers: u64,
+    /// The number of the charges that a restore had lost, and that an order has adopted.
+    pub adopted: u64,
     /// The differences, and the calls in flight.
     pub findings: Vec<Finding>,
 }
@@ -87,11 +90,14 @@ pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Repo
             let page = cards.charges(since_ms, cursor.as_deref()).await?;
             report.charges += page.charges.len() as u64;
             let checks: Vec<_> = page.charges.into_iter().map(|one| check_charge(cx, one)).collect();
-            let findings: Vec<_> = stream::iter(checks)
+            let checked: Vec<CheckedCharge> = stream::iter(checks)
                 .buffered(MAX_CONCURRENT_CHECKS)
                 .try_collect()
                 .await?;
-            report.findings.extend(findings.into_iter().flatten());
+            for charge in checked {
+                report.adopted += u64::from(charge.is_adopted);
+                report.findings.extend(charge.findings);
+            }
             match page.next {
                 Some(next) => Position::Charges(Some(next)),
                 None => Position::Sellers(SellerWalk::default()),
@@ -109,25 +115,39 @@ pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Repo
     Ok(Some(Cursor(next)))
 }
 
-async fn load_order(cx: &Context, charge: &ChargeRecord) -> Result<Option<Order>> {
-    let (seller, order) = (charge.payment.seller.clone(), charge.payment.order);
-    match cx.call(&LoadOrder { seller, order }).await {
-        Err(Error::NotFound(_)) => Ok(None),
-        order => order.map(Some),
-    }
+struct CheckedCharge {
+    findings: Vec<Finding>,
+    /// A restore had lost it, and an order has it again.
+    is_adopted: bool,
+}
+
+async fn compare_located(cx: &Context, charge: &ChargeRecord, located: &LocatedCharge) -> Result<CheckedCharge> {
+    let order = located.order.as_ref();
+    let is_recorded = order.is_some_and(|order| order.payment_with_hold(&charge.hold).is_some());
+    let findings = match located.lost.as_ref().filter(|_| !is_recorded) {
+        None => compare_charge(charge, order),
+        Some(lost) if lost.state == LostChargeState::InReview => {
+            let why = format!("{} is being compared with its order after a restore", charge.hold);
+            return Err(Error::Unavailable(why));
+        }
+        Some(lost) => Vec::from_iter(lost_charges::explain(cx, charge, &lost.lots, located.held_order.clone()).await?),
+    };
+    let is_adopted = is_recorded && located.lost.is_some();
+    Ok(CheckedCharge { findings, is_adopted })
 }
 
 /// A call can finish between the reads of a charge and of its order. A difference therefore counts only if the order was
-/// the same before and after the charge was read.
-async fn check_charge(cx: &Context, mut charge: ChargeRecord) -> Result<Vec<Finding>> {
+/// the same before and after the charge was read. After a restore, it fails until the jobs have settled the charge.
+async fn check_charge(cx: &Context, mut charge: ChargeRecord) -> Result<CheckedCharge> {
+    scanned_epoch(cx, &charge.payment.seller).await?;
     let mut earlier = None;
     for _ in 0..MAX_REREADS {
-        let order = load_order(cx, &charge).await?;
-        let findings = compare_charge(&charge, order.as_ref());
-        if findings.iter().all(|finding| finding.is_in_flight) || earlier.as_ref() == Some(&order) {
-            return Ok(findings);
+        let located = cx.call(&LocateCharge(charge.payment.clone())).await?;
+        let checked = compare_located(cx, &charge, &located).await?;
+        if checked.findings.iter().all(|finding| finding.is_in_flight) || earlier.as_ref() == Some(&located) {
+            return Ok(checked);
         }
-        earlier = Some(order);
+        earlier = Some(located);
         charge = require_cards(cx)?.charge(&charge.hold).await?.unwrap_or(charge);
     }
     Err(Error::Unavailable(format!(

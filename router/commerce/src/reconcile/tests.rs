@@ -6,7 +6,7 @@ use crate::{
     ids::fixed_id,
     orders::{
         model::{
-            Funding, Line, LineState, Payment, PaymentMethod, PaymentStatus, SaleTerms, Transfer, TransferKind,
+            Funding, Line, LineState, Order, Payment, PaymentMethod, PaymentStatus, SaleTerms, Transfer, TransferKind,
             ledger::{Balances, position},
         },
         order_number,
@@ -37,11 +37,7 @@ fn paid_order() -> Order {
 fn charge(refunded: Money, paid_out: Money) -> ChargeRecord {
     ChargeRecord {
         hold: "pi_1".into(),
-        payment: PaymentRef {
-            seller: fixed_id("sue"),
-            order: 1,
-            payment: 0,
-        },
+        payment: PaymentRef::new(fixed_id("sue"), 1, 0),
         currency: Currency::parse("KRW").unwrap(),
         amount: 10_000,
         refunded,

@@ -16,8 +16,9 @@ use commerce::{
     ports::{
         CardProcessor,
         cards::{
-            CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, ChargeSource, Chargeback, DeclineReason,
-            EventError, HostedPage, PaymentRef, PreparedCharge, ProcessorEvent, ProviderResult,
+            AttemptPage, CardSetup, ChargeAttempt, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest,
+            ChargeSource, Chargeback, ChargedLot, DeclineReason, EventError, HostedPage, PaymentRef, PreparedCharge,
+            ProcessorEvent, ProviderResult,
         },
         payments::PaymentError,
     },
@@ -25,10 +26,15 @@ use commerce::{
 use serde_json::json;
 use std::sync::Arc;
 
+/// Small, so that a list has several pages.
+const PAGE_SIZE: usize = 2;
+
 /// A prepared charge.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Intent {
     payment: PaymentRef,
+    lots: Vec<ChargedLot>,
+    created_ms: u64,
     amount: Money,
     source: ChargeSource,
     outcome: ChargeOutcome,
@@ -41,7 +47,11 @@ pub(crate) fn payout_account(seller: &str) -> String {
 
 impl World {
     /// Gives an unfinished charge its outcome, and returns the outcome that it has afterwards.
-    fn finish_intent(&self, name: &str, outcome: impl FnOnce(&ChargeSource) -> ChargeOutcome) -> ChargeOutcome {
+    pub(crate) fn finish_intent(
+        &self,
+        name: &str,
+        outcome: impl FnOnce(&ChargeSource) -> ChargeOutcome,
+    ) -> ChargeOutcome {
         let books = &mut self.state().provider;
         let intent = books.intents.get_mut(name).unwrap();
         if intent.outcome == ChargeOutcome::Pending {
@@ -109,6 +119,33 @@ impl World {
             self.send_payment_event(page).await;
         }
         pages
+    }
+
+    fn charge_record(&self, hold: &str) -> Option<ChargeRecord> {
+        let books = &self.state().provider;
+        let (intent, money) = (&books.intents[hold], books.holds.get(hold)?);
+        Some(ChargeRecord {
+            hold: hold.into(),
+            payment: intent.payment.clone(),
+            currency: KRW,
+            amount: money.authorized,
+            refunded: money.refunded,
+            paid_out: money.paid_out - money.commission,
+            chargeback: intent.chargeback,
+        })
+    }
+
+    /// One page of the intents since a time, and the cursor of the next.
+    fn list_intents(&self, since_ms: u64, cursor: Option<&str>) -> (Vec<(String, Intent)>, Option<String>) {
+        let books = &mut self.state().provider;
+        books.list_calls += 1;
+        let is_listed = |(name, intent): &(&String, &Intent)| {
+            intent.created_ms >= since_ms && cursor.is_none_or(|cursor| name.as_str() > cursor)
+        };
+        let page = books.intents.iter().filter(is_listed).take(PAGE_SIZE);
+        let page: Vec<_> = page.map(|(name, intent)| (name.clone(), intent.clone())).collect();
+        let next = page.get(PAGE_SIZE - 1).map(|(name, _)| name.clone());
+        (page, next)
     }
 
     pub(crate) fn set_chargeback(&self, hold: &str, status: Chargeback) {
@@ -183,6 +220,9 @@ impl Plan {
 
 impl Node {
     async fn call_processor<T>(&self, serve: impl FnOnce() -> T) -> ProviderResult<T> {
+        if self.world.state().provider.is_down {
+            return Err(PaymentError::Unavailable);
+        }
         self.call_service(serve).await.ok_or(PaymentError::Unavailable)
     }
 }
@@ -204,6 +244,8 @@ impl CardProcessor for Node {
             let id = format!("intent-{}", books.intents.len());
             let intent = Intent {
                 payment: request.payment.clone(),
+                lots: request.lots.to_vec(),
+                created_ms: self.world.now_ms(),
                 amount: request.amount,
                 source: request.source.clone(),
                 outcome: ChargeOutcome::Pending,
@@ -244,20 +286,7 @@ impl CardProcessor for Node {
     }
 
     async fn charge(&self, hold: &str) -> ProviderResult<Option<ChargeRecord>> {
-        self.call_processor(|| {
-            let books = &self.world.state().provider;
-            let (intent, money) = (&books.intents[hold], books.holds.get(hold)?);
-            Some(ChargeRecord {
-                hold: hold.into(),
-                payment: intent.payment.clone(),
-                currency: KRW,
-                amount: money.authorized,
-                refunded: money.refunded,
-                paid_out: money.paid_out - money.commission,
-                chargeback: intent.chargeback,
-            })
-        })
-        .await
+        self.call_processor(|| self.world.charge_record(hold)).await
     }
 
     async fn delete_customer(&self, _: &str) -> ProviderResult<()> {
@@ -296,7 +325,29 @@ impl CardProcessor for Node {
         unreachable!("only the router reads webhooks")
     }
 
-    async fn charges(&self, _: u64, _: Option<&str>) -> ProviderResult<ChargePage> {
-        unreachable!("the checkers read the books directly")
+    async fn charges(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ChargePage> {
+        let (page, next) = self
+            .call_processor(|| self.world.list_intents(since_ms, cursor))
+            .await?;
+        let charges = page.iter().filter_map(|(name, _)| self.world.charge_record(name));
+        let charges = charges.collect();
+        Ok(ChargePage { charges, next })
+    }
+
+    async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage> {
+        let (page, next) = self
+            .call_processor(|| self.world.list_intents(since_ms, cursor))
+            .await?;
+        let attempt = |(id, intent): (String, Intent)| {
+            let is_paid = matches!(intent.outcome, ChargeOutcome::Paid(_));
+            (is_paid || intent.outcome == ChargeOutcome::Pending).then_some(ChargeAttempt {
+                id,
+                is_paid,
+                payment: intent.payment,
+                lots: intent.lots,
+            })
+        };
+        let attempts = page.into_iter().filter_map(attempt).collect();
+        Ok(AttemptPage { attempts, next })
     }
 }

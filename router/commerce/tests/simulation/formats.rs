@@ -209,7 +209,10 @@ fn written_values() -> Vec<(String, String)> {
         };
         let world = simulate(config, async |world| match (upgrades, has_cards) {
             (true, _) => migrate(world).await,
-            (_, true) => write_card_formats(world).await,
+            (_, true) => {
+                write_card_formats(world).await;
+                crate::restores::write_formats(world).await;
+            }
             _ => {
                 write_every_format(world).await;
                 write_show_formats(world).await;

@@ -33,6 +33,10 @@ pub(crate) struct ProviderBooks {
     keys: BTreeMap<String, String>,
     /// The keys that came again with other arguments.
     pub(crate) reused_keys: Vec<String>,
+    /// How many pages of its intents the card processor has listed.
+    pub(crate) list_calls: u64,
+    /// The card processor fails every call.
+    pub(crate) is_down: bool,
 }
 
 pub(crate) fn hold_id(key: &str) -> String {

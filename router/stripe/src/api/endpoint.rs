@@ -29,6 +29,7 @@ endpoints! {
     GetPaymentMethod = GET "/v1/payment_methods/{id}";
     DetachPaymentMethod = POST "/v1/payment_methods/{id}/detach";
     CreateSession = POST "/v1/checkout/sessions";
+    ListSessions = GET "/v1/checkout/sessions";
     GetSession = GET "/v1/checkout/sessions/{id}";
     ExpireSession = POST "/v1/checkout/sessions/{id}/expire";
     GetSetupIntent = GET "/v1/setup_intents/{id}";

@@ -13,7 +13,7 @@ use error::ErrorResponse;
 use objects::{List, Listed};
 use reqwest::{Method, Url, header::CONTENT_TYPE, redirect::Policy};
 use serde::{Deserialize, de::DeserializeOwned};
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 /// The base URL of Stripe's API.
 pub const API_URL: &str = "https://api.stripe.com";
@@ -86,8 +86,8 @@ impl Request<'_> {
     }
 
     /// Adds the parameters `name[key]=value`.
-    pub(crate) fn map(self, name: &str, entries: &[(&str, String)]) -> Self {
-        let add = |request: Self, (key, value): &(&str, String)| request.param(&format!("{name}[{key}]"), value);
+    pub(crate) fn map<K: Display>(self, name: &str, entries: &[(K, String)]) -> Self {
+        let add = |request: Self, (key, value): &(K, String)| request.param(&format!("{name}[{key}]"), value);
         entries.iter().fold(self, add)
     }
 

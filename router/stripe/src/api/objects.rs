@@ -47,6 +47,8 @@ pub(crate) struct Session {
     pub(crate) url: Option<String>,
     pub(crate) payment_intent: Option<String>,
     pub(crate) setup_intent: Option<String>,
+    #[serde(default)]
+    pub(crate) metadata: Metadata,
 }
 
 #[derive(Deserialize)]

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod attempts;
 mod charges;
 mod operator;
 mod schema;
@@ -53,6 +54,7 @@ fn payment() -> PaymentRef {
         seller: fixed_id("seller"),
         order: 7,
         payment: 1,
+        restore_epoch: 1_700_000_000_000,
     }
 }
 
@@ -60,6 +62,7 @@ fn charge_request<'a>(key: &'a str, source: &'a ChargeSource) -> ChargeRequest<'
     ChargeRequest {
         key,
         payment: payment(),
+        lots: &[],
         amount: PRICE,
         currency: currency("USD"),
         order_number: "A&B=주문 1",

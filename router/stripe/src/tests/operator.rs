@@ -8,7 +8,7 @@ use serde_json::json;
 async fn the_sandbox_test_runs_every_step() {
     let fake = start_fake().await;
     let (result, passed) = run_sandbox(settings(fake.url()), &fake, Card::Success).await;
-    assert_eq!((result, passed.len()), (Ok(()), 15));
+    assert_eq!((result, passed.len()), (Ok(()), 16));
     let charges = fake.books().charges;
     let summary = charges
         .iter()

@@ -75,6 +75,7 @@ fn decode(endpoint: Endpoint, json: &str) -> serde_json::Result<()> {
         CreateSession | GetSession | ExpireSession => from_str::<Session>(json).map(drop),
         GetSetupIntent => from_str::<SetupIntent>(json).map(drop),
         CreateIntent | GetIntent | ConfirmIntent | CancelIntent => from_str::<PaymentIntent>(json).map(drop),
+        ListSessions => from_str::<List<Session>>(json).map(drop),
         ListIntents => from_str::<List<PaymentIntent>>(json).map(drop),
         CreateTransfer | CreateReversal | CreateRefund => from_str::<Movement>(json).map(drop),
         ListTransfers | ListReversals | ListRefunds => from_str::<List<Movement>>(json).map(drop),

@@ -3,7 +3,7 @@
 use super::{Fake, id};
 use marketplace::{
     outbox::{self, OUTBOX_VERSION},
-    record::{Change, RecordCommit, RecordWrite},
+    record::{Change, RecordCommit, RecordTable, RecordWrite},
 };
 use serde_json::Value;
 use std::sync::Arc;
@@ -21,7 +21,36 @@ fn put(kind: &str, partition: &str, name: &str, value: &Value) -> RecordCommit {
     }
 }
 
+/// The auctions and records at one moment.
+pub(crate) struct Backup {
+    shard: auction::Shard,
+    records: RecordTable,
+    now: auction::ShardTime,
+}
+
 impl Fake {
+    pub(crate) fn back_up(&self) -> Backup {
+        let inner = self.inner.lock();
+        Backup {
+            shard: inner.shard.clone(),
+            records: inner.records.clone(),
+            now: inner.now,
+        }
+    }
+
+    /// Restores both shards from a backup. The wall clock keeps running.
+    pub(crate) fn rewind(&self, backup: &Backup) {
+        self.restore();
+        let mut inner = self.inner.lock();
+        let mut records = backup.records.clone();
+        for shard in 1..=2 {
+            outbox::after_recovery(&mut records, shard);
+            outbox::record_restore(&mut records, &backup.shard, shard, inner.wall_ms());
+        }
+        (inner.shard, inner.records, inner.now) = (backup.shard.clone(), records, backup.now);
+        inner.wake_job_runners();
+    }
+
     /// Raises the cluster version to 6.
     pub(crate) fn upgrade(&self) {
         self.set_version(OUTBOX_VERSION);

@@ -5,6 +5,7 @@ mod flow;
 mod listing;
 mod payouts;
 mod reconciliation;
+mod restores;
 mod sellers;
 mod site;
 mod wallets;

@@ -1,6 +1,9 @@
 //! The inputs and outputs of the order model: who acts, what they do, and what follows.
 
-use super::order::{Address, CancelReason};
+use super::{
+    order::{Address, CancelReason},
+    restores::RestoreAction,
+};
 use crate::{
     ids::system_actor,
     ports::cards::{ChargeOutcome, ChargeSource, Chargeback, PreparedCharge},
@@ -234,6 +237,8 @@ pub enum Action {
     MarkReplaced,
     /// The close that created this line is no longer part of the auction's history.
     Supersede,
+    /// Takes account of what happened before a restore.
+    AfterRestore(RestoreAction),
     /// Erases addresses, notes, tracking numbers and a guest's name.
     ErasePersonalData {
         /// Wait until the lots that are paid, or reported as paid, have shipped.
@@ -334,6 +339,7 @@ impl Action {
             | Action::CancelUnpaid { .. }
             | Action::MarkReplaced
             | Action::Supersede
+            | Action::AfterRestore(_)
             | Action::ErasePersonalData { .. } => ActionName::Internal,
         }
     }

@@ -129,7 +129,7 @@ pub(super) fn cancel_all_unpaid(draft: &mut Draft<'_>, reason: CancelReason) -> 
     Ok(())
 }
 
-fn check_no_authorization(order: &Order) -> Result<()> {
+pub(super) fn check_no_authorization(order: &Order) -> Result<()> {
     if order.pending_authorizations().is_empty() {
         return Ok(());
     }
@@ -189,11 +189,16 @@ pub(super) fn confirm_refund(draft: &mut Draft<'_>, line: usize) -> Result<()> {
     }
 }
 
+/// An operator's deadline also lifts the hold of a line that was paid before a restore.
 pub(super) fn set_deadline(draft: &mut Draft<'_>, line: usize, for_ms: u64) -> Result<()> {
     let own = &mut draft.order.lines[line];
     if !own.state.is_unpaid() && own.state != LineState::PaymentReported {
         return Err(wrong_state(own));
     }
+    if draft.actor.role == Role::Operator {
+        own.earlier_charge = None;
+    }
+    payment::check_not_on_hold(own)?;
     if !PAYMENT_PERIOD_MS.contains(&for_ms) {
         return Err(Error::invalid("hours", "must be from 1 to 720"));
     }

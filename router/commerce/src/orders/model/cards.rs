@@ -1,8 +1,8 @@
 //! Payments through a card processor: the charge at the close, payment pages, and chargebacks.
 
 use super::{
-    Address, CancelReason, Charge, Draft, EventKind, LineState, Order, PaymentMode, PaymentStatus, cancellation,
-    checkout, payment, refunds,
+    Address, CancelReason, Charge, Draft, EarlierCharge, EventKind, LineState, Order, PaymentMode, PaymentStatus,
+    cancellation, checkout, payment, refunds,
 };
 use crate::{
     error::{Error, Result},
@@ -40,15 +40,22 @@ pub(super) fn check_out_win(
     let address = quote.address.filter(|_| quote.is_address_locked);
     let address = address.unwrap_or_else(|| saved.clone());
     let companions = quote.lines.iter().map(|(at, _)| *at);
-    // A line without a deadline was recreated after a restore, and may have been paid already.
-    let companions = companions.filter(|at| *at == line || order.lines[*at].expires);
+    // A line without a deadline was recreated after a restore, and may have been paid already. One that is on hold can
+    // share the parcel, because no payment includes it.
+    let is_on_hold = |at: usize| order.lines[at].earlier_charge == Some(EarlierCharge::Unsettled);
+    let companions = companions.filter(|at| *at == line || order.lines[*at].expires || is_on_hold(*at));
     let companions = companions.filter(|at| order.address_of(*at).is_none_or(|given| *given == address));
     let lots: Vec<AuctionId> = companions.map(|at| order.lines[at].auction.clone()).collect();
     checkout::check_out(draft, line, &address, &lots, None, "")?;
-    match source {
-        Some(source) if draft.order.failed_payments() < MAX_AUTOMATIC_FAILURES => begin(draft, line, source, None),
-        _ => Ok(()),
+    source.map_or(Ok(()), |source| begin_automatically(draft, line, source))
+}
+
+/// Starts a charge that the buyer has not asked for, unless it should wait for them.
+pub(super) fn begin_automatically(draft: &mut Draft<'_>, line: usize, source: &ChargeSource) -> Result<()> {
+    if draft.order.failed_payments() >= MAX_AUTOMATIC_FAILURES || draft.order.lines[line].earlier_charge.is_some() {
+        return Ok(());
     }
+    begin(draft, line, source, None)
 }
 
 fn pending_charge(order: &mut Order, payment: usize) -> Result<Option<&mut Charge>> {

@@ -22,6 +22,7 @@ mod payment;
 pub mod pricing;
 mod privacy;
 mod refunds;
+mod restores;
 #[cfg(test)]
 mod tests;
 mod transfers;
@@ -29,9 +30,10 @@ mod transfers;
 pub use action::{Action, ActionName, Actor, Authorization, Effect, Event, EventKind, PaymentMode, Role};
 pub use checkout::Quote;
 pub use order::{
-    Address, CancelReason, Charge, Funding, Line, LineState, MAX_LINES, Order, Parcel, Payment, PaymentMethod,
-    PaymentStatus, SaleTerms,
+    Address, CancelReason, Charge, EarlierCharge, Funding, Line, LineState, MAX_LINES, Order, Parcel, Payment,
+    PaymentMethod, PaymentStatus, SaleTerms,
 };
+pub use restores::RestoreAction;
 pub use transfers::{ExpectedCharge, Transfer, TransferKind};
 
 use crate::{
@@ -295,6 +297,7 @@ fn dispatch(draft: &mut Draft<'_>, line: usize, action: &Action) -> Result<()> {
             Ok(())
         }
         Action::Supersede => cancellation::supersede(draft, line),
+        Action::AfterRestore(action) => restores::apply(draft, line, action),
         Action::ErasePersonalData { is_deferrable } => {
             privacy::erase(draft, *is_deferrable);
             Ok(())

@@ -154,6 +154,16 @@ pub enum CancelReason {
     Chargeback,
 }
 
+/// A charge for the same lot and buyer from before a restore. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EarlierCharge {
+    /// The buyer is still out of that money, so the line is on hold and takes no payment.
+    Unsettled,
+    /// The buyer gets it back. They may pay the line, but are not charged automatically and earn no strike.
+    Returned,
+}
+
 /// An amount that one payment contributes to a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Funding {
@@ -236,6 +246,9 @@ pub struct Line {
     /// Why its last card payment failed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub decline_reason: Option<DeclineReason>,
+    /// While it is unpaid: the buyer was charged for this lot before a restore.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub earlier_charge: Option<EarlierCharge>,
     /// Whether the payment provider has paid the seller.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_paid_out: bool,
@@ -276,6 +289,7 @@ impl Line {
             delivered_ms: None,
             payout_due_ms: None,
             decline_reason: None,
+            earlier_charge: None,
             is_paid_out: false,
             cancel_reason: None,
             is_replaced: false,
@@ -331,6 +345,13 @@ impl Line {
     #[must_use]
     pub fn key(&self) -> String {
         format!("{}.{}.{}", self.auction, self.offer, self.closing_hash)
+    }
+
+    /// Names this offer among the lots of one hold. It stays the same if a restore makes the auction close again, so
+    /// the transfers of an adopted charge are found and not repeated.
+    #[must_use]
+    pub fn transfer_name(&self) -> String {
+        format!("{}.{}", self.auction, self.offer)
     }
 }
 
@@ -414,6 +435,9 @@ pub struct Payment {
     /// The buyer has disputed it with their bank.
     #[serde(default, skip_serializing_if = "is_default")]
     pub chargeback: Option<Chargeback>,
+    /// It was made before a restore, possibly for an order with another id.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_adopted: bool,
 }
 
 impl Payment {
@@ -431,6 +455,7 @@ impl Payment {
             is_pay_step: false,
             charge: None,
             chargeback: None,
+            is_adopted: false,
         }
     }
 
@@ -504,12 +529,14 @@ impl Order {
 
     /// The lines that one payment for a payable line covers.
     pub(super) fn payable_with(&self, line: usize) -> Vec<usize> {
-        match self.lines[line].state {
-            LineState::AwaitingCheckout => vec![line],
-            _ => self.parcel_lines(line, |other| {
-                other.is_payable() && other.state == LineState::AwaitingPayment
-            }),
+        if self.lines[line].state == LineState::AwaitingCheckout {
+            return vec![line];
         }
+        let mut lines = self.parcel_lines(line, |other| {
+            other.is_payable() && other.state == LineState::AwaitingPayment
+        });
+        lines.retain(|at| *at == line || self.lines[*at].earlier_charge.is_none());
+        lines
     }
 
     /// When the next line expires.

@@ -4,8 +4,8 @@
 //! cancelled, so its outcome applies to the same lines and amounts.
 
 use super::{
-    Authorization, Draft, EventKind, Funding, LineState, Payment, PaymentMethod, PaymentMode, PaymentStatus,
-    checkout::reset_parcels_without_base_fee, wrong_state,
+    Authorization, Draft, EarlierCharge, EventKind, Funding, Line, LineState, Payment, PaymentMethod, PaymentMode,
+    PaymentStatus, checkout::reset_parcels_without_base_fee, wrong_state,
 };
 use crate::error::{Error, Result};
 use auction::Money;
@@ -21,6 +21,15 @@ fn check_amount(draft: &Draft<'_>, line: usize, amount: Option<Money>) -> Result
     let due = draft.order.amount_due(line);
     match amount {
         Some(amount) if amount != due => Err(Error::Stale(format!("amount: {due} is due"))),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn check_not_on_hold(line: &Line) -> Result<()> {
+    match line.earlier_charge {
+        Some(EarlierCharge::Unsettled) => Err(Error::WrongState(
+            "the buyer has already paid for this lot, and an operator must settle that payment first".into(),
+        )),
         _ => Ok(()),
     }
 }
@@ -62,6 +71,9 @@ fn advance(draft: &mut Draft<'_>, payment: usize, state: LineState, event: Event
 pub(super) fn receive(draft: &mut Draft<'_>, payment: usize) {
     let received = &mut draft.order.payments[payment];
     (received.status, received.received_ms) = (PaymentStatus::Received, Some(draft.now_ms));
+    for at in draft.order.lines_where(|line| line.payment() == Some(payment)) {
+        draft.order.lines[at].earlier_charge = None;
+    }
     advance(draft, payment, LineState::Paid, EventKind::Paid);
 }
 
@@ -97,6 +109,7 @@ pub(super) fn begin_by_buyer(
     if !own.is_payable() {
         return Err(wrong_state(own));
     }
+    check_not_on_hold(own)?;
     check_amount(draft, line, amount)?;
     if draft.order.failed_payments() >= MAX_FAILED_PAYMENTS {
         return Err(Error::Limit("too many payments for this order have failed".into()));

@@ -1,6 +1,6 @@
 //! Collects an order's pending payments: by one authorization, or by a card charge that is prepared and then collected.
 
-use super::{load, processor, refresh_chargeback, store_result, with_timeout};
+use super::{load, lost_charges, processor, refresh_chargeback, scan, store_result, with_timeout};
 use crate::{
     context::{Context, Operation, Transaction},
     error::{Error, Result},
@@ -8,10 +8,12 @@ use crate::{
     jobs::{Job, JobAttempt, JobOutcome},
     orders::{
         model::{Action, Authorization, Charge, Line, Order, PaymentMethod, PaymentStatus},
-        order_number, store,
+        order_number,
+        records::LineRef,
+        store,
     },
     ports::{
-        cards::{ChargeOutcome, ChargeRequest, ChargeSource, Chargeback, DeclineReason, PaymentRef},
+        cards::{ChargeOutcome, ChargeRequest, ChargeSource, Chargeback, DeclineReason, PaymentRef, PreparedCharge},
         payments::{AuthorizeRequest, PaymentError},
     },
     registry::Registry,
@@ -27,7 +29,7 @@ const POLL_INTERVAL_MS: u64 = 60_000;
 const CHARGEBACK_POLL_INTERVAL_MS: u64 = 3_600_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.job::<CollectPayments>();
+    registry.job::<CollectPayments>().operation::<StorePrepared>();
     registry.operation::<RefreshPayment>().job::<RefreshPayment>();
 }
 
@@ -139,32 +141,64 @@ async fn authorize(cx: &Context, order: &mut Order, payment: usize) -> Result<()
 }
 
 async fn prepare(cx: &Context, order: &mut Order, payment: usize, source: &ChargeSource) -> Result<()> {
+    let restore_epoch = scan::scanned_epoch(cx, &order.seller).await?;
     let (key, line) = key_of(order, payment)?;
     let request = ChargeRequest {
-        key: &key,
+        // The key only avoids unused objects. Because it changes, the processor never replays one that the scan after a
+        // restore has closed, or that is too old for the next scan to list.
+        key: &format!("{key}.{restore_epoch}.{}", cx.now_ms() / scan::KEY_PERIOD_MS),
         payment: PaymentRef {
-            seller: order.seller.clone(),
-            order: order.id,
-            payment,
+            restore_epoch,
+            ..PaymentRef::new(order.seller.clone(), order.id, payment)
         },
+        lots: &order.charged_lots(payment),
         amount: order.payments[payment].amount,
         currency: order.currency,
         order_number: &order_number(&line.auction, line.offer),
         source,
         return_path: &format!("/orders/{}", line.auction),
     };
-    let action = match with_timeout(processor(cx)?.prepare_charge(&request)).await {
-        Err(PaymentError::Declined) => Action::FinishCharge {
-            payment,
-            prepared: None,
-            outcome: ChargeOutcome::Failed(DeclineReason::Declined),
-        },
-        prepared => Action::StorePreparedCharge {
-            payment,
-            prepared: prepared?,
-        },
+    let prepared = match with_timeout(processor(cx)?.prepare_charge(&request)).await {
+        Err(PaymentError::Declined) => None,
+        prepared => Some(prepared?),
     };
-    store_result(cx, order, action).await
+    let payment = request.payment;
+    *order = cx.call(&StorePrepared { payment, prepared }).await?;
+    Ok(())
+}
+
+/// Commits the result of preparing a charge, unless the shard has been restored since the order was read.
+#[derive(Serialize, Deserialize)]
+struct StorePrepared {
+    payment: PaymentRef,
+    /// `None` if the processor has refused the charge.
+    prepared: Option<PreparedCharge>,
+}
+
+#[async_trait]
+impl Operation for StorePrepared {
+    const NAME: &'static str = "order.store_prepared";
+    type Output = Order;
+
+    fn partition(&self) -> &Id {
+        &self.payment.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Order> {
+        if tx.last_restore().await?.map_or(0, |restore| restore.epoch) != self.payment.restore_epoch {
+            return Err(scan::scan_pending());
+        }
+        let (order, payment) = (self.payment.order, self.payment.payment);
+        let action = match self.prepared.clone() {
+            Some(prepared) => Action::StorePreparedCharge { payment, prepared },
+            None => Action::FinishCharge {
+                payment,
+                prepared: None,
+                outcome: ChargeOutcome::Failed(DeclineReason::Declined),
+            },
+        };
+        store::apply_as_system(tx, LineRef { order, line: 0 }, action).await
+    }
 }
 
 /// Ends a payment page. The buyer may turn out to have paid on it.
@@ -207,8 +241,7 @@ pub async fn refresh_payment(cx: &Context, payment: &PaymentRef) -> Result<()> {
 /// Starts polling the order's open chargebacks.
 pub(in crate::orders) fn watch_chargebacks(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
     for payment in (0..order.payments.len()).filter(|at| order.payments[*at].chargeback == Some(Chargeback::Open)) {
-        let (seller, order) = (order.seller.clone(), order.id);
-        let job = RefreshPayment(PaymentRef { seller, order, payment });
+        let job = RefreshPayment(PaymentRef::new(order.seller.clone(), order.id, payment));
         tx.schedule_at(&job, tx.now_ms() + POLL_INTERVAL_MS)?;
     }
     Ok(())
@@ -216,7 +249,7 @@ pub(in crate::orders) fn watch_chargebacks(tx: &mut Transaction<'_>, order: &Ord
 
 /// The operation that follows a webhook, and the job that it schedules.
 #[derive(Serialize, Deserialize)]
-struct RefreshPayment(PaymentRef);
+pub(super) struct RefreshPayment(pub(super) PaymentRef);
 
 #[async_trait]
 impl Operation for RefreshPayment {
@@ -228,6 +261,9 @@ impl Operation for RefreshPayment {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        if lost_charges::refresh(tx, &self.0).await? {
+            return Ok(());
+        }
         let order = match store::load(tx, self.0.order).await {
             Err(Error::NotFound(_)) => return Ok(()),
             order => order?,

@@ -1,12 +1,19 @@
 //! An order's calls to the payment provider. The order commits each call before it is made, and its result afterwards.
 //!
 //! Charges and transfers have separate queues, so that payouts which keep failing cannot delay a show's charges.
+//! After a restore, `scan` finds the charges that the orders have lost, and `lost_charges` settles them.
 
 mod charges;
+mod lost_charges;
+mod scan;
 mod transfers;
 
 pub use charges::refresh_payment;
 pub(super) use charges::{CollectPayments, close_pages, collect, watch_chargebacks};
+pub(super) use lost_charges::earlier_charge;
+pub(crate) use lost_charges::{LocateCharge, LocatedCharge, LostChargeState};
+pub(super) use scan::scan_pending;
+pub(crate) use scan::scanned_epoch;
 pub use transfers::release_payouts;
 pub(super) use transfers::{MakeTransfers, ReleasePayouts, make_transfers};
 
@@ -21,6 +28,7 @@ use crate::{
     registry::Registry,
 };
 use auction::Id;
+use charges::RefreshPayment;
 use std::time::Duration;
 
 /// A request makes the calls that it causes at once, so that it can report the result. The job follows if it fails.
@@ -29,6 +37,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn register(registry: &mut Registry) {
     charges::register(registry);
+    lost_charges::register(registry);
+    scan::register(registry);
     transfers::register(registry);
 }
 

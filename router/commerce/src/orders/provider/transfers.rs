@@ -88,7 +88,7 @@ async fn make_transfer(cx: &Context, order: &mut Order, at: usize) -> Result<()>
     let request = TransferRequest {
         hold: &transfer.hold,
         key: &key_of(order, at),
-        line: &order.lines[transfer.line].key(),
+        line: &order.lines[transfer.line].transfer_name(),
         amount: transfer.amount,
         currency: order.currency,
         commission: transfer.commission,
@@ -132,7 +132,11 @@ fn key_of(order: &Order, at: usize) -> String {
         TransferKind::Payout | TransferKind::Void => format!("{:?} {}", own.kind, own.hold),
         TransferKind::Refund | TransferKind::Reversal => format!("{:?} {} {offset} {}", own.kind, own.hold, own.amount),
     };
-    format!("{}.transfer-{}", order.lines[own.line].key(), short_hash(&details, 8))
+    format!(
+        "{}.transfer-{}",
+        order.lines[own.line].transfer_name(),
+        short_hash(&details, 8)
+    )
 }
 
 /// Finishes a refund of a charge that the bank has reversed. It may have been made before that, with its response lost.

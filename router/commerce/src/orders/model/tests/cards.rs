@@ -305,7 +305,7 @@ fn an_order_explains_only_its_own_transfers() {
     let (seller, order, payment) = (shop.order.seller.clone(), 1, 0);
     let untouched = ChargeRecord {
         hold: "hold".into(),
-        payment: PaymentRef { seller, order, payment },
+        payment: PaymentRef::new(seller, order, payment),
         currency: shop.order.currency,
         amount: 13_000,
         refunded: 0,

@@ -1,0 +1,78 @@
+//! The listing of attempts after a restore.
+
+use super::*;
+use commerce::ports::cards::{ChargeAttempt, ChargedLot};
+
+async fn all_attempts(stripe: &Stripe, since_ms: u64) -> Vec<ChargeAttempt> {
+    let (mut all, mut cursor) = (Vec::new(), None::<String>);
+    loop {
+        let page = stripe.attempts(since_ms, cursor.as_deref()).await.unwrap();
+        all.extend(page.attempts);
+        cursor = page.next;
+        if cursor.is_none() {
+            return all;
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_largest_order_fits_into_a_charges_metadata() {
+    let long_id = |number: usize| Id::parse(&format!("{number:064}")).unwrap();
+    let lot = |number| ChargedLot {
+        auction: long_id(number),
+        offer: u32::MAX,
+        buyer: long_id(0),
+        price: Money::MAX,
+        shipping_fee: Money::MAX,
+        has_base_fee: number == 0,
+        commission_bps: 10_000,
+    };
+    let lots = Vec::from_iter((0..commerce::orders::model::MAX_LINES).map(lot));
+    let site = Site::start().await;
+    let request = ChargeRequest {
+        lots: &lots,
+        ..charge_request("page", &ChargeSource::PaymentPage)
+    };
+    let page = site.stripe.prepare_charge(&request).await.unwrap();
+    for is_paid in [false, true] {
+        if is_paid {
+            site.fake
+                .submit_page(page.url.as_ref().unwrap(), Card::Success)
+                .unwrap();
+        }
+        let [attempt] = &all_attempts(&site.stripe, 0).await[..] else {
+            panic!("the charge is not listed once")
+        };
+        assert_eq!(
+            (attempt.is_paid, &attempt.payment, &attempt.lots),
+            (is_paid, &payment(), &lots)
+        );
+    }
+}
+
+#[tokio::test]
+async fn every_attempt_that_can_still_succeed_is_listed_across_pages() {
+    let site = Site::start().await;
+    let (card, mut expected) = (site.save_card(Card::Success).await, Vec::new());
+    for source in [&card, &ChargeSource::PaymentPage] {
+        for number in 0..102 {
+            let key = number.to_string();
+            let charge = site.stripe.prepare_charge(&charge_request(&key, source)).await.unwrap();
+            match number {
+                50 => _ = site.stripe.close_page(&charge).await.unwrap(),
+                _ => expected.push(charge.id),
+            }
+        }
+    }
+    let listed = all_attempts(&site.stripe, 0).await;
+    assert_eq!(
+        Vec::from_iter(listed.into_iter().rev().map(|attempt| attempt.id)),
+        expected
+    );
+    assert_eq!(all_attempts(&site.stripe, 4_000_000_000_000).await, []);
+    let other_site = Settings {
+        site: "other".into(),
+        ..settings(site.fake.url())
+    };
+    assert_eq!(all_attempts(&Stripe::new(other_site).unwrap(), 0).await, []);
+}
