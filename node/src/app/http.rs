@@ -29,7 +29,7 @@ impl HttpListeners {
     pub(super) fn bind(config: &Config) -> Result<HttpListeners> {
         let certificate = match config.http_tls_cert.as_str() {
             "" => None,
-            cert => Some(HttpsCertificate::open(cert, &config.http_tls_key).context("reading http.tls_*")?),
+            _ => Some(HttpsCertificate::open(config.https_files()).context("reading http.tls_*")?),
         };
         let private = |address| listen("http.metrics_listen", address, config.listen_backlog);
         Ok(HttpListeners {

@@ -2,12 +2,8 @@
 //! would stop the node at startup. It creates no file and opens no connection.
 
 use super::{Config, ConfigError};
-use crate::{
-    storage::location,
-    tls::{HttpsCertificate, Tls},
-};
+use crate::{storage::location, tls::HttpsCertificate};
 use anyhow::{Context as _, Result, ensure};
-use std::path::PathBuf;
 use tracing_subscriber::EnvFilter;
 
 type Check = fn(&Config) -> Result<()>;
@@ -42,18 +38,15 @@ fn data_directory(config: &Config) -> Result<()> {
 
 fn https_certificate(config: &Config) -> Result<()> {
     if !config.http_tls_cert.is_empty() {
-        HttpsCertificate::open(&config.http_tls_cert, &config.http_tls_key)?.check_expiry()?;
+        HttpsCertificate::open(config.https_files())?.check_expiry()?;
     }
     Ok(())
 }
 
 fn certificates(config: &Config) -> Result<()> {
-    if !config.tls_cert.is_empty() {
-        let [ca, cert, key] = [&config.tls_ca, &config.tls_cert, &config.tls_key].map(PathBuf::from);
-        Tls::open(ca, cert, key, Some(config.node_id))
-            .and_then(|tls| tls.check_roles(config.node_roles.shard))
-            .context("fix tls.ca, tls.cert and tls.key, or issue the files with `rushroom node cert`")?;
-    }
+    config
+        .open_tls()
+        .context("fix tls.ca, tls.cert and tls.key, or issue the files with `rushroom node cert`")?;
     Ok(())
 }
 

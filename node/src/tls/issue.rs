@@ -7,8 +7,8 @@ use super::identity::Identity;
 use super::load::{bytes, certificates, private_key};
 use anyhow::{Context as _, Result, ensure};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    BasicConstraints, Certificate, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
 };
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -38,6 +38,54 @@ pub(crate) fn create_ca(out: &Path, validity: Duration) -> Result<()> {
     write_atomically(&crt, signed.pem().as_bytes(), 0o644)
 }
 
+/// What a certificate is issued for.
+pub(crate) enum Subject {
+    /// Mutual TLS on the gRPC port.
+    Cluster(Identity),
+    /// HTTPS under these DNS names and IP addresses. They identify no node.
+    Https(Vec<String>),
+}
+
+impl Subject {
+    fn params(&self, validity: Duration) -> Result<CertificateParams> {
+        use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+        let mut params = params_valid_for(validity)?;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        match self {
+            Subject::Cluster(identity) => {
+                params.distinguished_name = common_name(&identity.to_string());
+                params.extended_key_usages = match identity.node_id() {
+                    Some(_) => vec![ServerAuth, ClientAuth],
+                    None => vec![ClientAuth],
+                };
+                let ((dns, uris), names) = (identity.subject_alt_names(), &mut params.subject_alt_names);
+                for name in dns {
+                    names.push(SanType::DnsName(name.as_str().try_into()?));
+                }
+                for uri in uris {
+                    names.push(SanType::URI(uri.as_str().try_into()?));
+                }
+            }
+            Subject::Https(hosts) => {
+                params.distinguished_name = common_name("Rushroom HTTPS");
+                params.extended_key_usages = vec![ServerAuth];
+                params.subject_alt_names = CertificateParams::new(hosts.clone())?.subject_alt_names;
+            }
+        }
+        Ok(params)
+    }
+}
+
+/// The files in `out` that `issue_certificate` writes the certificate and the key to.
+pub(crate) fn certificate_paths(subject: &Identity, out: &Path) -> (PathBuf, PathBuf) {
+    let stem = match subject.node_id() {
+        Some(id) => format!("node-{id}"),
+        None => subject.to_string().replace(' ', "-"),
+    };
+    (out.join(format!("{stem}.crt")), out.join(format!("{stem}.key")))
+}
+
 /// Issues a certificate for `subject` from the CA in `ca`. Returns the paths of the certificate and its key.
 pub(crate) fn issue_certificate(
     ca: &Path,
@@ -45,55 +93,42 @@ pub(crate) fn issue_certificate(
     validity: Duration,
     out: &Path,
 ) -> Result<(PathBuf, PathBuf)> {
-    let (dns, uris) = subject.subject_alt_names();
-    let mut params = params_valid_for(validity)?;
-    params.distinguished_name = common_name(&subject.to_string());
-    params.extended_key_usages = match subject.node_id() {
-        Some(_) => vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
-        None => vec![ExtendedKeyUsagePurpose::ClientAuth],
-    };
-    for name in dns {
-        params
-            .subject_alt_names
-            .push(SanType::DnsName(name.as_str().try_into()?));
-    }
-    for uri in uris {
-        params.subject_alt_names.push(SanType::URI(uri.as_str().try_into()?));
-    }
-    let stem = match subject.node_id() {
-        Some(id) => format!("node-{id}"),
-        None => subject.to_string().replace(' ', "-"),
-    };
-    sign(ca, params, out, &stem)
+    let paths = certificate_paths(subject, out);
+    write_new_pair(ca, &Subject::Cluster(subject.clone()).params(validity)?, out, &paths)?;
+    Ok(paths)
 }
 
-/// Issues `https.crt` and `https.key` for these DNS names and IP addresses. They identify no node.
+/// Issues `https.crt` and `https.key` for these DNS names and IP addresses.
 pub(crate) fn issue_https_certificate(ca: &Path, hosts: Vec<String>, validity: Duration, out: &Path) -> Result<()> {
-    let mut params = params_valid_for(validity)?;
-    params.distinguished_name = common_name("Rushroom HTTPS");
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    params.subject_alt_names = CertificateParams::new(hosts)?.subject_alt_names;
-    sign(ca, params, out, "https").map(drop)
+    let paths = (out.join("https.crt"), out.join("https.key"));
+    write_new_pair(ca, &Subject::Https(hosts).params(validity)?, out, &paths)
 }
 
-/// Generates a key and signs its certificate. Writes `STEM.crt`, `STEM.key` and a copy of `ca.crt` to `out`.
-fn sign(ca: &Path, mut params: CertificateParams, out: &Path, stem: &str) -> Result<(PathBuf, PathBuf)> {
+/// Issues a certificate for the public key in a PKCS #10 request. Ignores the names and extensions that it asks for.
+pub(crate) fn sign_request(ca: &Path, subject: &Subject, validity: Duration, request: &[u8]) -> Result<Certificate> {
+    let request = CertificateSigningRequestParams::from_der(&request.into()).context("reading the signing request")?;
+    sign(ca, &subject.params(validity)?, &request.public_key)
+}
+
+/// Generates a key and signs its certificate. Also copies `ca.crt` to `out`.
+fn write_new_pair(ca: &Path, params: &CertificateParams, out: &Path, (crt, key): &(PathBuf, PathBuf)) -> Result<()> {
+    let pair = KeyPair::generate().context("generating a key")?;
+    let signed = sign(ca, params, &pair)?;
+    std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
+    write_atomically(&out.join("ca.crt"), &bytes(&ca.join("ca.crt"))?, 0o644)?;
+    write_atomically(key, pair.serialize_pem().as_bytes(), 0o600)?;
+    write_atomically(crt, signed.pem().as_bytes(), 0o644)
+}
+
+/// The issuer is the first certificate in `ca.crt`.
+fn sign(ca: &Path, params: &CertificateParams, key: &impl PublicKeyData) -> Result<Certificate> {
     let (ca_crt_path, ca_key_path) = (ca.join("ca.crt"), ca.join("ca.key"));
     let ca_crt = bytes(&ca_crt_path)?;
     let ca_key = private_key(&ca_key_path, &bytes(&ca_key_path)?)?;
     let signer = KeyPair::try_from(&ca_key).context("reading ca.key")?;
     let authorities = certificates(&ca_crt_path, &ca_crt)?;
     let issuer = Issuer::from_ca_cert_der(&authorities[0], signer).context("reading ca.crt")?;
-    let pair = KeyPair::generate().context("generating a key")?;
-    params.use_authority_key_identifier_extension = true;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    let signed = params.signed_by(&pair, &issuer).context("signing")?;
-    std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
-    let (crt, key) = (out.join(format!("{stem}.crt")), out.join(format!("{stem}.key")));
-    write_atomically(&out.join("ca.crt"), &ca_crt, 0o644)?;
-    write_atomically(&key, pair.serialize_pem().as_bytes(), 0o600)?;
-    write_atomically(&crt, signed.pem().as_bytes(), 0o644)?;
-    Ok((crt, key))
+    params.signed_by(key, &issuer).context("signing")
 }
 
 fn params_valid_for(validity: Duration) -> Result<CertificateParams> {

@@ -2,30 +2,25 @@
 
 use super::error::TlsError;
 use super::identity::Identity;
+use super::pair::{PairFiles, PairPem};
 use crate::wall_clock::unix_time;
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 /// Maximum size of a PEM file.
 const FILE_MAX: u64 = 1 << 20;
 
-/// The paths of the three files, and the node id that the certificate must name, if any.
+/// The paths of the files, and the node id that the certificate must name, if any.
 pub(super) struct TlsFiles {
     pub(super) ca: PathBuf,
-    pub(super) cert: PathBuf,
-    pub(super) key: PathBuf,
+    pub(super) pair: PairFiles,
     pub(super) node: Option<u64>,
-}
-
-impl TlsFiles {
-    fn bytes(&self) -> Result<[Vec<u8>; 3], TlsError> {
-        Ok([bytes(&self.ca)?, bytes(&self.cert)?, bytes(&self.key)?])
-    }
 }
 
 pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
@@ -44,22 +39,31 @@ pub(super) struct LoadedCerts {
     /// The certificate's expiry in Unix seconds.
     pub(super) not_after: i64,
     pub(super) ca_not_after: i64,
-    contents: [Vec<u8>; 3],
+    pub(super) pair: PairPem,
+    ca_pem: Vec<u8>,
+    roots: Arc<RootCertStore>,
 }
 
 impl LoadedCerts {
     /// Reads and validates the files.
     pub(super) fn read(files: &TlsFiles) -> Result<LoadedCerts, TlsError> {
-        let contents = files.bytes()?;
-        let [ca, cert, key] = &contents;
-        let authorities = certificates(&files.ca, ca)?;
-        let chain = certificates(&files.cert, cert)?;
-        let key = private_key(&files.key, key)?;
+        LoadedCerts::with_pair(files, files.pair.read()?)
+    }
+
+    /// Validates `pair` in place of the one in the files.
+    pub(super) fn with_pair(files: &TlsFiles, pair: PairPem) -> Result<LoadedCerts, TlsError> {
+        let ca_pem = bytes(&files.ca)?;
+        let authorities = certificates(&files.ca, &ca_pem)?;
+        let chain = certificates(&pair.cert_path, &pair.cert)?;
+        let key = private_key(&pair.key_path, &pair.key)?;
         let (identity, not_after) = Identity::from_certificate(&chain[0])?;
         if let Some(node) = files.node
             && identity.node_id() != Some(node)
         {
-            let message = format!("{} was issued to {identity}, not to node {node}", files.cert.display());
+            let message = format!(
+                "{} was issued to {identity}, not to node {node}",
+                pair.cert_path.display()
+            );
             return Err(TlsError::new("tls_wrong_name", message));
         }
         let mut roots = RootCertStore::empty();
@@ -69,20 +73,34 @@ impl LoadedCerts {
             ca_not_after = ca_not_after.max(expiry(&authority)?);
             roots.add(authority).map_err(|error| TlsError::from(&error))?;
         }
-        let (server, client) = configs(Arc::new(roots), &chain, key)?;
+        let roots = Arc::new(roots);
+        let (server, client) = configs(roots.clone(), &chain, key)?;
         Ok(LoadedCerts {
             server: Arc::new(server),
             client: Arc::new(client),
             identity,
             not_after,
             ca_not_after,
-            contents,
+            pair,
+            ca_pem,
+            roots,
         })
     }
 
     /// Whether the files are unchanged. An unreadable file counts as changed.
     pub(super) fn is_current(&self, files: &TlsFiles) -> bool {
-        files.bytes().is_ok_and(|now| now == self.contents)
+        bytes(&files.ca).is_ok_and(|now| now == self.ca_pem) && files.pair.read().is_ok_and(|now| now == self.pair)
+    }
+
+    /// Whether one of the CAs issued this server certificate. It may have expired since.
+    pub(super) fn trusts_server(&self, leaf: &CertificateDer<'_>) -> bool {
+        let (Ok(parsed), Ok(not_after)) = (ParsedCertificate::try_from(leaf), expiry(leaf)) else {
+            return false;
+        };
+        let at = unix_time().min(Duration::from_secs(not_after.max(0).cast_unsigned()));
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let at = UnixTime::since_unix_epoch(at);
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, &[], at, algorithms.all).is_ok()
     }
 
     /// The certificate's expiry date, for logs.
@@ -100,11 +118,12 @@ pub(super) fn private_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'stat
     pem_file::private_key(pem).map_err(|error| file_error(path, error))
 }
 
-fn file_error(path: &Path, cause: impl std::fmt::Display) -> TlsError {
+pub(super) fn file_error(path: &Path, cause: impl std::fmt::Display) -> TlsError {
     TlsError::new("tls_file", format!("{}: {cause}", path.display()))
 }
 
-pub(super) fn expiry(der: &CertificateDer<'_>) -> Result<i64, TlsError> {
+/// A certificate's expiry in Unix seconds.
+pub(crate) fn expiry(der: &CertificateDer<'_>) -> Result<i64, TlsError> {
     let (_, parsed) =
         X509Certificate::from_der(der).map_err(|error| TlsError::new("tls_bad_certificate", error.to_string()))?;
     Ok(parsed.validity().not_after.timestamp())

@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::error::TlsError;
-use super::issue::{create_ca, issue_certificate};
+use super::issue::{Subject, create_ca, issue_certificate, issue_https_certificate, sign_request};
 use super::load::{LoadedCerts, TlsFiles};
-use super::{AuthzLayer, Identity, Incoming, Tls};
+use super::{AuthzLayer, HttpsCertificate, Identity, Incoming, PairFiles, Tls};
 use crate::grpc::{AdminBackend, ClusterService};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -328,6 +328,74 @@ async fn invalid_files_are_reported_and_the_old_ones_stay_in_use() {
     assert_eq!(tls.reload(), Ok(()));
 }
 
+/// A new key, and a certificate for it that was issued through a signing request. Both are in PEM.
+fn renewed_pair(pki: &TestPki, ca: &str, subject: &Subject, validity: Duration) -> (String, String) {
+    let key = rcgen::KeyPair::generate().unwrap();
+    // The signer must ignore the requested name.
+    let params = rcgen::CertificateParams::new(["node-9.rushroom.internal".to_owned()]).unwrap();
+    let request = params.serialize_request(&key).unwrap();
+    let certificate = sign_request(&pki.path(ca), subject, validity, request.der()).unwrap();
+    (key.serialize_pem(), certificate.pem())
+}
+
+#[test]
+fn only_a_valid_renewed_pair_is_stored_and_it_applies_until_the_configured_one_changes() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let (pki, two) = (TestPki::new(), Identity::Node(2));
+    let (cert, key) = pki.issue("ca", &two, DAYS, "two");
+    let renewed = pki.path("data/tls/cluster.pem");
+    let files = PairFiles::new(&cert, key).renewed_in(Some(renewed.clone()));
+    let open = || Tls::open_pair(pki.path("ca/ca.crt"), files.clone(), Some(2)).unwrap();
+    let tls = open();
+    let issue = |ca, identity, validity| renewed_pair(&pki, ca, &Subject::Cluster(identity), validity);
+    let (good_key, good_cert) = issue("ca", two.clone(), DAYS * 2);
+    for ((key, cert), code) in [
+        (issue("ca", Identity::Node(3), DAYS), "tls_wrong_name"),
+        (issue("ca", Identity::StatelessNode(2), DAYS), "tls_wrong_name"),
+        (issue("other", two.clone(), DAYS), "tls_unknown_ca"),
+        (issue("ca", two.clone(), Duration::seconds(-5)), "tls_expired"),
+        (
+            (issue("ca", two.clone(), DAYS).0, good_cert.clone()),
+            "tls_key_mismatch",
+        ),
+        ((good_key.clone(), "nothing".to_owned()), "tls_file"),
+    ] {
+        assert_eq!(tls.install(&key, &cert).unwrap_err().code, code);
+        assert!(!renewed.exists(), "{code}");
+    }
+    let without_directory = pki.tls(&two).install(&good_key, &good_cert).unwrap_err();
+    assert!(without_directory.message.contains("node.dir"), "{without_directory}");
+
+    let first_expiry = tls.current().not_after;
+    tls.install(&good_key, &good_cert).unwrap();
+    assert!(tls.current().not_after > first_expiry);
+    assert_eq!(open().current().not_after, tls.current().not_after, "after a restart");
+    assert_eq!(renewed.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+
+    pki.issue("ca", &two, Duration::days(1), "two");
+    tls.reload().unwrap();
+    assert!(tls.current().not_after < first_expiry);
+    assert_eq!(files.cert_in_effect(), Ok(cert));
+}
+
+#[test]
+fn an_https_certificate_is_renewed_only_from_the_clusters_ca_even_after_it_has_expired() {
+    let (pki, hosts) = (TestPki::new(), vec!["a.example.com".to_owned()]);
+    let cluster = pki.tls(&Identity::Node(2)).current();
+    issue_https_certificate(&pki.path("ca"), hosts.clone(), Duration::seconds(-5), &pki.path("web")).unwrap();
+    let files = PairFiles::new(pki.path("web/https.crt"), pki.path("web/https.key"));
+    let https = HttpsCertificate::open(files.renewed_in(Some(pki.path("data/tls/https.pem")))).unwrap();
+    assert!(cluster.trusts_server(&https.leaf()));
+    let install = |ca| {
+        let (key, cert) = renewed_pair(&pki, ca, &Subject::Https(hosts.clone()), DAYS);
+        https.install(&key, &cert, &cluster).map_err(|error| error.code)
+    };
+    assert_eq!(install("other"), Err("tls_unknown_ca"));
+    assert!(https.check_expiry().is_err());
+    assert_eq!(install("ca"), Ok(()));
+    assert_eq!(https.check_expiry(), Ok(()));
+}
+
 #[tokio::test]
 async fn a_ca_is_rotated_through_a_bundle_of_both() {
     let pki = TestPki::new();
@@ -361,8 +429,7 @@ fn a_ca_is_never_overwritten_and_keys_are_private() {
     }
     let files = TlsFiles {
         ca: pki.path("ca/ca.crt"),
-        cert: pki.path("ca/ca.crt"),
-        key: pki.path("ca/ca.key"),
+        pair: PairFiles::new(pki.path("ca/ca.crt"), pki.path("ca/ca.key")),
         node: None,
     };
     assert_eq!(

@@ -1,7 +1,7 @@
 //! A cluster with mutual TLS: certificate rotation under load, refusal of missing or wrong certificates, and auditing
 //! under the certificate's identity.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, wait_for_readyz};
+use crate::common::{Cluster, TIMEOUT, auction, certificates::shorten, create_users, wait_for_readyz};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
@@ -261,27 +261,6 @@ fn a_node_with_invalid_tls_files_does_not_start() {
     assert!(printed.contains("a non-loopback address requires TLS"), "{printed}");
 }
 
-/// Replaces node 1's certificate with one that expires after `validity`. The CLI counts only in days.
-fn issue_short_lived_certificate(dir: &Path, validity: Duration) {
-    use x509_parser::extensions::GeneralName;
-    let read = |name: &str| std::fs::read_to_string(dir.join(name)).unwrap();
-    let (_, pem) = x509_parser::pem::parse_x509_pem(read("node-1.crt").as_bytes()).unwrap();
-    let current = pem.parse_x509().unwrap();
-    let names = &current.subject_alternative_name().unwrap().unwrap().value.general_names;
-    let copy_name = |name: &GeneralName<'_>| match *name {
-        GeneralName::DNSName(name) => rcgen::SanType::DnsName(name.try_into().unwrap()),
-        GeneralName::URI(uri) => rcgen::SanType::URI(uri.try_into().unwrap()),
-        _ => panic!("unexpected name {name}"),
-    };
-    let mut params = rcgen::CertificateParams::default();
-    params.subject_alt_names = names.iter().map(copy_name).collect();
-    params.not_after = time::OffsetDateTime::now_utc() + validity;
-    let ca_key = rcgen::KeyPair::from_pem(&read("ca.key")).unwrap();
-    let issuer = rcgen::Issuer::from_ca_cert_pem(&read("ca.crt"), ca_key).unwrap();
-    let key = rcgen::KeyPair::from_pem(&read("node-1.key")).unwrap();
-    std::fs::write(dir.join("node-1.crt"), params.signed_by(&key, &issuer).unwrap().pem()).unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_becomes_unready_when_its_certificate_expires() {
     let dir = tempfile::tempdir().unwrap();
@@ -289,7 +268,7 @@ async fn a_node_becomes_unready_when_its_certificate_expires() {
     create_certificates(dir.path());
     let mut cluster = Cluster::start(&settings(d)).await;
     cluster.kill(&[0]);
-    issue_short_lived_certificate(dir.path(), Duration::from_secs(12));
+    shorten(dir.path(), &dir.path().join("node-1.crt"), time::Duration::seconds(12));
     cluster.start_all().await;
 
     wait_for_readyz(&cluster.nodes[0], 503, "check the network and the certificates").await;

@@ -91,40 +91,22 @@ pub(super) fn write_host(dir: &Path, inventory: &Inventory, host: &Host) -> Resu
 }
 
 pub(super) fn issue_host_certificates(dir: &Path, inventory: &Inventory, host: &Host) -> Result<()> {
-    let (ca, out, validity) = (
-        dir.join("ca"),
-        host_dir(dir, host),
-        Duration::days(inventory.days.into()),
-    );
-    let identity = if host.has_role("shard") {
-        Identity::Node(host.id)
-    } else {
-        Identity::StatelessNode(host.id)
-    };
-    issue_certificate(&ca, &identity, validity, &out)?;
+    let (ca, out, validity) = (dir.join("ca"), host_dir(dir, host), inventory.validity());
+    issue_certificate(&ca, &host.identity(), validity, &out)?;
     match inventory.https {
         Https::Off => Ok(()),
         Https::Provided => HTTPS_FILES
             .into_iter()
             .try_for_each(|name| copy_private(&ca.join(name), &out.join(name))),
-        Https::ClusterCa => {
-            let mut names = vec![host.name.clone(), host.ip.to_string()];
-            names.extend(inventory.settings.get("auth.url").and_then(|url| config::host(url)));
-            names.sort();
-            names.dedup();
-            issue_https_certificate(&ca, names, validity, &out)
-        }
+        Https::ClusterCa => issue_https_certificate(&ca, inventory.https_names(host), validity, &out),
     }
 }
 
 /// Also writes `admin.env`, which points `rushroom admin` at the certificate and at the first host.
 pub(super) fn issue_operator_certificate(dir: &Path, inventory: &Inventory) -> Result<()> {
     let out = std::path::absolute(dir.join("operator"))?;
-    let (identity, validity) = (
-        Identity::Operator(inventory.operator.clone()),
-        Duration::days(inventory.days.into()),
-    );
-    let (cert, key) = issue_certificate(&dir.join("ca"), &identity, validity, &out)?;
+    let identity = Identity::Operator(inventory.operator.clone());
+    let (cert, key) = issue_certificate(&dir.join("ca"), &identity, inventory.validity(), &out)?;
     let first = inventory.hosts.first().context("the inventory lists no host")?;
     let mut script = format!("export RUSHROOM_ADMIN='{}'\n", first.grpc());
     for (name, path) in [("CA", out.join("ca.crt")), ("CERT", cert), ("KEY", key)] {

@@ -1,6 +1,7 @@
 //! The hosts of a cluster, and the settings that follow from them for each one.
 
 use crate::config::{self, Flags, KEYS};
+use crate::tls::Identity;
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -99,6 +100,7 @@ impl HostSpec {
             id,
             name: name.clone(),
             ip: ip.with_context(|| format!("cannot resolve {name}; give its address as {name}=IP"))?,
+            uses_dns: self.ip.is_none(),
             zone: zone.unwrap_or_else(|| format!("z{id}")),
             region: region.to_owned(),
             roles: ["shard", "edge", "sfu"].map(String::from).into(),
@@ -113,6 +115,9 @@ pub(super) struct Host {
     pub(super) id: u64,
     pub(super) name: String,
     pub(super) ip: IpAddr,
+    /// Whether nodes and operators connect to `name`, and not to `ip`.
+    #[serde(default, rename = "dns", skip_serializing_if = "std::ops::Not::not")]
+    uses_dns: bool,
     pub(super) zone: String,
     pub(super) region: String,
     pub(super) roles: Vec<String>,
@@ -125,8 +130,21 @@ impl Host {
         self.roles.iter().any(|name| name == role)
     }
 
-    pub(super) fn grpc(&self) -> SocketAddr {
-        SocketAddr::new(self.ip, GRPC_PORT)
+    pub(super) fn identity(&self) -> Identity {
+        if self.has_role("shard") {
+            Identity::Node(self.id)
+        } else {
+            Identity::StatelessNode(self.id)
+        }
+    }
+
+    /// The address at which nodes and operators reach this host.
+    pub(super) fn grpc(&self) -> String {
+        if self.uses_dns {
+            format!("{}:{GRPC_PORT}", self.name)
+        } else {
+            SocketAddr::new(self.ip, GRPC_PORT).to_string()
+        }
     }
 }
 
@@ -192,6 +210,20 @@ impl Inventory {
         self.config_dir.trim_end_matches('/').replace("{host}", &host.name)
     }
 
+    /// The validity period of new certificates.
+    pub(super) fn validity(&self) -> time::Duration {
+        time::Duration::days(self.days.into())
+    }
+
+    /// The DNS names and IP addresses in the HTTPS certificate that the cluster's CA issues to `host`.
+    pub(super) fn https_names(&self, host: &Host) -> Vec<String> {
+        let mut names = vec![host.name.clone(), host.ip.to_string()];
+        names.extend(self.settings.get("auth.url").and_then(|url| config::host(url)));
+        names.sort();
+        names.dedup();
+        names
+    }
+
     /// The base URL at which browsers reach `host` itself.
     pub(super) fn url(&self, host: &Host) -> String {
         let (scheme, default_port) = if self.https == Https::Off {
@@ -221,6 +253,8 @@ impl Inventory {
             IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
             IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
         };
+        // A name can lead to another interface later, and Debian resolves a host's own name to a loopback address.
+        let grpc_ip = if host.uses_dns { public } else { host.ip };
         let mut settings = vec![
             ("node.id", id.to_string()),
             ("node.roles", host.roles.join(";")),
@@ -233,7 +267,7 @@ impl Inventory {
                 "http.metrics_listen",
                 SocketAddr::new(host.ip, METRICS_PORT).to_string(),
             ),
-            ("grpc.listen", host.grpc().to_string()),
+            ("grpc.listen", SocketAddr::new(grpc_ip, GRPC_PORT).to_string()),
             ("tls.ca", format!("{dir}/ca.crt")),
             ("tls.cert", format!("{dir}/node-{id}.crt")),
             ("tls.key", format!("{dir}/node-{id}.key")),
@@ -246,6 +280,9 @@ impl Inventory {
             ("admin.http", "true".to_owned()),
             self.membership(host),
         ];
+        if host.uses_dns && !host.is_initial_member {
+            settings.push(("grpc.advertise", host.grpc()));
+        }
         if self.https != Https::Off {
             settings.push(("http.tls_cert", format!("{dir}/https.crt")));
             settings.push(("http.tls_key", format!("{dir}/https.key")));
@@ -261,7 +298,7 @@ impl Inventory {
                 .hosts
                 .iter()
                 .filter(|seed| seed.has_role("shard") && seed.id != host.id);
-            let seeds: Vec<String> = seeds.map(|seed| seed.grpc().to_string()).collect();
+            let seeds: Vec<String> = seeds.map(Host::grpc).collect();
             return ("cluster.join", seeds.join(","));
         }
         let row = |member: &Host| {

@@ -10,24 +10,28 @@ use std::path::{Path, PathBuf};
 
 const CHECK: &str = "certificates";
 const RENEW_WITHIN_DAYS: i64 = 14;
+const RENEW: &str = "before it expires, run `rushroom cluster renew --online`; afterwards, install new files from \
+                     `rushroom cluster renew` or `rushroom node cert`. Neither needs a restart";
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
-    let renew = "run `rushroom cluster renew` or `rushroom node cert`, and install the new files";
+    // A file that cannot be read has no path here, and so no finding.
+    let [cluster, https] =
+        [config.tls_files(), config.https_files()].map(|files| files.cert_in_effect().unwrap_or_default());
     let mut findings = Vec::new();
     for (key, path, fix) in [
-        ("tls.cert", &config.tls_cert, renew),
+        ("tls.cert", cluster.as_path(), RENEW),
         (
             "tls.ca",
-            &config.tls_ca,
+            Path::new(&config.tls_ca),
             "replace the CA, as docs/operations/security.md describes",
         ),
         (
             "http.tls_cert",
-            &config.http_tls_cert,
+            https.as_path(),
             "install a renewed certificate and key",
         ),
     ] {
-        let Ok((earliest, latest)) = read_expiry(Path::new(path)) else {
+        let Ok((earliest, latest)) = read_expiry(path) else {
             continue;
         };
         // A chain ends with its first certificate. Of several CAs, the older ones are being rotated out.
@@ -39,7 +43,7 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
             Finding::ok(CHECK, format!("{key} is valid for {days} more days")).warn_if(days < RENEW_WITHIN_DAYS, fix)
         });
     }
-    findings.extend(https_name(config));
+    findings.extend(https_name(config, &https));
     let keys = [&config.tls_key, &config.http_tls_key].map(PathBuf::from);
     for path in keys.iter().chain(&config.secret_files) {
         if path
@@ -58,13 +62,13 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
 }
 
 /// The HTTPS certificate must name the host that browsers are sent to.
-fn https_name(config: &Config) -> Option<Finding> {
+fn https_name(config: &Config, cert: &Path) -> Option<Finding> {
     let url = match config.auth_url.as_str() {
         "" => config.own_member()?.http,
         url => url.to_owned(),
     };
     let host = config::host(&url).filter(|_| config.node_roles.edge)?;
-    let is_valid = is_valid_for_host(Path::new(&config.http_tls_cert), &host).ok()?;
+    let is_valid = is_valid_for_host(cert, &host).ok()?;
     Some(if is_valid {
         Finding::ok(CHECK, format!("http.tls_cert names {host}"))
     } else {

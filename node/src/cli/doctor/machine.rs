@@ -18,6 +18,8 @@ const BLOCK_BYTES: usize = 4_096;
 const FSYNC_P99_MAX: Duration = Duration::from_millis(10);
 const OPEN_FILES_MIN: u64 = 65_536;
 const BACKLOG_MIN: u64 = 4_096;
+/// Enabled by default in Ubuntu 24.04.
+const APPARMOR_RESTRICTION: &str = "kernel.apparmor_restrict_unprivileged_userns";
 /// `TMPFS_MAGIC` and `RAMFS_MAGIC`.
 const MEMORY_FILE_SYSTEMS: [i128; 2] = [0x0102_1994, 0x8584_58f6];
 
@@ -137,10 +139,14 @@ fn open_files(config: &Config) -> Finding {
     .warn_if(limit < OPEN_FILES_MIN || sockets < config.limits_sockets, fix)
 }
 
-/// `None` if the kernel hides the setting, as some do inside a network namespace.
-fn sysctl(name: &str, wanted: u64, effect: &str) -> Option<Finding> {
+/// `None` if the kernel lacks the setting, or hides it, as some do inside a network namespace.
+fn read_sysctl(name: &str) -> Option<u64> {
     let text = std::fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok()?;
-    let value: u64 = text.trim().parse().ok()?;
+    text.trim().parse().ok()
+}
+
+fn sysctl(name: &str, wanted: u64, effect: &str) -> Option<Finding> {
+    let value = read_sysctl(name)?;
     let fix = format!("set {name}={wanted} in /etc/sysctl.d, or {effect}");
     Some(Finding::ok("kernel", format!("{name} is {value}")).warn_if(value < wanted, fix))
 }
@@ -149,10 +155,13 @@ pub(super) async fn check_sandbox(config: &Config) -> Vec<Finding> {
     if !config.node_roles.shard && !config.node_roles.edge {
         return Vec::new();
     }
-    let fix = "install the packages and allow unprivileged user namespaces, or item videos and HEIC photos fail";
     let finding = |(tool, result): (&str, Result<(), String>)| match result {
         Ok(()) => Finding::ok("sandbox", format!("{tool} runs in the sandbox")),
-        Err(why) => Finding::warning("sandbox", why, fix),
+        Err(why) => {
+            let apparmor_label = std::fs::read_to_string("/proc/self/attr/current").unwrap_or_default();
+            let fix = sandbox_fix(&why, read_sysctl, apparmor_label.trim());
+            Finding::warning("sandbox", why, format!("{fix}, or item videos and HEIC photos fail"))
+        }
     };
     let scratch = nearest_existing(&config.node_dir).ok();
     // A stateless node without `node.dir` works in a temporary directory.
@@ -161,10 +170,52 @@ pub(super) async fn check_sandbox(config: &Config) -> Vec<Finding> {
     Box::pin(goods::check_tools(&scratch)).await.map(finding).into()
 }
 
+/// The remedy for the sandbox error `why`. It names the kernel setting that forbids user namespaces, if one does.
+fn sandbox_fix(why: &str, sysctl: impl Fn(&str) -> Option<u64>, apparmor_label: &str) -> String {
+    let is_namespace_error = why.contains("bwrap: ") && !why.contains("bwrap: execvp");
+    if !is_namespace_error {
+        return "install the packages".to_owned();
+    }
+    for name in ["user.max_user_namespaces", "kernel.unprivileged_userns_clone"] {
+        if sysctl(name) == Some(0) {
+            return format!("{name}=0 forbids user namespaces: raise it in /etc/sysctl.d");
+        }
+    }
+    if sysctl(APPARMOR_RESTRICTION) == Some(1) && apparmor_label == "unconfined" {
+        return format!(
+            "AppArmor restricts user namespaces ({APPARMOR_RESTRICTION}=1), and no profile covers this program: \
+             load the one in share/rushroom/apparmor as docs/operations/deploy.md describes"
+        );
+    }
+    "allow unprivileged user namespaces and, in a container, an unmasked /proc".to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::Status;
     use super::*;
+
+    #[test]
+    fn a_sandbox_failure_names_the_setting_that_causes_it() {
+        let denied = "bwrap: loopback: Failed RTM_NEWADDR: Operation not permitted";
+        let (restricted, allowed) = ((APPARMOR_RESTRICTION, 1), (APPARMOR_RESTRICTION, 0));
+        for (why, (setting, value), label, expected) in [
+            (denied, restricted, "unconfined", "AppArmor restricts"),
+            (denied, restricted, "rushroom (unconfined)", "allow unprivileged"),
+            (denied, allowed, "unconfined", "allow unprivileged"),
+            (
+                denied,
+                ("user.max_user_namespaces", 0),
+                "",
+                "user.max_user_namespaces=0",
+            ),
+            ("bwrap: execvp vips: No such file", restricted, "unconfined", "install"),
+            ("nice: 'bwrap': No such file", restricted, "unconfined", "install"),
+        ] {
+            let fix = sandbox_fix(why, |name| (name == setting).then_some(value), label);
+            assert!(fix.starts_with(expected), "{why} with {setting}={value}: {fix}");
+        }
+    }
 
     #[test]
     fn a_slow_tail_warns_and_a_stalled_disk_fails() {

@@ -27,7 +27,6 @@ const SKEW_WARNING_MS: u64 = 250;
 /// Tokens live for as little as 30 s (`auth.token_s`), so nodes that differ by that much reject fresh ones.
 const SKEW_FAILURE_MS: u64 = 30_000;
 
-#[derive(Default)]
 pub(super) struct PeerFindings {
     /// Whether this node itself responds.
     pub(super) is_node_running: bool,
@@ -53,17 +52,12 @@ impl Peer {
 }
 
 pub(super) async fn check(config: &Config) -> PeerFindings {
-    let open = || {
-        Tls::open(
-            config.tls_ca.clone().into(),
-            config.tls_cert.clone().into(),
-            config.tls_key.clone().into(),
-            None,
-        )
-    };
     // `config::preflight` reports invalid files.
-    let Ok(tls) = (!config.tls_cert.is_empty()).then(open).transpose() else {
-        return PeerFindings::default();
+    let Ok(tls) = config.open_tls() else {
+        return PeerFindings {
+            is_node_running: presents_own_certificate(config).await,
+            findings: Vec::new(),
+        };
     };
     let tls = tls.as_ref();
     let own = connect(tls, &config.grpc_listen.to_string()).await;
@@ -71,7 +65,7 @@ pub(super) async fn check(config: &Config) -> PeerFindings {
         Ok(channel) => status(&channel, true)
             .await
             .is_ok_and(|reply| reply.node == config.node_id),
-        Err(_) => false,
+        Err(_) => tls.is_some() && presents_own_certificate(config).await,
     };
     let peers = discover(config, tls).await;
     let others = peers.iter().filter(|(_, peer)| peer.id != Some(config.node_id));
@@ -83,6 +77,12 @@ pub(super) async fn check(config: &Config) -> PeerFindings {
         is_node_running,
         findings: findings.into_iter().flatten().collect(),
     }
+}
+
+/// Recognizes this node when no request can reach it, because its certificate or the files on disk are invalid.
+async fn presents_own_certificate(config: &Config) -> bool {
+    let claimed = timeout(TIMEOUT, Box::pin(tls::claimed_node_id(config.grpc_listen))).await;
+    claimed == Ok(Some(config.node_id))
 }
 
 /// The nodes by gRPC address: those of the running cluster if a configured node responds, or else the configured ones.
