@@ -25,7 +25,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 rushroom \
     && useradd --uid 10001 --gid 10001 --home-dir /var/lib/rushroom --shell /usr/sbin/nologin rushroom \
-    && install -d -o rushroom -g rushroom -m 750 /var/lib/rushroom /var/lib/rushroom-items
+    && install -d -o rushroom -g rushroom -m 750 /var/lib/rushroom /var/lib/rushroom-items /var/backups/rushroom
 COPY --from=build /rushroom /usr/bin/rushroom
 COPY node/deploy/debian/rushroom.toml /etc/rushroom/rushroom.toml
 COPY LICENSE /usr/share/doc/rushroom/LICENSE

@@ -2,7 +2,7 @@
 #
 #   docker compose up --wait
 #   docker compose run --rm admin status
-#   docker compose -f compose.yaml -f redis.yaml -f scylla.yaml -f s3.yaml up --wait
+#   docker compose -f compose.yaml -f redis.yaml -f scylla.yaml -f s3.yaml -f backup.yaml up --wait
 #
 # Browsers receive video from the containers' own addresses, which Docker Desktop does not route.
 name: rushroom

@@ -66,8 +66,8 @@ const drop = (host, port) => run(host.command(['nft', `table inet fault { chain 
 const startService = (host) => start(host.name, asService(host, unit('ExecStart').split(' ')));
 const isReady = (host) => eventually(() => host.api.call('/readyz'));
 
-function keyHash({ name }) {
-  const { publicKey } = new X509Certificate(readFileSync(`${FILES}/hosts/${name}/https.crt`));
+function keyHash({ name, certificate = readFileSync(`${FILES}/hosts/${name}/https.crt`) }) {
+  const { publicKey } = new X509Certificate(certificate);
   return createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' })).digest('base64');
 }
 
@@ -149,6 +149,7 @@ test('three hosts form a cluster from the files and instructions of cluster init
   const instructions = run(['rushroom', 'cluster', 'init', `--hosts=${hosts.map((host) => host.name)}`,
     `--shards=${SHARDS}`, '--set=auth.guest_sellers=true', `--set=log.segment_bytes=${SEGMENT_BYTES}`]);
   for (const host of hosts) prepare(host, instructions);
+  assert.match(readFileSync(`${FILES}/hosts/${hosts[0].name}/rushroom.toml`, 'utf8'), /grpc=c\.auction\.test:8081/);
   const { status, report } = doctor(hosts[0]);
   assert.equal(status, 0, report);
   assert.match(report, /^ok ports: http.listen: 0.0.0.0:443\/tcp is free[^]*^warning peer: node 3 .* refuses[^]*^ok sandbox: ffmpeg.*\nok sandbox: vips/m);
@@ -170,6 +171,19 @@ test('the doctor passes a healthy host, and names a port that a firewall drops',
   for (const host of [hosts[0], hosts[2]]) run(host.command(['nft', 'delete table inet fault']));
   assert.equal(blocked.status, 1, blocked.report);
   assert.match(blocked.report, /^failed video relay: node 1 does not respond at 192.0.2.11:5001\/udp[^]*^failed peer: node 3 .* is unreachable/m);
+});
+
+test('the timer\'s command renews certificates only when they are due, and the hosts keep serving', async () => {
+  const service = readFileSync('/usr/lib/systemd/user/rushroom-renew@.service', 'utf8');
+  const renew = service.match(/^ExecStart=(.*)$/m)[1].replace('%f', FILES).split(' ');
+  assert.doesNotMatch(run(renew), /renewed/);
+  // The operator's, and both of each host.
+  assert.equal(run([...renew, '--within=100d']).match(/: renewed, /g).length, 7);
+  assert.match(admin('status'), /3 nodes: 3 up/);
+  for (const host of hosts) {
+    host.certificate = run(shell(`openssl s_client -connect ${host.name}:443 -CAfile ${FILES}/ca/ca.crt -verify_hostname ${host.name} -verify_return_error </dev/null`));
+    assert.notEqual(keyHash(host), keyHash({ name: host.name }));
+  }
 });
 
 test('a show that is published to one host plays on another, over HTTPS', async () => {

@@ -25,7 +25,7 @@ function container(host, service, command = service.command ?? IMAGE.command) {
 
 test('the services form a cluster that takes a bid, and accept the optional files', async () => {
   joinNetwork('172.28.0.1');
-  const { init, admin, ...nodes } = services('compose');
+  const { init, admin, ...nodes } = services('compose', 'backup');
   const tools = await createHost('tools.compose.test', '172.28.0.128');
   assert.match(run(container(tools, init)), /Wrote a new cluster/);
   assert.equal(run(container(tools, init)), '', 'a second start keeps the cluster');
@@ -40,8 +40,10 @@ test('the services form a cluster that takes a bid, and accept the optional file
   for (const { healthcheck } of apis) await eventually(() => run(healthcheck));
   await sellAndBid(apis[0].api, apis[2].api);
   await eventually(() => assert.match(run(container(tools, admin)), /17 have all replicas up/));
+  const windows = () => JSON.parse(run(container(tools, admin, ['backup', 'list', nodes.node1.environment.RUSHROOM_BACKUP_URL, '--json']))).continuous[0].windows;
+  await eventually(() => assert.equal(windows().length, 1));
 
-  const { node1 } = services('compose', 'redis', 'scylla', 's3');
+  const { node1 } = services('compose', 'redis', 'scylla', 's3', 'backup');
   assert.deepEqual(Object.keys(node1.depends_on), ['init', 'redis', 's3', 'scylla']);
   assert.equal(run(container(tools, node1, ['config', 'check', ...IMAGE.command.slice(1)])), 'the configuration is valid\n');
 });

@@ -20,10 +20,10 @@ const TO_JSON = 'import json, sys, yaml; json.dump(list(yaml.safe_load_all(sys.s
 
 after(stopAll);
 writeFileSync(`${WORK}/values.json`, JSON.stringify(VALUES));
-const helm = (...args) => attempt(['helm', ...args, CHART, '--values=values.json', '--kube-version=1.33.0'], { env: { PATH: process.env.PATH, HOME: WORK } });
+const helm = (command, ...args) => attempt(['helm', command, '--kube-version=1.33.0', ...args, CHART, '--values=values.json'], { env: { PATH: process.env.PATH, HOME: WORK } });
 
-function render() {
-  const { status, stdout, output } = helm('template', 'shop', '--namespace=live');
+function render(...values) {
+  const { status, stdout, output } = helm('template', 'shop', '--namespace=live', ...values.map((value) => `--set=${value}`));
   assert.equal(status, 0, output);
   const objects = JSON.parse(run(['/usr/bin/python3', '-c', TO_JSON], { input: stdout }));
   return (kind, name) => objects.find((object) => object?.kind === kind && object.metadata.name === name);
@@ -37,10 +37,11 @@ function createVolume(find, pod, { name, configMap, secret }, owner) {
   return [name, dir];
 }
 
-async function startPod(find, workload, suffix, ip) {
+/** `host` is that of an earlier pod with this name, if there was one. */
+async function startPod(find, workload, suffix, ip, host) {
   const { spec } = workload.spec.template;
   const [name, user] = [`${workload.metadata.name}-${suffix}`, spec.securityContext.runAsUser];
-  const host = await createHost(`${name}.${workload.spec.serviceName ?? 'pod'}.live.svc.cluster.local`, ip);
+  host ??= await createHost(`${name}.${workload.spec.serviceName ?? 'pod'}.live.svc.cluster.local`, ip);
   const claims = (workload.spec.volumeClaimTemplates ?? []).map((claim) => claim.metadata);
   const volumes = Object.fromEntries([...spec.volumes, ...claims].map((source) => createVolume(find, name, source, user)));
   const fields = { 'metadata.name': name, 'metadata.uid': randomUUID(), 'status.podIP': ip };
@@ -57,7 +58,9 @@ async function startPod(find, workload, suffix, ip) {
   const port = (portName) => new Api(`http://${ip}:${node.ports.find((entry) => entry.name === portName).containerPort}`);
   const probe = ({ httpGet }) => eventually(() => port(httpGet.port).call(httpGet.path));
   return {
+    host,
     api: port('http'),
+    execInSidecar: (command) => exec(sidecar, command),
     exec: (command) => exec(node, command),
     ready: () => Promise.all([node.startupProbe, node.livenessProbe, node.readinessProbe].map(probe)),
     terminate: async () => [await nodeProcess.stop(), await sidecarProcess.stop()],
@@ -67,20 +70,43 @@ async function startPod(find, workload, suffix, ip) {
 test('the chart passes lint and refuses values that cannot work', () => {
   const lint = helm('lint', '--strict');
   assert.equal(lint.status, 0, lint.output);
-  for (const [value, error] of [['url=', /url/], ['shard.replicas=2', /at least shard.initialMembers/], ['edges.replicas=2', /edges/]]) {
-    const { status, output } = helm('template', 'shop', `--set=${value}`);
-    assert.ok(status !== 0 && error.test(output), `${value}: ${output}`);
+  for (const [flag, error] of [
+    ['--set=url=', /url/],
+    ['--set=shard.replicas=2', /at least shard.initialMembers/],
+    ['--set=edges.replicas=2', /edges/],
+    ['--set=shard.nodeIds.3=2', /nodeIds/],
+    ['--set=shard.nodeIds.3=1004,shard.nodeIds.4=1004', /same id/],
+    ['--set=backup.url=file:///backup', /backup.url/],
+    ['--set=backup.recipients={AGE-SECRET-KEY-1}', /backup.recipients/],
+    ['--set=settings.backup\\.url=s3://bucket', /set the chart's value backup.url/],
+    ['--kube-version=1.32.0', /sandbox needs Kubernetes 1.33/],
+  ]) {
+    const { status, output } = helm('template', 'shop', flag);
+    assert.ok(status !== 0 && error.test(output), `${flag}: ${output}`);
   }
+  assert.equal(helm('template', 'shop', '--kube-version=1.29.0', '--set=sandbox=false').status, 0);
   const find = render();
   for (const role of ['shard', 'edge', 'sfu']) assert.equal(find('PodDisruptionBudget', `shop-rushroom-${role}`).spec.maxUnavailable, 1);
 });
 
-test('the pods form a cluster, scale out and drain on termination', async () => {
+test('only shard pods get the backup settings and credentials, and a new node id restarts no pod', () => {
+  const find = render('backup.url=s3://bucket/shop', 'backup.recipients={age1a,age1b}', 'backup.existingSecret=bucket');
+  const [node] = find('StatefulSet', 'shop-rushroom-shard').spec.template.spec.containers;
+  assert.deepEqual(node.env.filter(({ name }) => name.includes('BACKUP')).map(({ value }) => value), ['s3://bucket/shop', 'age1a,age1b']);
+  assert.deepEqual(node.envFrom, [{ secretRef: { name: 'bucket' } }]);
+  for (const role of ['edge', 'sfu']) assert.doesNotMatch(JSON.stringify(find('Deployment', `shop-rushroom-${role}`)), /bucket/);
+
+  const template = (...values) => render(...values)('StatefulSet', 'shop-rushroom-shard').spec.template;
+  assert.deepEqual(template('shard.replicas=4', 'shard.nodeIds.3=1004'), template());
+});
+
+test('the pods form a cluster, scale out, in and out again, and drain on termination', async () => {
   joinNetwork('203.0.113.1');
   run(shell('rushroom node init-ca --out secret; openssl rand -hex 32 > secret/cluster.secret; echo x > secret/auth.oidc_secret'));
-  run(shell('rushroom node cert --ca secret --operator admin --out operator'));
   const credentials = '--ca operator/ca.crt --cert operator/operator-admin.crt --key operator/operator-admin.key';
-  const nodes = () => run(shell(`rushroom admin status --node 203.0.113.10:8081 ${credentials}`));
+  // As on an operator's machine with one forwarded port, no pod's name resolves.
+  const admin = (args) => run(['unshare', '--mount', ...shell(`mount --bind /dev/null /etc/hosts; rushroom admin ${args} --node 203.0.113.10:8081 ${credentials}`)]);
+  const nodes = () => admin('status');
   const find = render();
   const [shard, edge, sfu] = [find('StatefulSet', 'shop-rushroom-shard'), find('Deployment', 'shop-rushroom-edge'), find('Deployment', 'shop-rushroom-sfu')];
 
@@ -93,12 +119,23 @@ test('the pods form a cluster, scale out and drain on termination', async () => 
   await Promise.all(pods.map((pod) => pod.ready()));
   await sellAndBid(edges[0].api, edges[1].api);
 
+  run(['tar', '-xf', '-'], { input: run(pods[0].execInSidecar(['sh', '/etc/rushroom/pod.sh', 'operator', 'admin'])) });
+  admin(`backup --all --to file://${WORK}/backup`);
+  admin(`backup verify file://${WORK}/backup`);
+
   const fourth = await add(shard, shard.spec.replicas);
   await fourth.ready();
   const report = run(fourth.exec(['sh', '/etc/rushroom/pod.sh', 'doctor']));
   assert.equal(report.match(/^(ok|warn) +peer /gm).length, 6, report);
   assert.match(report, /ok +config +node 4 with roles shard[^]*ok +sandbox +ffmpeg/);
   assert.notEqual(attempt(edges[0].exec(['test', '-e', '/run/rushroom/ca/ca.key'])).status, 0, 'an edge can read the CA key');
+
+  admin('node decommission 4 --wait');
+  await fourth.terminate();
+  run(shell('rm -r volumes/shop-rushroom-shard-3-*'));
+  const again = await startPod(render('shard.replicas=4', 'shard.nodeIds.3=1004'), shard, 3, fourth.host.ip, fourth.host);
+  await again.ready();
+  await eventually(() => assert.match(nodes(), /^1004 .* active +yes /m));
 
   assert.match(nodes(), /\bsfu\b/);
   assert.deepEqual([await relay.terminate(), await pods[1].terminate()], [[0, 0], [0, 0]]);

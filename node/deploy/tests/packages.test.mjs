@@ -39,11 +39,25 @@ test('the Debian package installs a valid configuration, man pages and completio
   assert.equal(run(['bash', '-c', complete]), 'doctor\n');
 });
 
-test('systemd accepts the unit, and rates its exposure at most 3.5 of 10', () => {
+test('systemd accepts the units, and rates the node\'s exposure at most 3.5 of 10', () => {
   const unit = '/usr/lib/systemd/system/rushroom.service';
-  const { status, output } = attempt(['systemd-analyze', 'verify', '--man=no', '--recursive-errors=no', unit]);
+  const renewal = ['service', 'timer'].map((kind) => `/usr/lib/systemd/user/rushroom-renew@srv-cluster.${kind}`);
+  const { status, output } = attempt(['systemd-analyze', 'verify', '--man=no', '--recursive-errors=no', unit, ...renewal]);
   assert.deepEqual([status, output], [0, '']);
   run(['systemd-analyze', 'security', '--offline=true', '--threshold=35', unit]);
+});
+
+test('the AppArmor profile is installed only for AppArmor 4, and is removed with the package', () => {
+  const [profile, install] = ['/etc/apparmor.d/rushroom', shell('dpkg --no-triggers --install dist/*.deb')];
+  run(shell(`rm -f ${profile} /etc/apparmor.d/abi/4.0`));
+  run(install);
+  assert.ok(!existsSync(profile));
+  run(shell('mkdir -p /etc/apparmor.d/abi; touch /etc/apparmor.d/abi/4.0'));
+  run(install);
+  assert.match(readFileSync(profile, 'utf8'), /^ +userns,$/m);
+  run(['dpkg', '--no-triggers', '--remove', 'rushroom']);
+  assert.ok(!existsSync(profile));
+  run(install);
 });
 
 test('an upgrade keeps an edited configuration, and a purge keeps the data', () => {

@@ -4,5 +4,5 @@ description: A live-streaming auction service
 type: application
 version: 0.3.0
 appVersion: 0.3.0
-# Sidecar containers.
+# Sidecar containers. With `sandbox: true`, the templates require 1.33.
 kubeVersion: ">=1.29.0-0"

@@ -27,17 +27,31 @@ settings:
 envFrom: []
 clusterDomain: cluster.local
 
+# Continuous backup (docs/operations/backup-restore.md). Only shard pods get these values.
+backup:
+  # s3://BUCKET/PREFIX. Empty: no backup.
+  url: ""
+  # Public keys from `age-keygen`, to which the backup is encrypted. Keep the private keys out of the cluster.
+  recipients: []
+  # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, outside AWS, AWS_ENDPOINT. It overrides
+  # envFrom, and a pod has one set of credentials, so they must also give access to items.store.
+  existingSecret: ""
+
 serviceAccount:
   annotations: {}
 
-# Shard and edge pods process item videos and HEIC photos in a bubblewrap sandbox. It needs user namespaces and an unmasked
-# /proc (Kubernetes 1.33 or later), and no seccomp or AppArmor profile. Without it, those uploads fail.
+# Shard and edge pods process item videos and HEIC photos in a bubblewrap sandbox. Without it, those uploads fail. It
+# needs Kubernetes 1.33, Linux 6.3, containerd 2.0 or CRI-O 1.25, and a namespace with the privileged Pod Security level.
+# See docs/operations/containers.md, also for machines that run Ubuntu 24.04.
 sandbox: true
 
 shard:
-  # Before lowering this, run `rushroom admin node decommission ID --wait`. Pod N is node N + 1, and the id of a
-  # decommissioned node cannot be used again.
+  # Before lowering this, run `rushroom admin node decommission ID --wait`.
   replicas: 3
+  # Pod N is node N + 1, unless it is listed here. The id of a decommissioned node cannot be used again, so to bring its
+  # pod back, delete the pod's volume and give it an unused id from 1000 to 999999, as in {3: 1004}. Never change the
+  # entry of a pod that is in the cluster.
+  nodeIds: {}
   # The number of pods that bootstrap the cluster. Never change it. Further pods join.
   initialMembers: 3
   # Each pod is its own failure domain, and no two share a value of this node label. To survive the loss of a zone, use
@@ -63,12 +77,13 @@ edge:
   podAnnotations: {}
 
 # SFU pods use the host's network, one pod for each machine, because browsers send UDP straight to them. Open 5000/udp,
-# 5000/tcp and 5100-5163/udp to everyone, and 5001/udp and 8081/tcp within the cluster.
+# 5000/tcp and 5100-5163/udp to everyone, 8081/tcp within the cluster, and 5001/udp between the SFU machines.
 sfu:
   replicas: 2
   autoscaling: {enabled: false, minReplicas: 2, maxReplicas: 20, targetCPUUtilization: 60}
   # Behind NAT: a shell command that prints the machine's public IP address or hostname. It may print several, separated
-  # by commas or white space, such as the public address and "$POD_IP". Relays use the first. The image has curl.
+  # by commas or white space. The image has curl. Browsers try every address, but SFUs relay video to the first one.
+  # Print "$POD_IP" first to keep relays inside the cluster. Otherwise, open 5001/udp between the public addresses too.
   announceCommand: ""
   resources:
     requests: {cpu: "1", memory: 1Gi}

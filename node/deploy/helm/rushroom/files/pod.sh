@@ -2,11 +2,22 @@
 # Derives a node's identity and addresses from its pod.
 #
 #   pod.sh certificates   issues this pod's certificate, and renews it daily
+#   pod.sh operator NAME  in the sidecar: prints a tar archive with an operator certificate that is valid for a day
 #   pod.sh ARGS...        runs `rushroom ARGS...` with this pod's settings, such as `node` or `doctor`
 set -eu
 
+if [ "$1" = operator ]; then
+  dir=$(mktemp -d)
+  trap 'rm -r "$dir"' EXIT
+  rushroom node cert --ca /run/rushroom/ca --operator "${2:?pass your name}" --days 1 --out "$dir/operator" >/dev/null
+  tar -C "$dir" -cf - operator
+  exit
+fi
+
 if [ "$ROLE" = shard ]; then
-  id=$((${POD_NAME##*-} + 1))
+  ordinal=${POD_NAME##*-}
+  id=$(sed -n "s/^$ordinal //p" /etc/rushroom/node-ids)
+  : "${id:=$((ordinal + 1))}"
   stateless=
 else
   # A pod's UID is random. The offset keeps stateless ids apart from those of shard nodes.
@@ -36,7 +47,7 @@ export RUSHROOM_HTTP_LISTEN="$any:8080" RUSHROOM_GRPC_LISTEN="$any:8081" RUSHROO
 export RUSHROOM_GRPC_ADVERTISE="$address:8081"
 
 if [ "$ROLE" = shard ]; then
-  export RUSHROOM_NODE_ZONE="z$id" RUSHROOM_GRPC_ADVERTISE="$POD_NAME.$SHARD_DOMAIN:8081"
+  export RUSHROOM_NODE_ZONE="z$((ordinal + 1))" RUSHROOM_GRPC_ADVERTISE="$POD_NAME.$SHARD_DOMAIN:8081"
 fi
 if [ "$ROLE" = shard ] && [ "$id" -le "$INITIAL_MEMBER_COUNT" ]; then
   export RUSHROOM_CLUSTER_INITIAL_MEMBERS="$INITIAL_MEMBERS"

@@ -30,6 +30,7 @@ labels:
 {{- end }}
 {{- range $key, $value := .Values.settings }}
 {{- if hasKey $settings $key }}{{ fail (printf "settings: the chart sets %s itself" $key) }}{{ end }}
+{{- if has $key (list "backup.url" "backup.recipients") }}{{ fail (printf "settings: set the chart's value %s instead" $key) }}{{ end }}
 {{- $_ := set $settings $key $value }}
 {{- end }}
 {{- range $key, $value := $settings }}

@@ -70,11 +70,16 @@ spec:
         - {name: config, mountPath: /etc/rushroom, readOnly: true}
         - {name: ca, mountPath: /run/rushroom/ca, readOnly: true}
         - {name: tls, mountPath: /run/rushroom/tls}
+        - {name: issued, mountPath: /tmp}
   containers:
     - name: node
       args: [node]
       {{- include "rushroom.container" . | nindent 6 }}
-      envFrom: {{ toJson $values.envFrom }}
+      {{- $envFrom := $values.envFrom }}
+      {{- if and (eq .role "shard") $values.backup.existingSecret }}
+      {{- $envFrom = append $envFrom (dict "secretRef" (dict "name" $values.backup.existingSecret)) }}
+      {{- end }}
+      envFrom: {{ toJson $envFrom }}
       ports:
         - {name: http, containerPort: 8080}
         - {name: grpc, containerPort: 8081}
@@ -135,6 +140,7 @@ spec:
           - {key: {{ . }}, path: {{ . }}}
           {{- end }}
     - {name: tls, emptyDir: {medium: Memory}}
+    - {name: issued, emptyDir: {medium: Memory}}
     - {name: tmp, emptyDir: {}}
     {{- if ne .role "shard" }}
     - {name: data, emptyDir: {}}
@@ -167,6 +173,10 @@ env:
   - {name: SHARD_DOMAIN, value: {{ $domain | quote }}}
   - {name: INITIAL_MEMBER_COUNT, value: {{ len $members | quote }}}
   - {name: INITIAL_MEMBERS, value: {{ join ";" $members | quote }}}
+  {{- if $values.backup.url }}
+  - {name: RUSHROOM_BACKUP_URL, value: {{ $values.backup.url | replace "$" "$$" | quote }}}
+  - {name: RUSHROOM_BACKUP_RECIPIENTS, value: {{ join "," $values.backup.recipients | quote }}}
+  {{- end }}
   {{- end }}
   {{- if eq .role "sfu" }}
   - {name: ANNOUNCE_COMMAND, value: {{ $values.sfu.announceCommand | replace "$" "$$" | quote }}}

@@ -2,6 +2,13 @@
 {{- if lt (int .Values.shard.replicas) (int .Values.shard.initialMembers) }}
 {{- fail "shard.replicas must be at least shard.initialMembers, because a new cluster waits for all of them" }}
 {{- end }}
+{{- $ids := values (.Values.shard.nodeIds | default dict) | toStrings }}
+{{- if ne (len $ids) (len (uniq $ids)) }}
+{{- fail "shard.nodeIds gives two pods the same id" }}
+{{- end }}
+{{- if and .Values.sandbox (semverCompare "<1.33.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "sandbox needs Kubernetes 1.33 or later; set sandbox=false to do without item videos and HEIC photos" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
