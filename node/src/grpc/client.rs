@@ -1,6 +1,7 @@
 //! The gRPC client for one other node, with a lazily connected channel and a ping loop.
 
 use super::command_stream::CommandStream;
+use super::propagation::clock::Clocked;
 use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
 use crate::metrics;
@@ -18,11 +19,13 @@ use marketplace::{
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;
 use proto::cluster::v1::cluster_client::ClusterClient;
-use proto::cluster::v1::{OverviewReply, OverviewRequest, SettingsReport, StatusReply, StatusRequest, StopRequest};
+use proto::cluster::v1::{
+    OverviewReply, OverviewRequest, SettingsReport, StatusReply, StatusRequest, StopRequest, UpdateCapturesRequest,
+};
 use proto::shard::v1::{
     self as pb, chats_client::ChatsClient, commerce_client::CommerceClient, shards_client::ShardsClient,
 };
-use raft_store::{Connector, codec::ProtoCodec as _};
+use raft_store::{Connector, HybridClock, codec::ProtoCodec as _};
 use router::{
     ports::{ChatCommand, ChatMessage, Freshness, PortError},
     presence::{PresenceReport, RemotePresence},
@@ -49,6 +52,8 @@ pub(crate) struct PeerClient {
     node: NodeId,
     pub(super) address: String,
     pub(super) channel: Channel,
+    /// The same connection, for the calls that read or change shards.
+    clocked: Clocked<Channel>,
     pub(super) commands: CommandStream,
     pub(super) subscriptions: Multiplexer,
     limits: GrpcLimits,
@@ -57,7 +62,13 @@ pub(crate) struct PeerClient {
 }
 
 impl PeerClient {
-    pub(super) fn new(node: NodeId, address: &str, limits: GrpcLimits, dial: &Connector) -> Option<PeerClient> {
+    pub(super) fn new(
+        node: NodeId,
+        address: &str,
+        limits: GrpcLimits,
+        dial: &Connector,
+        clock: HybridClock,
+    ) -> Option<PeerClient> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .inspect_err(|error| tracing::error!(node = node.0, %error, "a peer has an invalid gRPC address"))
             .ok()?
@@ -69,12 +80,14 @@ impl PeerClient {
             .keep_alive_timeout(KEEP_ALIVE)
             .keep_alive_while_idle(true);
         let channel = dial.channel(node, &endpoint);
-        let link = CommandStream::spawn(channel.clone(), limits);
+        let clocked = Clocked::client(channel.clone(), clock);
+        let link = CommandStream::spawn(clocked.clone(), limits);
         Some(PeerClient {
             node,
             address: address.to_owned(),
-            subscriptions: Multiplexer::new(channel.clone(), limits.deadline),
+            subscriptions: Multiplexer::new(clocked.clone(), limits.deadline),
             channel,
+            clocked,
             commands: link,
             limits,
             alive_until: Arc::default(),
@@ -86,8 +99,8 @@ impl PeerClient {
         self.channel.clone()
     }
 
-    fn shards(&self) -> ShardsClient<Channel> {
-        ShardsClient::new(self.channel.clone()).max_decoding_message_size(self.limits.message_max)
+    fn shards(&self) -> ShardsClient<Clocked<Channel>> {
+        ShardsClient::new(self.clocked.clone()).max_decoding_message_size(self.limits.message_max)
     }
 
     pub(super) fn request<T>(&self, message: T) -> Request<T> {
@@ -154,7 +167,7 @@ impl PeerClient {
     /// Lists a shard's auctions that have not closed.
     pub(crate) async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
         let request = self.request(pb::ListRequest { shard: shard.0 });
-        let mut client = ShardsClient::new(self.channel.clone()).max_decoding_message_size(MAX_LIST_BYTES);
+        let mut client = ShardsClient::new(self.clocked.clone()).max_decoding_message_size(MAX_LIST_BYTES);
         let reply = client.list(request).await.map_err(|s| self.port_error(&s))?;
         let views = reply.into_inner().views.into_iter().map(AuctionView::from_proto);
         views.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
@@ -277,7 +290,7 @@ impl PeerClient {
             shard: shard.0,
             operation,
         });
-        let mut client = CommerceClient::new(self.channel.clone()).max_decoding_message_size(MAX_LIST_BYTES);
+        let mut client = CommerceClient::new(self.clocked.clone()).max_decoding_message_size(MAX_LIST_BYTES);
         let reply = client.run_operation(request).await.map_err(|s| self.port_error(&s))?;
         Ok(reply.into_inner().result)
     }
@@ -362,7 +375,7 @@ impl PeerClient {
             auction: auction.into(),
             line,
         });
-        let reply = ChatsClient::new(self.channel.clone())
+        let reply = ChatsClient::new(self.clocked.clone())
             .say(request)
             .await
             .map_err(|s| self.port_error(&s))?;
@@ -377,7 +390,7 @@ impl PeerClient {
         report: PresenceReport,
     ) -> Result<RemotePresence, PortError> {
         let request = self.request(convert::encode_presence_report(shard, auction, &report));
-        let reply = ChatsClient::new(self.channel.clone()).react(request).await;
+        let reply = ChatsClient::new(self.clocked.clone()).react(request).await;
         let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
         Ok(convert::decode_presence(&reply))
     }
@@ -388,7 +401,7 @@ impl PeerClient {
             shard: shard.0,
             order: Some(convert::encode_moderation(&order)),
         });
-        let reply = ChatsClient::new(self.channel.clone()).order(request).await;
+        let reply = ChatsClient::new(self.clocked.clone()).order(request).await;
         let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
         convert::decode_moderation_result(reply).map_err(|e| self.malformed(e))
     }
@@ -407,7 +420,7 @@ impl PeerClient {
             after_id,
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
         });
-        let reply = ChatsClient::new(self.channel.clone()).notes(request).await;
+        let reply = ChatsClient::new(self.clocked.clone()).notes(request).await;
         let reply = reply.map_err(|s| self.port_error(&s))?;
         Ok(convert::decode_records(list, reply.into_inner()))
     }
@@ -426,7 +439,7 @@ impl PeerClient {
             after_id: after_id.unwrap_or_default(),
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
         });
-        let reply = ChatsClient::new(self.channel.clone()).listed(request).await;
+        let reply = ChatsClient::new(self.clocked.clone()).listed(request).await;
         let reply = reply.map_err(|s| self.port_error(&s))?;
         Ok(convert::decode_list_pages(reply.into_inner()))
     }
@@ -439,7 +452,7 @@ impl PeerClient {
         after: Option<(u64, u64)>,
     ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
         let request = convert::encode_chat_follow(shard, auction, after);
-        let mut client = ChatsClient::new(self.channel.clone());
+        let mut client = ChatsClient::new(self.clocked.clone());
         let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
         let stream = opening
             .await
@@ -480,6 +493,14 @@ impl PeerClient {
         let request = self.request(OverviewRequest { own: true });
         let reply = AdminClient::new(self.channel.clone()).overview(request).await;
         Ok(reply.map_err(|s| self.port_error(&s))?.into_inner())
+    }
+
+    /// Arms, renews or releases the peer's captures for a cluster backup. The error is the reason.
+    pub(crate) async fn update_captures(&self, request: UpdateCapturesRequest) -> Result<(), String> {
+        // Not `self.request`: a renewal waits for the time of the backup, which can be further away than that deadline.
+        let mut client = AdminClient::new(self.channel.clone());
+        let reply = client.update_captures(request).await;
+        reply.map(drop).map_err(|status| status.message().to_owned())
     }
 
     /// Kills the peer's process. Allowed only in demo mode.

@@ -4,13 +4,13 @@
 //! replies into the stream's outbox, and wake the task once per batch. Above the in-flight limit the task replies `Busy`
 //! but keeps reading, because an unread command has no timestamp yet.
 
-use super::{backend::ShardBackend, convert, edge_census::CensusEntry, trace};
+use super::{backend::ShardBackend, convert, edge_census::CensusEntry, propagation::trace};
 use auction::{Reply, ReplySink, ReplyTo};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1 as pb;
-use raft_store::codec::EncodedCommand;
+use raft_store::{HybridClock, codec::EncodedCommand};
 use std::{sync::Arc, time::Instant};
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
@@ -45,6 +45,7 @@ pub(super) async fn serve(
     mut batches: Streaming<pb::CommandBatch>,
     out: mpsc::Sender<Result<pb::ReplyBatch, Status>>,
     in_flight_max: usize,
+    clock: HybridClock,
 ) -> Result<(), Status> {
     let outbox = Arc::new(Outbox::default());
     let mut census = CensusEntry::register();
@@ -57,6 +58,7 @@ pub(super) async fn serve(
                     is_open = false;
                     continue;
                 };
+                clock.observe(batch.timestamp_us);
                 unshare_if_large(&mut batch);
                 let now = Instant::now();
                 for frame in batch.commands {
@@ -78,7 +80,7 @@ pub(super) async fn serve(
                 std::mem::swap(&mut ready, &mut *outbox.replies.lock());
                 in_flight -= ready.len();
                 for replies in ready.chunks(BATCH_MAX) {
-                    if out.send(Ok(encode(replies))).await.is_err() {
+                    if out.send(Ok(encode(replies, clock.latest()))).await.is_err() {
                         return Ok(());
                     }
                 }
@@ -89,10 +91,11 @@ pub(super) async fn serve(
     Ok(())
 }
 
-fn encode(replies: &[(u64, Reply)]) -> pb::ReplyBatch {
+fn encode(replies: &[(u64, Reply)], timestamp_us: u64) -> pb::ReplyBatch {
     let frames = replies.iter().map(|(id, reply)| convert::encode_reply(*id, reply));
     pb::ReplyBatch {
         replies: frames.collect(),
+        timestamp_us,
     }
 }
 

@@ -14,13 +14,15 @@
 //!
 //! Retries and deadlines are up to the caller.
 
-use super::{GrpcLimits, convert, trace};
+use super::propagation::{clock::Clocked, trace};
+use super::{GrpcLimits, convert};
 use crate::metrics;
 use auction::{Reply, ReplySink, ReplyTo};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1::{CommandBatch, CommandFrame, ReplyBatch, shards_client::ShardsClient};
+use raft_store::HybridClock;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -65,7 +67,7 @@ pub(super) struct CommandStream {
 
 impl CommandStream {
     /// Spawns a link over `channel`. The stream opens with the first command.
-    pub(super) fn spawn(channel: Channel, limits: GrpcLimits) -> CommandStream {
+    pub(super) fn spawn(channel: Clocked<Channel>, limits: GrpcLimits) -> CommandStream {
         let (pending, queue) = mpsc::channel(limits.in_flight);
         tokio::spawn(run(channel, queue, limits));
         CommandStream { queue: pending }
@@ -96,15 +98,12 @@ impl CommandStream {
     }
 }
 
-async fn run(channel: Channel, mut queue: mpsc::Receiver<PendingCommand>, limits: GrpcLimits) {
+async fn run(channel: Clocked<Channel>, mut queue: mpsc::Receiver<PendingCommand>, limits: GrpcLimits) {
     let mut next = 1;
     let mut first = Vec::with_capacity(BATCH_MAX);
     while queue.recv_many(&mut first, BATCH_MAX).await > 0 {
-        let client = ShardsClient::new(channel.clone())
-            .max_decoding_message_size(limits.message_max)
-            .max_encoding_message_size(limits.message_max);
         let in_flight = InFlight::default();
-        if let Err(error) = run_stream(client, &mut queue, &mut first, &in_flight, &mut next, limits).await {
+        if let Err(error) = run_stream(&channel, &mut queue, &mut first, &in_flight, &mut next, limits).await {
             tracing::debug!(%error, lost = in_flight.lock().len(), "a command stream ended");
         }
         // Dropping the return addresses resolves their commands as `Unknown`.
@@ -115,22 +114,25 @@ async fn run(channel: Channel, mut queue: mpsc::Receiver<PendingCommand>, limits
 
 /// Runs one stream until it ends: writes batches, and concurrently dispatches replies to their callers.
 async fn run_stream(
-    mut client: ShardsClient<Channel>,
+    channel: &Clocked<Channel>,
     queue: &mut mpsc::Receiver<PendingCommand>,
     first: &mut Vec<PendingCommand>,
     in_flight: &InFlight,
     next: &mut u64,
     limits: GrpcLimits,
 ) -> Result<(), tonic::Status> {
-    let (out, batches) = mpsc::channel(BATCHES_MAX);
+    let mut client = ShardsClient::new(channel.clone())
+        .max_decoding_message_size(limits.message_max)
+        .max_encoding_message_size(limits.message_max);
+    let (clock, (out, batches)) = (&channel.clock, mpsc::channel(BATCHES_MAX));
     // Queue the first batch before opening the stream, because the response headers come only once it has started.
-    let _ = out.try_send(batch(first, in_flight, next));
+    let _ = out.try_send(batch(first, in_flight, next, clock));
     let opening = tokio::time::timeout(limits.deadline, client.commands(ReceiverStream::new(batches)));
     let replies = opening
         .await
         .map_err(|_| tonic::Status::deadline_exceeded("opening the stream"))??
         .into_inner();
-    let reader = dispatch_replies(replies, in_flight.clone());
+    let reader = dispatch_replies(replies, in_flight.clone(), clock);
     let writer = async {
         let mut pending = Vec::with_capacity(BATCH_MAX);
         while queue.recv_many(&mut pending, BATCH_MAX).await > 0 {
@@ -144,7 +146,7 @@ async fn run_stream(
                     continue;
                 }
             }
-            if out.send(batch(&mut pending, in_flight, next)).await.is_err() {
+            if out.send(batch(&mut pending, in_flight, next, clock)).await.is_err() {
                 break;
             }
         }
@@ -170,7 +172,7 @@ fn shed(command: PendingCommand) {
     });
 }
 
-fn batch(pending: &mut Vec<PendingCommand>, in_flight: &InFlight, next: &mut u64) -> CommandBatch {
+fn batch(pending: &mut Vec<PendingCommand>, in_flight: &InFlight, next: &mut u64, clock: &HybridClock) -> CommandBatch {
     let mut in_flight = in_flight.lock();
     let (mut commands, now) = (Vec::with_capacity(pending.len()), Instant::now());
     for mut queued in pending.drain(..) {
@@ -180,11 +182,17 @@ fn batch(pending: &mut Vec<PendingCommand>, in_flight: &InFlight, next: &mut u64
         commands.push(queued.frame);
     }
     metrics::remote_commands(commands.len());
-    CommandBatch { commands }
+    let timestamp_us = clock.latest();
+    CommandBatch { commands, timestamp_us }
 }
 
-async fn dispatch_replies(mut replies: Streaming<ReplyBatch>, in_flight: InFlight) -> Result<(), tonic::Status> {
+async fn dispatch_replies(
+    mut replies: Streaming<ReplyBatch>,
+    in_flight: InFlight,
+    clock: &HybridClock,
+) -> Result<(), tonic::Status> {
     while let Some(batch) = replies.message().await? {
+        clock.observe(batch.timestamp_us);
         let mut in_flight = in_flight.lock();
         for frame in batch.replies {
             if let Some((reply_to, _)) = in_flight.remove(&frame.correlation) {

@@ -23,12 +23,12 @@ mod edge_census;
 mod metered;
 mod peer_media;
 mod pool;
+mod propagation;
 mod remote_clock;
 mod server;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
-mod trace;
 
 pub(crate) use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
 pub(crate) use client::PeerClient;
@@ -37,6 +37,7 @@ pub(crate) use edge_census::EdgeCensus;
 pub(crate) use metered::Metered;
 pub(crate) use peer_media::{PeerMediaService, READ_BYTES_MAX, SfuBackend};
 pub(crate) use pool::{PeerDirectory, PeerPool};
+pub(crate) use propagation::clock::Clocked;
 pub(crate) use remote_clock::ClockEstimates;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};
 pub(crate) use subscriptions::follow_head;

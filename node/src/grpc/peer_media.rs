@@ -3,7 +3,7 @@
 //! Recordings are read in small unary calls. With a gRPC stream, a few slow viewers would fill the flow control window
 //! of the connection, which also carries bids.
 
-use super::{client::PeerClient, trace};
+use super::{client::PeerClient, propagation::trace};
 use crate::storage::recordings::RecordingStorage;
 use auction::AuctionId;
 use bytes::Bytes;

@@ -8,7 +8,7 @@ use auction::{Reply, ReplyTo};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
-use raft_store::Connector;
+use raft_store::{Connector, HybridClock};
 use router::ports::PortError;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -42,6 +42,8 @@ pub(crate) struct PeerPool {
     limits: GrpcLimits,
     dial: Connector,
     clocks: Arc<ClockEstimates>,
+    /// This node's clock, which travels with its calls and with the responses of its services.
+    pub(crate) hybrid_clock: HybridClock,
     ping_interval: Duration,
     directory: PeerDirectory,
     peers: RwLock<HashMap<NodeId, Peer>>,
@@ -54,6 +56,7 @@ impl PeerPool {
         limits: GrpcLimits,
         dial: Connector,
         clocks: Arc<ClockEstimates>,
+        hybrid_clock: HybridClock,
         ping_interval: Duration,
         mut directory: PeerDirectory,
     ) -> Arc<PeerPool> {
@@ -62,6 +65,7 @@ impl PeerPool {
             limits,
             dial,
             clocks,
+            hybrid_clock,
             ping_interval,
             directory: directory.clone(),
             peers: RwLock::default(),
@@ -101,7 +105,7 @@ impl PeerPool {
             if node != self.me
                 && !peers.contains_key(&node)
                 && let Some(address) = address(node)
-                && let Some(client) = PeerClient::new(node, address, self.limits, &self.dial)
+                && let Some(client) = PeerClient::new(node, address, self.limits, &self.dial, self.hybrid_clock.clone())
             {
                 let ping = || tokio::spawn(client.clone().ping_forever(self.clocks.clone(), self.ping_interval));
                 let pinger = needs_pings(node).then(|| ping().abort_handle());

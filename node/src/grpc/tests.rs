@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::backend::{ClockReading, ShardBackend};
-use super::{ClockEstimates, GrpcLimits, PeerPool, ShardsService};
+use super::{ClockEstimates, Clocked, GrpcLimits, PeerPool, ShardsService};
 use async_trait::async_trait;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
@@ -16,6 +16,7 @@ use marketplace::topic::Topic;
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::shard::v1::shards_server::ShardsServer;
 use proto::shard::v1::{CommandBatch, CommandFrame, Ping};
+use raft_store::HybridClock;
 use raft_store::codec::{EncodedCommand, ProtoCodec as _};
 use router::ports::{Freshness, PortError};
 use std::sync::Arc;
@@ -208,6 +209,7 @@ struct Pair {
     peers: Arc<PeerPool>,
     clocks: Arc<ClockEstimates>,
     node: Arc<ScriptedBackend>,
+    server_clock: HybridClock,
     /// The server's own runtime. Shutting it down closes all connections, like a process exit.
     server: Option<Runtime>,
     _map: watch::Sender<Arc<ClusterMap>>,
@@ -238,7 +240,9 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
         .enable_all()
         .build()
         .unwrap();
+    let server_clock = HybridClock::default();
     let service = ShardsServer::new(ShardsService::new(node.clone(), limits));
+    let service = Clocked::server(service, server_clock.clone());
     let (sender, address) = oneshot::channel();
     server.spawn(async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -269,11 +273,13 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
     let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
     let (dial, roster) = (raft_store::Connector::default(), watch::channel(Arc::default()).1);
     let directory = super::PeerDirectory { map, roster };
-    let peers = PeerPool::start(NodeId(1), limits, dial, clocks.clone(), super::PING_INTERVAL, directory);
+    let (hybrid, interval) = (HybridClock::default(), super::PING_INTERVAL);
+    let peers = PeerPool::start(NodeId(1), limits, dial, clocks.clone(), hybrid, interval, directory);
     Pair {
         peers,
         clocks,
         node,
+        server_clock,
         server: Some(server),
         _map: sender,
     }
@@ -337,7 +343,10 @@ fn commands_share_a_small_request_and_release_a_large_one() {
             ..CommandFrame::default()
         };
         let commands = vec![frame(request.slice(..50)), frame(request.slice(50..))];
-        let mut batch = CommandBatch { commands };
+        let mut batch = CommandBatch {
+            commands,
+            timestamp_us: 0,
+        };
         super::command_server::unshare_if_large(&mut batch);
         assert_eq!(request.is_unique(), is_released, "{len} bytes");
         assert_eq!(batch.commands[0].command, request[..50]);
@@ -535,6 +544,45 @@ async fn a_watch_lasts_until_it_is_dropped_or_the_node_fails() {
 }
 
 #[tokio::test]
+async fn the_hybrid_clock_travels_with_calls_commands_and_updates() {
+    let pair = pair(64).await;
+    let (peer, client, server) = (
+        pair.peers.get(OTHER).unwrap(),
+        &pair.peers.hybrid_clock,
+        &pair.server_clock,
+    );
+    // Open every stream first, so that their headers cannot carry the timestamps below.
+    pair.submit("ok").await;
+    let topic = Topic::Order(id("ok"));
+    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap().unwrap();
+    changes.next().await;
+    while !pair.peers.is_alive(OTHER) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+
+    client.observe(10);
+    peer.list(ShardId(1)).await.unwrap();
+    assert_eq!(server.latest(), 10, "a request");
+    server.observe(20);
+    peer.list(ShardId(1)).await.unwrap();
+    assert_eq!(client.latest(), 20, "a response");
+    server.observe(30);
+    let absent = peer.read(ShardId(1), &id("none"), Freshness::Linearizable).await;
+    assert!(absent.is_err());
+    assert_eq!(client.latest(), 30, "an error, which also tells of the shard's state");
+    client.observe(40);
+    pair.submit("ok").await;
+    assert_eq!(server.latest(), 40, "a command");
+    server.observe(50);
+    pair.submit("ok").await;
+    assert_eq!(client.latest(), 50, "a reply");
+    server.observe(60);
+    pair.node.topic.send_replace(());
+    changes.next().await;
+    assert_eq!(client.latest(), 60, "an update");
+}
+
+#[tokio::test]
 async fn a_tls_node_of_release_0_1_0_counts_as_lacking_the_media_service() {
     use proto::shard::v1::peer_media_server::PeerMediaServer;
     let service = super::PeerMediaService {
@@ -552,7 +600,8 @@ async fn a_tls_node_of_release_0_1_0_counts_as_lacking_the_media_service() {
         in_flight: 1,
         clock_stale_after: Duration::ZERO,
     };
-    let peer = super::PeerClient::new(OTHER, &address, limits, &raft_store::Connector::default()).unwrap();
+    let dial = raft_store::Connector::default();
+    let peer = super::PeerClient::new(OTHER, &address, limits, &dial, HybridClock::default()).unwrap();
     let auction = Id::parse("tea").unwrap();
     let status = peer.encoder_status(&auction, OTHER).await.unwrap();
     assert_eq!(status, router::ports::EncoderStatus::default());

@@ -1,6 +1,7 @@
 //! The edge's end of the subscription stream: opens it on demand, and routes updates to their subscribers.
 
 use super::BATCH_MAX;
+use crate::grpc::propagation::clock::Clocked;
 use futures_util::Stream;
 use parking_lot::Mutex;
 use proto::shard::v1::{self as pb, shards_client::ShardsClient, subscription_request::Request, update::Update};
@@ -31,14 +32,14 @@ type Subscribers = Arc<Mutex<Option<HashMap<u64, mpsc::Sender<Box<Update>>>>>>;
 /// A cheaply cloneable handle to the subscription stream to one peer.
 #[derive(Clone)]
 pub(crate) struct Multiplexer {
-    channel: Channel,
+    channel: Clocked<Channel>,
     open_timeout: Duration,
     current: Arc<Mutex<Option<Arc<Connection>>>>,
 }
 
 impl Multiplexer {
     /// The stream opens with the first subscription, and again with the first one after a failure.
-    pub(crate) fn new(channel: Channel, open_timeout: Duration) -> Multiplexer {
+    pub(crate) fn new(channel: Clocked<Channel>, open_timeout: Duration) -> Multiplexer {
         Multiplexer {
             channel,
             open_timeout,
@@ -76,7 +77,7 @@ struct Connection {
 }
 
 impl Connection {
-    fn open(channel: Channel, timeout: Duration) -> Connection {
+    fn open(channel: Clocked<Channel>, timeout: Duration) -> Connection {
         let (requests, queue) = mpsc::channel(REQUESTS_MAX);
         let subscribers: Subscribers = Arc::new(Mutex::new(Some(HashMap::new())));
         let shared = subscribers.clone();
@@ -101,16 +102,17 @@ impl Connection {
 }
 
 async fn dispatch_updates(
-    channel: Channel,
+    channel: Clocked<Channel>,
     timeout: Duration,
     queue: mpsc::Receiver<pb::SubscriptionRequest>,
     subscribers: &Subscribers,
 ) -> Result<(), Status> {
-    let mut client = ShardsClient::new(channel).max_decoding_message_size(BATCH_BYTES_MAX);
+    let mut client = ShardsClient::new(channel.clone()).max_decoding_message_size(BATCH_BYTES_MAX);
     let opening = tokio::time::timeout(timeout, client.subscribe(RequestBatches(queue)));
     let response = opening.await.map_err(|_| Status::deadline_exceeded("opening"))??;
     let mut updates = response.into_inner();
     while let Some(batch) = updates.message().await? {
+        channel.clock.observe(batch.timestamp_us);
         let mut subscribers = subscribers.lock();
         let Some(subscribers) = subscribers.as_mut() else { break };
         for pb::Update { id, update } in batch.updates {

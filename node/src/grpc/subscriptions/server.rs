@@ -9,6 +9,7 @@ use futures_util::{
     stream::{BoxStream, StreamExt as _},
 };
 use proto::shard::v1::{self as pb, subscription_request::Request, update::Update};
+use raft_store::HybridClock;
 use router::ports::PortError;
 use std::{collections::HashMap, sync::Arc};
 use tokio::{
@@ -29,6 +30,7 @@ const CREDIT_MAX: usize = 1 << 16;
 pub(crate) fn serve(
     sources: Sources,
     requests: Streaming<pb::SubscribeBatch>,
+    clock: HybridClock,
 ) -> BoxStream<'static, Result<pb::UpdateBatch, Status>> {
     let (out, updates) = mpsc::channel(QUEUE_MAX);
     let session = Session {
@@ -43,7 +45,11 @@ pub(crate) fn serve(
         }
     });
     let batches = ReceiverStream::new(updates).ready_chunks(BATCH_MAX);
-    batches.map(|updates| Ok(pb::UpdateBatch { updates })).boxed()
+    let batch = move |updates| pb::UpdateBatch {
+        updates,
+        timestamp_us: clock.latest(),
+    };
+    batches.map(batch).map(Ok).boxed()
 }
 
 struct OpenSubscription {

@@ -8,7 +8,7 @@ use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
 /// The current span's context as a `traceparent`; empty if it isn't sampled.
-pub(super) fn current() -> String {
+pub(in crate::grpc) fn current() -> String {
     let context = Span::current().context();
     let span = context.span();
     let span = span.span_context();
@@ -20,14 +20,14 @@ pub(super) fn current() -> String {
 }
 
 /// Makes `span` a child of the sender's span. A malformed `traceparent` is ignored.
-pub(super) fn set_parent(span: &Span, traceparent: &str) {
+pub(in crate::grpc) fn set_parent(span: &Span, traceparent: &str) {
     if let Some(remote) = parse(traceparent) {
         let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(remote));
     }
 }
 
 /// Adds the current span's context to a request's metadata.
-pub(super) fn inject<T>(mut request: Request<T>) -> Request<T> {
+pub(in crate::grpc) fn inject<T>(mut request: Request<T>) -> Request<T> {
     let traceparent = current();
     if !traceparent.is_empty()
         && let Ok(value) = traceparent.parse()
@@ -38,7 +38,7 @@ pub(super) fn inject<T>(mut request: Request<T>) -> Request<T> {
 }
 
 /// Opens a span below the one in a request's metadata, if it has one.
-pub(super) fn extract<T>(request: &Request<T>, open: impl FnOnce() -> Span) -> Span {
+pub(in crate::grpc) fn extract<T>(request: &Request<T>, open: impl FnOnce() -> Span) -> Span {
     let traceparent = request.metadata().get("traceparent");
     match traceparent.and_then(|value| value.to_str().ok()) {
         Some(traceparent) => {
