@@ -3,23 +3,32 @@
 //! The gRPC and HTTP APIs share their checks, audit entries and error codes. A node backs up only shards that it leads,
 //! and otherwise names the leader. It restores a shard only onto itself. Requests are never forwarded, because a backup
 //! includes hidden maximum bids and node certificates are not authorized to request one.
+//!
+//! For a cluster backup, the contacted node picks one time and has all nodes capture their replicas as of it
+//! (`Host::arm_captures`). Any replica with a capture can then serve its shard.
 
 use super::grpc::{force_reason, spawn_restore};
 use super::{NodeAdmin, json as admin_json};
 use crate::metrics;
 use futures_util::future::join_all;
 use futures_util::stream::{BoxStream, StreamExt as _};
+use marketplace::outbox::OUTBOX_VERSION;
 use placement::{NodeId, ShardId};
-use proto::cluster::v1 as pb;
+use proto::cluster::v1::{self as pb, update_captures_request::Action};
 use raft_store::{BackupError, ReadError, RecoveryError, RecoveryPlan, RestoreSource};
 use router::ports::{AdminProgress, RestoreRequest, ShardBackup};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
 
 /// Timeout for a peer's replica status.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How far ahead the time of a cluster backup is. Every node must be armed by then.
+const ARMING_LEAD_MS: u64 = 1_000;
+/// Timeout for a peer to update its captures, including the wait for the time of the backup.
+const CAPTURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Capacity of a restore's progress channel.
 const PROGRESS_CAPACITY: usize = 8;
 /// Poll interval for a restore's progress.
@@ -84,10 +93,64 @@ impl NodeAdmin {
         }
     }
 
-    /// Backs up a shard that this node leads. A dry run returns only the header and writes no audit entry.
+    /// Begins a cluster backup, and returns its time once that has passed on every live node.
+    pub(crate) async fn begin_backup(&self) -> Result<u64, Status> {
+        // Older builds put no timestamps on their log entries.
+        if self.map.borrow().cluster_version() < OUTBOX_VERSION {
+            return Err(Status::invalid_argument(format!(
+                "[needs_version] a consistent backup needs cluster version {OUTBOX_VERSION}; run `admin cluster upgrade`"
+            )));
+        }
+        let at_ms = self.host.timestamp_us() / 1_000 + ARMING_LEAD_MS;
+        for action in [Action::Arm, Action::Renew] {
+            if let Err(why) = self.update_all_captures(at_ms, action).await {
+                // A node that misses this frees its captures when their lease ends.
+                let _ = self.update_all_captures(at_ms, Action::Release).await;
+                return Err(Status::unavailable(why));
+            }
+        }
+        Ok(at_ms)
+    }
+
+    /// Runs `update_captures` on all live shard nodes. The error names the first one that failed.
+    pub(crate) async fn update_all_captures(&self, at_ms: u64, action: Action) -> Result<(), String> {
+        let map = self.map.borrow().clone();
+        let request = pb::UpdateCapturesRequest {
+            at_ms,
+            action: action.into(),
+            all_nodes: false,
+        };
+        let update = |node: NodeId| async move {
+            if node == self.shards.me {
+                return self.update_captures(at_ms, action).await;
+            }
+            let peer = self.peers.get(node).map_err(|error| error.to_string())?;
+            let updated = tokio::time::timeout(CAPTURE_TIMEOUT, peer.update_captures(request)).await;
+            updated.unwrap_or_else(|_| Err("it did not respond".into()))
+        };
+        let live = map.nodes.keys().copied().filter(|node| self.peers.is_alive(*node));
+        let live: Vec<NodeId> = live.collect();
+        let results = join_all(live.iter().copied().map(update)).await;
+        let mut results = live.iter().zip(results);
+        results.try_for_each(|(node, result)| result.map_err(|why| format!("node {}: {why}", node.0)))
+    }
+
+    /// Arms, renews or releases the captures of this node's replicas.
+    pub(crate) async fn update_captures(&self, at_ms: u64, action: Action) -> Result<(), String> {
+        match action {
+            Action::Arm => self.host.arm_captures(at_ms).map_err(|error| error.to_string())?,
+            Action::Renew => self.host.renew_captures(at_ms).await,
+            Action::Release => self.host.release_captures(at_ms),
+        }
+        Ok(())
+    }
+
+    /// Backs up a shard that this node leads, or has captured as of `at_ms`. A dry run returns only the header and
+    /// writes no audit entry.
     pub(crate) async fn backup(
         &self,
         shard: ShardId,
+        at_ms: Option<u64>,
         who: &str,
         dry_run: bool,
     ) -> Result<(pb::BackupHeader, bytes::Bytes), pb::Rejection> {
@@ -101,8 +164,19 @@ impl NodeAdmin {
                 .await
                 .map_err(|why| refused("unavailable", why.message().to_owned(), false))?;
         }
-        let (summary, body) = match self.host.backup(shard).await {
-            Ok(image) => image,
+        let backup = match at_ms {
+            Some(at_ms) => self.host.backup_as_of(shard, at_ms).await,
+            None => self.host.backup(shard).await.map(Some),
+        };
+        let (summary, body) = match backup {
+            Ok(Some(image)) => image,
+            Ok(None) => {
+                let why = format!(
+                    "this replica of shard {} has not kept its state at the time of the backup; start a new backup",
+                    shard.0
+                );
+                return Err(refused("not_captured", why, false));
+            }
             Err(BackupError::Read(ReadError::NoLocalReplica | ReadError::NotLeader { .. })) => {
                 let leader = self.leader(shard).await.filter(|node| *node != self.shards.me);
                 let who = leader.map_or("unknown".to_owned(), |node| format!("node {}", node.0));
@@ -132,7 +206,7 @@ impl NodeAdmin {
 
     /// Like `backup`, but with JSON results for the HTTP API. A `not_leader` error includes the leader's URL.
     pub(crate) async fn backup_for_http(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
-        match self.backup(shard, who, dry_run).await {
+        match self.backup(shard, None, who, dry_run).await {
             Ok((head, body)) => Ok(ShardBackup {
                 metadata: admin_json::backup_header(&head),
                 body: (!dry_run).then_some(body),

@@ -173,6 +173,9 @@ async fn read_restore_request(
         };
         return Ok((head, source));
     };
+    if head.fence_only {
+        return Err(bad("a request that only fences the shard takes no backup"));
+    }
     if size > MAX_BACKUP_BYTES {
         return Err(bad("the backup exceeds the 4 GiB limit"));
     }
@@ -227,10 +230,30 @@ impl Admin for AdminService {
         Ok(Response::new(self.0.versions().await))
     }
 
+    async fn begin_backup(&self, _: Request<pb::BeginBackupRequest>) -> Result<Response<pb::BeginBackupReply>, Status> {
+        let at_ms = self.0.begin_backup().await?;
+        Ok(Response::new(pb::BeginBackupReply { at_ms }))
+    }
+
+    async fn update_captures(
+        &self,
+        request: Request<pb::UpdateCapturesRequest>,
+    ) -> Result<Response<pb::UpdateCapturesReply>, Status> {
+        let request = request.into_inner();
+        let updated = if request.all_nodes {
+            self.0.update_all_captures(request.at_ms, request.action()).await
+        } else {
+            self.0.update_captures(request.at_ms, request.action()).await
+        };
+        updated.map_err(Status::unavailable)?;
+        Ok(Response::new(pb::UpdateCapturesReply {}))
+    }
+
     async fn image(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::ImageStream>, Status> {
         let who = audit_name(caller(&request).as_ref(), "");
-        let pb::BackupRequest { shard, dry_run } = request.into_inner();
-        let (head, body) = self.0.backup(ShardId(shard), &who, dry_run).await.map_err(|why| {
+        let pb::BackupRequest { shard, dry_run, at_ms } = request.into_inner();
+        let backup = self.0.backup(ShardId(shard), at_ms, &who, dry_run);
+        let (head, body) = backup.await.map_err(|why| {
             let text = format!("[{}] {}", why.code, why.why);
             match why.code.as_str() {
                 "unavailable" | "image_unsound" => Status::unavailable(text),
@@ -255,6 +278,9 @@ impl Admin for AdminService {
         let (head, source) = read_restore_request(request.into_inner()).await?;
         let who = audit_name(caller.as_ref(), &head.who);
         let (host, shard) = (self.0.host.clone(), ShardId(head.shard));
+        if head.fence_only {
+            return Ok(Response::new(fence(&host, &head, &who).await));
+        }
         let plan = host
             .plan_recovery(shard, &source, force_reason(head.force.as_deref()))
             .await;
@@ -312,6 +338,22 @@ impl Admin for AdminService {
                 leader: 0,
             },
         }))
+    }
+}
+
+/// Takes a shard offline for a restore that follows.
+async fn fence(host: &raft_store::Host, head: &pb::RestoreHeader, who: &str) -> pb::RestoreReply {
+    let (shard, reason) = (ShardId(head.shard), force_reason(head.force.as_deref()));
+    let fenced = host.fence_for_restore(shard, who, reason, head.dry_run).await;
+    let outcome = match fenced {
+        Ok(()) if head.dry_run => "shown",
+        Ok(()) => "done",
+        Err(_) => "refused",
+    };
+    metrics::admin_change(outcome.into(), reason.is_some());
+    pb::RestoreReply {
+        refused: fenced.err().map(|error| error.to_string()).unwrap_or_default(),
+        ..pb::RestoreReply::default()
     }
 }
 

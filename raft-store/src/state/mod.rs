@@ -7,6 +7,7 @@
 //! records that are paged out.
 
 pub(crate) mod backlog_audit;
+pub(crate) mod captures;
 pub mod cluster_version;
 pub(crate) mod commit_urgency;
 pub(crate) mod consistency_check;

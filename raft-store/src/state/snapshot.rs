@@ -35,6 +35,7 @@ use std::{
 };
 
 /// A point-in-time copy of the state, so that encoding does not hold the state lock.
+#[derive(Clone)]
 pub(crate) struct StateSnapshot {
     shard: ShardSnapshot,
     map: Option<Arc<ClusterMap>>,

@@ -1,10 +1,10 @@
 //! Restore and unsafe recovery of a shard on real hosts. The shard is fenced first, an interrupted recovery resumes,
 //! and subscribers do not confuse the old history with the new.
 
-use crate::common::{TIMEOUT, TestCluster, bid, open_auction};
+use crate::common::{TIMEOUT, TestCluster, bid, change_request, open_auction};
 use auction::{FeedItem, FeedPosition};
 use futures_util::StreamExt;
-use placement::ShardId;
+use placement::{MapChange, ShardId};
 use raft_store::{Host, ReadConsistency, RecoveryError, RestoreSource};
 
 fn host(cluster: &TestCluster, node: u64) -> Host {
@@ -141,4 +141,58 @@ async fn recovery_with_a_quorum_or_a_bad_backup_is_refused_without_fencing() {
     assert!(matches!(refused, Err(RecoveryError::InvalidBackup(_))), "{refused:?}");
     assert!(!cluster.map().is_fenced(shard));
     assert_eq!(bid(&cluster, shard, &lamp, 1).await.outcome, Ok(()), "it never stopped");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fencing_for_a_restore_checks_emptiness_and_is_resumed_by_the_restore() {
+    let cluster = TestCluster::start_three(2).await;
+    let (shard, lamp) = open_auction(&cluster, "lamp", 600_000).await;
+    cluster.wait_for_agreement(shard).await;
+    let leader = host(&cluster, cluster.leader_of(shard).unwrap());
+    let (_, backup) = leader.backup(shard).await.unwrap();
+    let one = host(&cluster, 1);
+    for dry_run in [true, false] {
+        let refused = one.fence_for_restore(shard, "test", None, dry_run).await;
+        assert_eq!(refused, Err(RecoveryError::NotEmpty(shard)));
+        for (other, code) in [(ShardId::META, "nothing_here"), (ShardId(3), "unknown_shard")] {
+            let refused = one.fence_for_restore(other, "test", Some("a drill"), dry_run).await;
+            assert_eq!(refused.unwrap_err().code(), code);
+        }
+    }
+    one.fence_for_restore(shard, "test", Some("a drill"), true)
+        .await
+        .unwrap();
+    assert!(!cluster.map().is_fenced(shard));
+
+    one.fence_for_restore(shard, "test", Some("a drill"), false)
+        .await
+        .unwrap();
+    let replica = cluster.map().rebalance.fenced[&shard].replica;
+    one.fence_for_restore(shard, "test", None, false).await.unwrap();
+    closed(&cluster, shard).await;
+    let restored = one.recover_shard(shard, RestoreSource::Backup(backup), "test", None);
+    assert_eq!(restored.await.unwrap().replica, replica);
+    assert_eq!(bid(&cluster, shard, &lamp, 1).await.outcome, Ok(()));
+}
+
+/// A new cluster's shards hold their markers and migration jobs, and still need no reason.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_shards_of_a_new_cluster_can_be_fenced_together() {
+    const SHARDS: u32 = 128;
+    let mut cluster = TestCluster::with_nodes(1, SHARDS, raft_store::RaftOptions::default());
+    cluster.start_all().await;
+    let one = host(&cluster, 1);
+    let has_markers = |_: &TestCluster| one.due_jobs(0, 10).jobs.len() == SHARDS as usize;
+    cluster.wait_until("every shard has its marker", has_markers).await;
+    let last = ShardId(SHARDS);
+    let (_, backup) = one.backup(last).await.unwrap();
+    for shard in (1..=SHARDS).map(ShardId) {
+        one.fence_for_restore(shard, "test", None, false).await.unwrap();
+    }
+    assert_eq!((cluster.map().rebalance.fenced.len(), one.status().len()), (128, 1));
+    assert!(one.ready());
+    one.apply_change(change_request(MapChange::Rebalance)).await.unwrap();
+    let restored = one.recover_shard(last, RestoreSource::Backup(backup), "test", None);
+    restored.await.unwrap();
+    assert_eq!(cluster.map().rebalance.fenced.len(), 127);
 }

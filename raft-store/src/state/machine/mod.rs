@@ -11,9 +11,11 @@
 //! The business rules are in `ReplicatedState` and `auction`. `group::compaction` decides when to take a snapshot.
 
 use crate::{
+    clock::HybridClock,
     state::{
         ReplicatedState,
         backlog_audit::BacklogAudit,
+        captures::Captures,
         commit_urgency::{CommitUrgency, Urgency},
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
@@ -69,6 +71,8 @@ pub(crate) struct AppliedReplica {
     pub(crate) consistency: Mutex<ConsistencyCheck>,
     /// The auctions whose queues had a backlog at a leader change.
     pub(crate) backlog_audit: Mutex<BacklogAudit>,
+    /// Copies of `state` for cluster backups.
+    pub(crate) captures: Captures,
     /// The auctions paged out of `state`.
     pub(crate) cold: Arc<ColdStore>,
     /// The corruption error that stopped this replica. The node's other replicas keep running.
@@ -87,6 +91,7 @@ impl AppliedReplica {
             top_received_at: Mutex::new(Instant::now()),
             consistency: Mutex::default(),
             backlog_audit: Mutex::default(),
+            captures: Captures::default(),
             cold: Arc::new(cold),
             corruption: OnceLock::new(),
             state: RwLock::new(state),
@@ -103,6 +108,8 @@ impl AppliedReplica {
 
 /// openraft's state machine over an `AppliedReplica`.
 pub(crate) struct StateMachine {
+    /// The node's clock, which observes each entry before its effects become visible.
+    pub(crate) clock: HybridClock,
     replica: Arc<AppliedReplica>,
     log: LogStore,
     file: SnapshotFile,
@@ -130,6 +137,7 @@ impl StateMachine {
             None => (ReplicatedState::new(limits), None, StoredMembership::default()),
         };
         Ok(StateMachine {
+            clock: HybridClock::default(),
             replica: Arc::new(AppliedReplica::new(state, cold)),
             log,
             file,
@@ -196,7 +204,13 @@ impl StateMachine {
                 self.membership = StoredMembership::new(Some(*log_id), membership.clone());
                 self.apply_no_op(log_id.index)
             }
-            LogPayload::Normal(logged) => self.apply_payload(log_id.index, logged.payload(), records)?,
+            LogPayload::Normal(logged) => {
+                self.clock.observe(logged.timestamp());
+                self.replica
+                    .captures
+                    .before_entry(logged.timestamp(), &self.replica.state);
+                self.apply_payload(log_id.index, logged.payload(), records)?
+            }
         };
         self.applied = Some(*log_id);
         let urgency = Urgency::of(log_id.index, payload, &response);
@@ -371,6 +385,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.applied = applied;
         self.membership = membership;
         let index = state.applied;
+        self.replica.captures.before_snapshot_install();
         let mut current = self.replica.state.write();
         *current = state;
         *self.replica.top_received_at.lock() = Instant::now();

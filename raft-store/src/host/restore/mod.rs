@@ -11,6 +11,9 @@
 //! resumes the recovery. The fence comes first and deletions come last, so no existing data is lost before the last
 //! step.
 //!
+//! A restore of several shards fences all of them first (`Host::fence_for_restore`). Otherwise the jobs of a restored
+//! shard would write to one that is about to be replaced.
+//!
 //! **Shard 0** cannot be fenced, because the map cannot change without its quorum. This node recovers it alone. The new
 //! map names the new replica, has the next version, and holds the audit entry. Other nodes follow shard 0 through
 //! replicas of the old group and would never receive that map, so they must be stopped first, and reset.
@@ -24,6 +27,10 @@
 //!
 //! Backups are taken by `node::backup`.
 
+mod error;
+
+pub use error::RecoveryError;
+
 use super::{ChangeError, ChangeRequest, Host, HostInner, open, replicas};
 use crate::{
     rebalance::{reconciler::wall_ms, rpc::NodeReport},
@@ -36,6 +43,7 @@ use crate::{
     types::ReplicaNode,
 };
 use bytes::Bytes;
+use error::io;
 use futures_util::future::join_all;
 use placement::{
     AuditEntry, ClusterMap, MapChange, NodeId, Placement, RecoveryFence, RecoverySource, ReplicaId, ShardId, TEXT_MAX,
@@ -50,6 +58,8 @@ use std::{
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The audit log's reason for replacing a shard without `--force`.
+const EMPTY_REASON: &str = "it is empty";
 
 /// The data source for a restore or unsafe recovery.
 #[derive(Clone, Debug)]
@@ -87,107 +97,6 @@ pub struct RecoveryOutcome {
     pub epoch: u64,
     /// Cold auctions lost in this or an earlier recovery.
     pub lost: LostAuctions,
-}
-
-/// Why a restore or unsafe recovery failed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum RecoveryError {
-    /// A quorum of the shard's replicas is still reachable.
-    #[error("[quorum_there] {reachable} of {total} replicas of shard {} are reachable, so it has a quorum and needs no recovery", shard.0)]
-    QuorumAvailable {
-        /// The shard.
-        shard: ShardId,
-        /// Number of reachable replicas.
-        reachable: usize,
-        /// Total number of replicas.
-        total: usize,
-    },
-    /// These nodes are still running, and would keep using the old map.
-    #[error(
-        "[others_answer] nodes {0:?} are still running, and would keep using the old cluster map: stop them, and run `rushroom node reset` on each before it starts again"
-    )]
-    OtherNodesRunning(Vec<u64>),
-    /// Another survivor has a more recent log.
-    #[error("[shorter_log] node {} has the shard's log up to entry {theirs}, and this node only up to {ours}: recover the shard on that node", node.0)]
-    ShorterLog {
-        /// That survivor's node.
-        node: NodeId,
-        /// Its last log index.
-        theirs: u64,
-        /// The local last log index.
-        ours: u64,
-    },
-    /// The map change was refused, or shard 0 did not commit it.
-    #[error("{}{what}", change_error_code(what))]
-    MapChange {
-        /// The underlying error.
-        what: ChangeError,
-    },
-    /// The backup failed verification.
-    #[error("[image_unsound] {0}")]
-    InvalidBackup(String),
-    /// The backup is of another shard or cluster, so requests for its auctions would never be routed here.
-    #[error("[other_shard] auction {auction} of the backup belongs to shard {}", belongs.0)]
-    OtherShard {
-        /// An auction that does not belong to this shard.
-        auction: String,
-        /// The shard that it belongs to.
-        belongs: ShardId,
-    },
-    /// Some of the survivor's cold auctions are unreadable.
-    #[error(
-        "[unreadable] {0} cannot be read on this node and would be lost: recovery proceeds only if that loss is accepted explicitly"
-    )]
-    Unreadable(LostAuctions),
-    /// There is no data to recover from.
-    #[error("[nothing_here] {0}")]
-    NoData(String),
-    /// The shard may hold data, so the operator must give a reason.
-    #[error("[gives_up] shard {} may contain data: give a reason for replacing it", .0.0)]
-    NotEmpty(ShardId),
-    /// Another recovery is running on this node, or a step timed out.
-    #[error("[unavailable] {0}; repeat the command to resume")]
-    Unavailable(String),
-    /// An I/O error.
-    #[error("[disk] {0}")]
-    Disk(String),
-}
-
-fn change_error_code(error: &ChangeError) -> String {
-    match error {
-        ChangeError::Refused(refusal) => format!("[{}] ", refusal.code()),
-        ChangeError::Unavailable(_) => "[unavailable] ".into(),
-        ChangeError::Unknown(_) => "[unknown] ".into(),
-    }
-}
-
-fn io(error: std::io::Error) -> RecoveryError {
-    RecoveryError::Disk(error.to_string())
-}
-
-impl RecoveryError {
-    /// The machine-readable error code.
-    #[must_use]
-    pub fn code(&self) -> &'static str {
-        match self {
-            RecoveryError::QuorumAvailable { .. } => "quorum_there",
-            RecoveryError::OtherNodesRunning(_) => "others_answer",
-            RecoveryError::ShorterLog { .. } => "shorter_log",
-            RecoveryError::MapChange {
-                what: ChangeError::Refused(refusal),
-            } => refusal.code(),
-            RecoveryError::MapChange {
-                what: ChangeError::Unknown(_),
-            } => "unknown",
-            RecoveryError::MapChange { .. } | RecoveryError::Unavailable(_) => "unavailable",
-            RecoveryError::InvalidBackup(_) => "image_unsound",
-            RecoveryError::OtherShard { .. } => "other_shard",
-            RecoveryError::Unreadable(_) => "unreadable",
-            RecoveryError::NoData(_) => "nothing_here",
-            RecoveryError::NotEmpty(_) => "gives_up",
-            RecoveryError::Disk(_) => "disk",
-        }
-    }
 }
 
 impl Host {
@@ -240,7 +149,7 @@ impl Host {
             .as_ref()
             .map_or(RecoverySource::Survivor, |_| RecoverySource::Backup);
         let fence = self
-            .fence_shard(shard, origin, actor, reason.unwrap_or("it is empty"))
+            .fence_shard(shard, origin, actor, reason.unwrap_or(EMPTY_REASON))
             .await?;
         let before = inner.closed_logs.lock().remove(&shard.0);
         let written = match backup {
@@ -262,6 +171,41 @@ impl Host {
         let outcome = self.wait_until_leading(shard, fence.replica).await?;
         self.report_lost_auctions(shard, &outcome, actor).await;
         Ok(outcome)
+    }
+
+    /// Only takes the shard offline, as the first step of a restore on this node does. The restore then resumes from
+    /// there, and needs no `reason`. Repeating the call is harmless.
+    ///
+    /// # Errors
+    /// See `RecoveryError`. A dry run changes nothing.
+    pub async fn fence_for_restore(
+        &self,
+        shard: ShardId,
+        actor: &str,
+        reason: Option<&str>,
+        dry_run: bool,
+    ) -> Result<(), RecoveryError> {
+        if shard == ShardId::META {
+            return Err(meta_is_not_restored());
+        }
+        let _exclusive = self.inner.recovery_lock.lock().await;
+        let map = self.map().borrow().clone();
+        if !map.is_fenced(shard) {
+            self.check_recovery_needed(&map, shard, false, reason.is_some()).await?;
+        }
+        let (from, reason) = (RecoverySource::Backup, reason.unwrap_or(EMPTY_REASON));
+        if !dry_run {
+            return self.fence_shard(shard, from, actor, reason).await.map(drop);
+        }
+        let node = self.node();
+        let (change, rules) = (
+            MapChange::BeginRecovery { shard, node, from },
+            self.inner.options.moves.rules,
+        );
+        let planned = placement::plan(&map, &change, rules, wall_ms(), Some(reason));
+        planned.map(drop).map_err(|refusal| RecoveryError::MapChange {
+            what: ChangeError::Refused(refusal),
+        })
     }
 
     /// Writes each lost auction to the audit log. The old replica's cold files are released if nothing was lost.
@@ -306,9 +250,7 @@ impl Host {
                     state: None,
                 }),
                 (None, None) => Err(RecoveryError::NotEmpty(shard)),
-                (Some(_), _) => Err(RecoveryError::NoData(
-                    "shard 0 cannot be restored from a backup: it holds the cluster map, and a new cluster creates its own".into(),
-                )),
+                (Some(_), _) => Err(meta_is_not_restored()),
             };
         }
         let map = self.map().borrow().clone();
@@ -376,6 +318,7 @@ impl Host {
             let led = reports.values().any(|report| report.led.contains_key(&shard));
             let has_accounts =
                 |local: Arc<super::LocalReplica>| local.group.replica.state.read().accounts.iter().next().is_some();
+            // Records do not count: a new cluster already has markers, jobs and audit entries.
             let empty = self
                 .status()
                 .iter()
@@ -552,6 +495,11 @@ impl Host {
     }
 }
 
+fn meta_is_not_restored() -> RecoveryError {
+    let why = "shard 0 cannot be restored from a backup: it holds the cluster map, and a new cluster creates its own";
+    RecoveryError::NoData(why.into())
+}
+
 fn truncate(text: &str) -> String {
     text.chars().take(TEXT_MAX).collect()
 }
@@ -573,6 +521,9 @@ async fn write_replica(
 ) -> Result<RecoveredLog, RecoveryError> {
     state.record_history_gap(fence.source, fence.since_ms);
     marketplace::outbox::after_recovery(&mut state.records, shard.0);
+    if inner.map.borrow().cluster_version() >= marketplace::outbox::OUTBOX_VERSION {
+        marketplace::outbox::record_restore(&mut state.records, &state.shard, shard.0, state.feed_epoch);
+    }
     let placement = (fence.node, fence.replica);
     force_new_group::write_single_voter_replica(&inner.context, shard, placement, state, before)
         .await
