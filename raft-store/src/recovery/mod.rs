@@ -2,3 +2,6 @@
 
 pub mod backup;
 pub(crate) mod force_new_group;
+pub mod pause;
+pub mod replay;
+pub mod revocations;

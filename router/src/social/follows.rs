@@ -4,7 +4,7 @@ use super::Social;
 use crate::{
     auth::AuthUser,
     http::problem::{EdgeCode, Problem},
-    record_store::{Page, Stored, Write},
+    record_store::{Page, RecordStore, Stored, Write},
     util::{ids::is_guest, time::wall_ms},
 };
 use auction::{Id, Reason};
@@ -55,7 +55,7 @@ pub(crate) async fn list(
 }
 
 pub(crate) async fn followed_sellers(state: &Social, user: &Id) -> Result<Vec<FollowedSeller>, Problem> {
-    let mut follows = following(state, user).await?;
+    let mut follows = following(&state.records, user).await?;
     follows.sort_by_key(|follow| std::cmp::Reverse(follow.value.since_ms));
     let sellers: Vec<Id> = follows.iter().filter_map(|follow| Id::parse(&follow.name)).collect();
     let mut names = state.accounts.names_of(sellers).await;
@@ -115,20 +115,20 @@ pub(crate) async fn unfollow(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn following(state: &Social, user: &Id) -> Result<Vec<Stored<Following>>, Problem> {
+pub(super) async fn following(records: &RecordStore, user: &Id) -> Result<Vec<Stored<Following>>, Problem> {
     // Concurrent requests can exceed the limit slightly.
-    state.records.list(user, Page::first(2 * FOLLOWING_MAX)).await
+    records.list(user, Page::first(2 * FOLLOWING_MAX)).await
 }
 
 /// Deletes an account's follows, and its index of followers. The follows go last, so that a retry finds the sellers.
-pub(super) async fn erase(state: &Social, account: &Id) -> Result<(), Problem> {
-    let follows = following(state, account).await?;
+pub(super) async fn erase(records: &RecordStore, account: &Id) -> Result<(), Problem> {
+    let follows = following(records, account).await?;
     let sellers: Vec<Id> = follows.iter().filter_map(|follow| Id::parse(&follow.name)).collect();
-    let unlist = |seller: Id| async move { state.records.delete::<Follower>(&seller, account.as_str()).await };
+    let unlist = |seller: Id| async move { records.delete::<Follower>(&seller, account.as_str()).await };
     let deletes = stream::iter(sellers)
         .map(unlist)
         .buffer_unordered(MAX_CONCURRENT_DELETES);
     deletes.try_collect::<()>().await?;
-    state.records.clear::<Follower>(account).await?;
-    state.records.clear::<Following>(account).await
+    records.clear::<Follower>(account).await?;
+    records.clear::<Following>(account).await
 }

@@ -87,7 +87,7 @@ async fn announced(state: &Social, user: &Id) -> Result<Vec<(String, LiveNotice)
         let notice = latest.filter(|latest| latest.at_ms >= follow.value.since_ms);
         Ok::<_, Problem>(notice.map(|notice| (follow.name, notice)))
     };
-    let reads = stream::iter(following(state, user).await?).map(read);
+    let reads = stream::iter(following(&state.records, user).await?).map(read);
     let notices: Vec<_> = reads.buffered(MAX_CONCURRENT_SELLERS).try_collect().await?;
     Ok(notices.into_iter().flatten().collect())
 }

@@ -8,7 +8,7 @@ use crate::{
     account_store::handles,
     auth::AuthUser,
     http::{problem::Problem, query},
-    record_store::{Erasure, Export, Page, RecordKind, Retention},
+    record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention},
 };
 use auction::{Id, Reason};
 use axum::extract::{Query, State, rejection::QueryRejection};
@@ -71,12 +71,9 @@ pub(crate) async fn update(state: &Social, account: &Account, email: Option<&str
     }
 }
 
-pub(super) async fn remove(state: &Social, account: &Id) -> Result<(), Problem> {
+pub(super) async fn remove(records: &RecordStore, account: &Id) -> Result<(), Problem> {
     let partition = site_partition(PARTITION)?;
-    state
-        .records
-        .delete::<DirectoryEntry>(&partition, account.as_str())
-        .await
+    records.delete::<DirectoryEntry>(&partition, account.as_str()).await
 }
 
 /// The stored e-mail address of an account.

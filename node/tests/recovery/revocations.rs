@@ -1,0 +1,95 @@
+//! A restore to an earlier backup keeps the erasures, bans and revoked tokens of a later one, and can pause auctions.
+
+use crate::common::{
+    Cluster, TIMEOUT, admin_json, auction,
+    browser::{Browser, call_api, refresh, refresh_token_of},
+    oidc::Oidc,
+    poll_json, run_admin,
+};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+async fn sign_in(node: &str, who: &str) -> Value {
+    let key = refresh_token_of(&Browser::new().sign_in(node, who).await);
+    let (status, session) = refresh(node, &key).await;
+    assert_eq!(status, 200, "{session:#}");
+    session
+}
+
+/// Polls until the response no longer contains `text`.
+async fn wait_until_gone(node: &str, path: &str, token: &Value, text: &str) {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let (status, body) = call_api(node, "GET", path, token, json!({})).await;
+        if status == 200 && !body.to_string().contains(text) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{path}: {status} {body:#}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_keeps_later_revocations_and_pauses_auctions() {
+    let home = tempfile::tempdir().unwrap();
+    let oidc = Oidc::start(home.path());
+    let cluster = Cluster::single_node(&oidc.config()).await;
+    let (node, api) = (&cluster.nodes[0], cluster.api(0));
+    let (http, url) = (&node.http, &format!("file://{}/backups", home.path().display()));
+    let create_token = |name| {
+        let (code, stdout, stderr) = run_admin(node, &["token", "create", name, "--scope", "users:write"]);
+        assert_eq!(code, 0, "{stderr}");
+        json!(stdout.trim())
+    };
+    let (operator, leaked) = (create_token("operator"), create_token("leaked"));
+    let call = async |method, path: &str, token: &Value, body| call_api(http, method, path, token, body).await.0;
+    let (alice, carol) = (sign_in(http, "alice").await, sign_in(http, "carol").await);
+    let as_user = |session: &Value| api.with_token(session["token"].as_str().unwrap());
+    for (session, lot) in [(&alice, "alices"), (&carol, "carols")] {
+        as_user(session).create(&auction(lot, 600_000)).await.unwrap();
+        as_user(session).start(lot).await.unwrap();
+    }
+    let address = json!({"name": "Alice", "phone": "5550100", "country": "KR", "line1": "Elm Street"});
+    assert_eq!(
+        call("PUT", "/api/v1/me/wallet/address", &alice["token"], address).await,
+        200
+    );
+    let alice_id = alice["user"]["id"].as_str().unwrap();
+    let directory = call_api(http, "GET", "/api/v1/admin/users", &operator, json!({}))
+        .await
+        .1;
+    assert!(directory.to_string().contains(alice_id), "{directory:#}");
+    let first = admin_json(node, &["backup", "--to", url, "--all"]);
+    assert_eq!(first["consistent"], true);
+
+    as_user(&alice).cancel("alices", "Leaving").await.unwrap();
+    assert_eq!(call("DELETE", "/api/v1/me", &alice["token"], json!({})).await, 204);
+    let bob = sign_in(http, "bob").await;
+    let bobs_account = format!("/api/v1/admin/users/{}", bob["user"]["id"].as_str().unwrap());
+    assert_eq!(
+        call("PUT", &bobs_account, &operator, json!({"blocked": "fraud"})).await,
+        200
+    );
+    assert_eq!(run_admin(node, &["token", "revoke", "leaked"]).0, 0);
+    admin_json(node, &["backup", "--to", url, "--all"]);
+
+    let at = UNIX_EPOCH + Duration::from_millis(first["at_ms"].as_u64().unwrap());
+    let at = humantime::format_rfc3339_millis(at).to_string();
+    let restore = [
+        "restore", "--from", url, "--all", "--at", &at, "--pause", "--force", "a drill",
+    ];
+    let restored = admin_json(node, &restore);
+    let reapplied = &restored["reapplied"];
+    assert_eq!([&reapplied["erased"], &reapplied["banned"]], [1, 1], "{restored:#}");
+
+    poll_json(&cluster, 0, "alices", |lot| lot["phase"] == "closed").await;
+    poll_json(&cluster, 0, "carols", |lot| lot["phase"] == "paused").await;
+    wait_until_gone(http, "/api/v1/admin/users", &operator, alice_id).await;
+    let alice = sign_in(http, "alice").await;
+    wait_until_gone(http, "/api/v1/me/wallet", &alice["token"], "Elm Street").await;
+    let bob = call_api(http, "GET", &bobs_account, &operator, json!({})).await.1;
+    assert_eq!(bob["blocked"], "fraud", "{bob:#}");
+    assert_eq!(call("GET", &bobs_account, &leaked, json!({})).await, 401);
+    as_user(&carol).resume("carols").await.unwrap();
+    cluster.assert_no_panic();
+}

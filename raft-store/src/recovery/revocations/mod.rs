@@ -1,0 +1,267 @@
+//! What a restore must not undo: erasures, bans, and the loss of rights, sessions, linked identities and API tokens.
+//!
+//! They are read from the newest state of a shard that the backups hold, and applied to the older state that is being
+//! restored. Only access is taken away: a ban that was lifted later, or a role that was granted later, is not replayed.
+//!
+//! An erased account leaves no account behind, so the evidence is the time of the erasure in the user's
+//! `seller_status` record. The erasure of the user's other records needs other shards. This module stores a
+//! `pending_erasure` record, and the job `account.changed` does the rest after the restore (`commerce::accounts`).
+//! That crate and the router own the JSON formats that are named here.
+
+#[cfg(test)]
+mod tests;
+
+use crate::{state::ReplicatedState, types::Payload};
+use auction::{Id, Rights};
+use marketplace::{
+    account::{Account, AccountCommand, AccountOp, Accounts, DEFAULT_RIGHTS, LinkOp, Relations},
+    outbox::{ACCOUNT_CHANGED, ACCOUNT_QUEUE, JOB_KIND, job_name, job_value},
+    record::{Change, Record, RecordCommit, RecordQuery, RecordWrite, Selection},
+};
+use serde_json::{Map, Value, json};
+use std::{collections::BTreeMap, sync::Arc};
+
+const SELLER_STATUS_KIND: &str = "seller_status";
+const PENDING_ERASURE_KIND: &str = "pending_erasure";
+const GUEST_BANS_KIND: &str = "guest_bans";
+const API_TOKEN_KIND: &str = "api_token";
+
+/// The revocations in one shard's state. The default has none.
+#[derive(Clone, Debug, Default)]
+pub struct Revocations {
+    accounts: Accounts,
+    /// When each account or claimed guest was last erased.
+    erased_ms: BTreeMap<Id, u64>,
+    guest_bans: Option<Record>,
+    /// The tokens that are still valid, by name.
+    api_tokens: BTreeMap<String, Arc<[u8]>>,
+    /// The revision of the records, up to which a missing token has been revoked.
+    revision: u64,
+}
+
+/// How many revocations an older state lacked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reapplied {
+    /// Erased accounts.
+    pub erased: u64,
+    /// Banned accounts and guests.
+    pub banned: u64,
+    /// Accounts that lost a role.
+    pub demoted: u64,
+    /// Ended sessions and unlinked identities, other than those of erased and banned accounts.
+    pub signed_out: u64,
+    /// Revoked API tokens.
+    pub revoked_tokens: u64,
+}
+
+impl Reapplied {
+    /// Adds another shard's counts.
+    pub fn add(&mut self, other: Reapplied) {
+        self.erased += other.erased;
+        self.banned += other.banned;
+        self.demoted += other.demoted;
+        self.signed_out += other.signed_out;
+        self.revoked_tokens += other.revoked_tokens;
+    }
+}
+
+impl Revocations {
+    /// Collects the revocations of a state whose records are all in memory.
+    #[must_use]
+    pub fn of(state: &ReplicatedState) -> Revocations {
+        let erasure = |status: &Record| {
+            let (user, at_ms) = (&status.partition, erased_ms(status)?);
+            // The records are erased before the account. If it still exists, the request failed in between.
+            (!predates(state, user, at_ms)).then(|| (user.clone(), at_ms))
+        };
+        let records = &state.records;
+        let tokens = records.of_kind(API_TOKEN_KIND);
+        Revocations {
+            accounts: state.accounts.clone(),
+            erased_ms: records.of_kind(SELLER_STATUS_KIND).filter_map(erasure).collect(),
+            guest_bans: records.of_kind(GUEST_BANS_KIND).next().cloned(),
+            api_tokens: tokens.map(|token| (token.name.clone(), token.value.clone())).collect(),
+            revision: records.revision(),
+        }
+    }
+
+    /// Applies the revocations that an older state of the same shard lacks. Its records must all be in memory.
+    pub fn apply(&self, state: &mut ReplicatedState) -> Reapplied {
+        let mut done = Reapplied::default();
+        // Bans come first, because the erasure of a banned account keeps its linked identities locked out.
+        for latest in self.accounts.iter() {
+            done.add(restrict(state, latest));
+        }
+        for (user, at_ms) in &self.erased_ms {
+            done.erased += u64::from(erase(state, user, *at_ms));
+        }
+        for latest in self.accounts.iter() {
+            done.signed_out += sign_out(state, latest);
+        }
+        if let Some(latest) = &self.guest_bans {
+            done.banned += ban_guests(state, latest);
+        }
+        done.revoked_tokens = self.revoke_tokens(state);
+        done
+    }
+
+    fn revoke_tokens(&self, state: &mut ReplicatedState) -> u64 {
+        let is_revoked =
+            |token: &&Record| token.version <= self.revision && self.api_tokens.get(&token.name) != Some(&token.value);
+        let tokens = state.records.of_kind(API_TOKEN_KIND);
+        let revoked: Vec<Record> = tokens.filter(is_revoked).cloned().collect();
+        for token in &revoked {
+            write(state, &token.partition, API_TOKEN_KIND, &token.name, Change::Delete);
+        }
+        revoked.len() as u64
+    }
+}
+
+/// Applies the ban and the lost rights of `latest`.
+fn restrict(state: &mut ReplicatedState, latest: &Account) -> Reapplied {
+    let (id, known) = (&latest.id, state.accounts.get(&latest.id).cloned());
+    let had = known.as_ref().map_or(DEFAULT_RIGHTS, |known| known.rights);
+    let rights = Rights(had.0 & latest.rights.0);
+    let is_demoted = rights != had;
+    let is_banned = latest.ban_reason.is_some() && known.as_ref().is_none_or(|known| known.ban_reason.is_none());
+    // Only an existing account can be restricted. Erasing a placeholder leaves just the restrictions.
+    let needs_placeholder = known.is_none() && (is_demoted || is_banned);
+    if needs_placeholder {
+        let sign_in = AccountOp::SignIn {
+            issuer: "restore".into(),
+            subject: String::new(),
+            name: String::new(),
+            session: id.clone(),
+            device: String::new(),
+            idle_timeout_ms: 0,
+        };
+        execute(state, id, sign_in);
+    }
+    if is_demoted {
+        execute(state, id, AccountOp::SetRights { rights });
+    }
+    if is_banned {
+        let reason = latest.ban_reason.clone();
+        execute(state, id, AccountOp::Ban { reason });
+    }
+    if needs_placeholder {
+        execute(state, id, AccountOp::Erase);
+    }
+    Reapplied {
+        banned: is_banned.into(),
+        demoted: is_demoted.into(),
+        ..Reapplied::default()
+    }
+}
+
+/// Ends the sessions and unlinks the identities that `latest` no longer has. Returns their number.
+fn sign_out(state: &mut ReplicatedState, latest: &Account) -> u64 {
+    let Some(known) = state.accounts.get(&latest.id) else {
+        return 0;
+    };
+    let ended = known.sessions.keys().filter(|id| !latest.sessions.contains_key(*id));
+    let unlinked = known.linked.keys().filter(|id| !latest.linked.contains_key(*id));
+    let ops: Vec<AccountOp> = (ended.cloned().map(|id| AccountOp::SignOut { session: Some(id) }))
+        .chain(
+            unlinked
+                .cloned()
+                .map(|identity| AccountOp::Link(LinkOp::Remove { identity })),
+        )
+        .collect();
+    let count = ops.len() as u64;
+    for op in ops {
+        execute(state, &latest.id, op);
+    }
+    count
+}
+
+/// Repeats an erasure of time `at_ms`, unless the state has it. Returns whether that erased an account.
+fn erase(state: &mut ReplicatedState, user: &Id, at_ms: u64) -> bool {
+    let has_account = predates(state, user, at_ms);
+    let are_records_erased = read(state, user, SELLER_STATUS_KIND).as_ref().and_then(erased_ms) >= Some(at_ms);
+    if !has_account && (are_records_erased || read(state, user, PENDING_ERASURE_KIND).is_some()) {
+        return false;
+    }
+    // The job needs these, and the erased account no longer lists them.
+    let (mut auctions, mut aliases) = (Vec::new(), Vec::new());
+    let before = state.accounts.get(user).filter(|_| has_account).cloned();
+    if let Some(before) = &before {
+        execute(state, user, AccountOp::Erase);
+        let after = state.accounts.get(user);
+        let is_released = |id: &&Id| after.is_none_or(|after| !after.linked.contains_key(*id));
+        let released = before.linked.keys().filter(is_released).chain(&before.handle);
+        aliases.extend(released.map(Id::as_str));
+        let own = before.auctions.iter();
+        let own = own.filter(|(_, entry)| entry.relations.any(Relations::SELLS));
+        auctions.extend(own.map(|(id, _)| id.as_str()));
+    }
+    let pending = json!({"aliases": aliases, "auctions": auctions});
+    write(state, user, PENDING_ERASURE_KIND, "", put(&pending));
+    // The command writes no job for a guest, or in a state from before the outbox.
+    let job = job_name(ACCOUNT_QUEUE, ACCOUNT_CHANGED, "");
+    write(state, user, JOB_KIND, &job, Change::Put(job_value(0, &[])));
+    has_account
+}
+
+/// Adds the guests of `latest` to the state's banned guests. Returns how many were missing.
+fn ban_guests(state: &mut ReplicatedState, latest: &Record) -> u64 {
+    let guests = |record: &Record| -> Map<String, Value> {
+        let bans = field(record, "until_ms");
+        bans.as_object().cloned().unwrap_or_default()
+    };
+    let known = read(state, &latest.partition, GUEST_BANS_KIND);
+    let known = known.as_ref().map(guests).unwrap_or_default();
+    let mut merged = known.clone();
+    merged.extend(guests(latest));
+    if merged != known {
+        let bans = put(&json!({"until_ms": merged}));
+        write(state, &latest.partition, GUEST_BANS_KIND, "", bans);
+    }
+    (merged.len() - known.len()) as u64
+}
+
+/// Whether the user has an account that was created before `at_ms` and is not erased.
+fn predates(state: &ReplicatedState, user: &Id, at_ms: u64) -> bool {
+    let account = state.accounts.get(user);
+    account.is_some_and(|account| !account.issuer.is_empty() && account.created_ms < at_ms)
+}
+
+fn erased_ms(status: &Record) -> Option<u64> {
+    field(status, "erased_ms").as_u64()
+}
+
+fn field(record: &Record, name: &str) -> Value {
+    let mut value: Value = serde_json::from_slice(&record.value).unwrap_or_default();
+    value.get_mut(name).map(Value::take).unwrap_or_default()
+}
+
+fn put(value: &Value) -> Change {
+    Change::Put(value.to_string().as_bytes().into())
+}
+
+/// Applies an account command. At time 0 no session expires, which is left to the restored cluster.
+fn execute(state: &mut ReplicatedState, account: &Id, op: AccountOp) {
+    let (account, now_ms) = (account.clone(), 0);
+    state.apply(&Payload::Account(AccountCommand { account, now_ms, op }));
+}
+
+/// The partition's only record of this kind.
+fn read(state: &ReplicatedState, partition: &Id, kind: &str) -> Option<Record> {
+    let query = RecordQuery {
+        kind: kind.into(),
+        partition: partition.clone(),
+        select: Selection::Name(String::new()),
+    };
+    state.records.query(&query).records.pop()
+}
+
+fn write(state: &mut ReplicatedState, partition: &Id, kind: &str, name: &str, change: Change) {
+    let write = RecordWrite {
+        kind: kind.into(),
+        name: name.into(),
+        if_version: None,
+        change,
+    };
+    let (partition, writes) = (partition.clone(), vec![write]);
+    state.apply(&Payload::Records(RecordCommit { partition, writes }));
+}

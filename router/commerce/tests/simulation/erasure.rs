@@ -1,0 +1,104 @@
+//! Erasures that a restore has undone, which the job `account.changed` repeats.
+
+use crate::{
+    checkers::decode,
+    clients::{Intent, checkout},
+    scripts::{BUYER, SELLER, sell, send},
+    world::{Config, World, id, shard_of, simulate, sleep_ms},
+};
+use auction::{Outcome, Phase};
+use commerce::orders::{
+    Caller, OrderRef,
+    aftersale::messages::{self, NewMessage},
+    model::{Action, LineState, Order},
+};
+use marketplace::account::{AccountOp, LinkOp};
+use serde_json::json;
+
+const MESSAGE: &str = "Please ring twice";
+
+/// Does to an account what `raft_store::recovery::revocations` does.
+fn erase_in_restore(world: &World, user: &str, aliases: &[&str], auctions: &[&str]) {
+    let pending = json!({"aliases": aliases, "auctions": auctions});
+    world.put("pending_erasure", &id(user), "", pending);
+    world.account(&id(user), AccountOp::Erase).unwrap();
+}
+
+fn kinds_with(world: &World, text: &str) -> Vec<String> {
+    let state = world.state();
+    let found = state.records();
+    let found = found.filter(|record| String::from_utf8_lossy(&record.value).contains(text));
+    found.map(|record| record.kind.clone()).collect()
+}
+
+fn line_states(world: &World) -> Vec<(String, LineState)> {
+    let orders: Vec<Order> = world.state().of_kind("order").map(decode).collect();
+    let lines = orders.iter().flat_map(|order| &order.lines);
+    let mut states: Vec<_> = lines.map(|line| (line.auction.to_string(), line.state)).collect();
+    states.sort_unstable();
+    states
+}
+
+#[test]
+fn a_buyers_wallet_addresses_and_messages_are_erased_by_the_job_alone() {
+    simulate(Config::scripted(50), async |world| {
+        let (lot, buyer) = (sell(world, 1).await.remove(0), id(BUYER));
+        let action = Intent::Act(checkout(&buyer, 1, Vec::new()));
+        send(world, BUYER, &lot, action, "").await.unwrap();
+        let message = world.spawn_on(0, None, |commerce| async move {
+            let target = OrderRef {
+                auction: lot,
+                offer: None,
+            };
+            let (id, is_operator, text, problem) = (id(BUYER), false, MESSAGE.into(), None);
+            let (caller, message) = (Caller { id, is_operator }, NewMessage { text, problem });
+            messages::send(&commerce, &target, &caller, message, None)
+                .await
+                .map(drop)
+        });
+        message.await.unwrap().unwrap();
+        world.save_wallet(&buyer, "visa");
+        world.open_lot(&id("running"), &id(SELLER), &[id(BUYER)], 5_000);
+        sleep_ms(1_000).await;
+        let street = format!("{BUYER} Street");
+        assert_eq!(kinds_with(world, &street).len(), 2);
+        assert!(!kinds_with(world, MESSAGE).is_empty());
+
+        erase_in_restore(world, BUYER, &[], &[]);
+        world.close_lots().await;
+        sleep_ms(60_000).await;
+        for text in [street.as_str(), MESSAGE, "4242"] {
+            assert_eq!(kinds_with(world, text), [""; 0], "{text}");
+        }
+        assert_eq!(world.state().of_kind("pending_erasure").count(), 0);
+        assert_eq!(line_states(world)[1], ("running".into(), LineState::AwaitingCheckout));
+    });
+}
+
+#[test]
+fn a_running_auction_and_unfinished_sales_do_not_stop_a_sellers_erasure() {
+    simulate(Config::scripted(50), async |world| {
+        let (lots, seller) = (sell(world, 2).await, id(SELLER));
+        let confirm = Action::ConfirmPayment { amount: None };
+        for (user, action) in [(BUYER, checkout(&id(BUYER), 1, lots[..1].to_vec())), (SELLER, confirm)] {
+            send(world, user, &lots[0], Intent::Act(action), "").await.unwrap();
+        }
+        let (running, handle) = (id("running"), id("handle-sue"));
+        world.open_lot(&running, &seller, &[id(BUYER)], 5_000);
+        let (to, from) = (Some(seller.clone()), None);
+        world
+            .account(&handle, AccountOp::Link(LinkOp::SetAlias { to, from }))
+            .unwrap();
+
+        erase_in_restore(world, SELLER, &["handle-sue", "m-gone"], &["lot0", "lot1", "running"]);
+        sleep_ms(60_000).await;
+        let view = world.state().shards[shard_of(&running)].replica.view(&running);
+        assert_eq!(view.unwrap().phase, Phase::Closed(Outcome::Cancelled));
+        let states = [("lot0".into(), LineState::Paid), ("lot1".into(), LineState::Canceled)];
+        assert_eq!(line_states(world), states);
+        assert!(world.account(&handle, AccountOp::Read).is_err());
+        for kind in ["pending_erasure", "seller_settings"] {
+            assert_eq!(world.state().of_kind(kind).count(), 0, "{kind}");
+        }
+    });
+}
