@@ -7,6 +7,13 @@ use auction::{AuctionView, Outcome, Phase};
 use commerce::{orders::model::LineState, webhooks::WebhookEvent};
 use serde_json::json;
 
+/// Tells the close of an auction that a restore has rewound, and its orders, from those that the restore discarded. For
+/// any other auction it is empty, so the ids are those of release 0.2.0.
+fn restore_suffix(view: &AuctionView) -> String {
+    let epoch = view.truncations.iter().map(|(epoch, _)| *epoch).max();
+    epoch.map(|epoch| format!(" {epoch}")).unwrap_or_default()
+}
+
 pub(super) fn auction_events(view: &AuctionView, now_ms: u64) -> Vec<WebhookEvent> {
     let (has_started, outcome) = match view.phase {
         _ if view.is_private() => return Vec::new(),
@@ -31,12 +38,13 @@ pub(super) fn auction_events(view: &AuctionView, now_ms: u64) -> Vec<WebhookEven
         data["outcome"] = json!(outcome.as_str());
         data["winner"] = json!(winner.map(String::from));
         data["price"] = json!(winner.map(|_| view.price));
-        events.push(WebhookEvent::new("auction.closed", id, &data, now_ms));
+        let occurrence = format!("{id}{}", restore_suffix(view));
+        events.push(WebhookEvent::new("auction.closed", &occurrence, &data, now_ms));
     }
     events
 }
 
-pub(super) fn order_events(lot: &Lot, now_ms: u64) -> Vec<WebhookEvent> {
+pub(super) fn order_events(view: &AuctionView, lot: &Lot, now_ms: u64) -> Vec<WebhookEvent> {
     let (order, fulfillment, status) = (&lot.order, &lot.fulfillment, lot.status());
     let data = json!({
         "auction": lot.auction.as_str(),
@@ -67,8 +75,68 @@ pub(super) fn order_events(lot: &Lot, now_ms: u64) -> Vec<WebhookEvent> {
         ("order.canceled", once(status == LineState::Canceled)),
     ];
     let event = |(kind, at_ms): (&str, Option<u64>)| {
-        let occurrence = format!("{} {}", lot.record_name(), at_ms?);
+        let occurrence = format!("{} {}{}", lot.record_name(), at_ms?, restore_suffix(view));
         Some(WebhookEvent::new(kind, &occurrence, &data, now_ms))
     };
     steps.into_iter().filter_map(event).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use auction::{Action, Actor, Command, Currency, Definition, Shard, ShardEntry, ShardTime, Terms, TimedCommand};
+    use commerce::ids::{fixed_id, short_hash};
+
+    fn closed_auction() -> AuctionView {
+        let (mut shard, auction, seller) = (Shard::default(), fixed_id("jar"), fixed_id("sue"));
+        shard.raise_rules(auction::RULES_VERSION);
+        let definition = Definition {
+            seller: seller.clone(),
+            title: "A jar".into(),
+            description: String::new(),
+            relist_of: None,
+            terms: Terms::new(Currency(*b"KRW"), 100, 60_000),
+        };
+        let command = |action| TimedCommand {
+            arrived: ShardTime(0),
+            command: Command {
+                auction: auction.clone(),
+                actor: Actor {
+                    id: seller.clone(),
+                    rights: marketplace::account::DEFAULT_RIGHTS,
+                },
+                id: None,
+                first_sent: None,
+                action,
+            },
+        };
+        let (start, reason) = (Action::Start { schedule_version: None }, "broken".into());
+        let actions = [Action::Create(Box::new(definition)), start, Action::Cancel { reason }];
+        for (seq, action) in (1..).zip(actions) {
+            shard.apply(&ShardEntry {
+                seq,
+                commands: vec![command(action)],
+                ..ShardEntry::default()
+            });
+        }
+        shard.view(&auction).unwrap()
+    }
+
+    #[test]
+    fn only_a_restore_changes_the_id_of_a_close() {
+        let ids = |truncations| {
+            let view = AuctionView {
+                truncations,
+                ..closed_auction()
+            };
+            Vec::from_iter(auction_events(&view, 0).into_iter().map(|event| event.id))
+        };
+        let released =
+            ["auction.started jar", "auction.closed jar"].map(|text| format!("msg_{}", short_hash(text, 16)));
+        let (once, twice) = (ids(vec![(7, 1)]), ids(vec![(7, 1), (8, 1)]));
+        assert_eq!(ids(Vec::new()), released);
+        assert_eq!(once[0], released[0]);
+        assert!(once[1] != released[1] && once[1] != twice[1]);
+    }
 }

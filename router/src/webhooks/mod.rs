@@ -140,7 +140,7 @@ impl Webhooks {
             let read = |node| self.orders.order_command(node, shard, auction, None);
             let order = self.routes.at_leader(shard, read).await?.map_err(Problem::reason)?;
             let lot = Lot::load(&self.records, auction, &view.definition.title, order).await?;
-            events.extend(events::order_events(&lot, wall_ms()));
+            events.extend(events::order_events(&view, &lot, wall_ms()));
         }
         let is_running = !matches!(view.phase, Phase::Draft | Phase::Closed(_));
         Ok(Some(Observation { events, is_running }))
