@@ -195,9 +195,9 @@ pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> R
     let (since, charges, adopted, differences) =
         (rfc3339(since_ms), totals.charges, totals.adopted, totals.differences);
     print_stderr(&format!(
-        "payments: {charges} charges since {since}, {adopted} adopted by their orders, {differences} differences\n\
-         payments: to find the lost refunds and payouts of older charges, run `admin payments reconcile`"
+        "payments: {charges} charges since {since}, {adopted} adopted by their orders, {differences} differences"
     ));
+    print_stderr("payments: to find the lost refunds and payouts of older charges, run `admin payments reconcile`");
     Ok(json!({
         "status": "reconciled", "since_ms": since_ms, "charges": charges, "adopted": adopted,
         "differences": differences, "in_flight": totals.in_flight, "findings": listed,

@@ -64,10 +64,11 @@ pub(super) async fn explain(
         (LotProgress::Decided, Some(number)) => format!(
             "The buyer has won again, but at another price or with other lots, so order {number} is on hold. If \
              nothing has shipped, refund the charge in the processor's dashboard, and the buyer can then pay the \
-             order. Otherwise cancel the order, and pay the seller from the charge."
+             order. Otherwise cancel the order, and transfer what the seller is still owed from the charge."
         ),
         (LotProgress::Decided, None) => "That sale no longer exists. Ask the seller whether it has shipped. If not, \
-             refund the charge in the processor's dashboard. Otherwise pay the seller from it."
+             refund the charge in the processor's dashboard and reverse any transfer. Otherwise transfer what the \
+             seller is still owed from it."
             .into(),
     };
     let money = |amount: u64| minor_units(amount.into(), charge.currency.as_str());
