@@ -1,7 +1,7 @@
 //! The table of this build's operations, job types and record kinds. Each feature adds its own in `register`.
 
 use crate::{
-    context::{Context, Operation, unreadable},
+    context::{Context, ErasureHook, Operation, unreadable},
     error::Result,
     jobs::{Job, JobHandler, corrupt_job},
     records::{Erasure, Export, RecordKind, Retention},
@@ -32,6 +32,7 @@ pub struct Registry {
     pub(crate) operations: BTreeMap<&'static str, OperationHandler>,
     pub(crate) jobs: BTreeMap<&'static str, JobHandler>,
     pub(crate) kinds: BTreeMap<&'static str, KindDeclaration>,
+    pub(crate) erasure_hook: Option<ErasureHook>,
 }
 
 fn insert_unique<T>(table: &mut BTreeMap<&'static str, T>, name: &'static str, entry: T) {
@@ -73,6 +74,12 @@ impl Registry {
             retention: T::RETENTION,
         };
         insert_unique(&mut self.kinds, T::KIND, declaration);
+        self
+    }
+
+    /// Sets the host's part of an erasure that is repeated after a restore.
+    pub fn on_repeated_erasure(&mut self, hook: ErasureHook) -> &mut Registry {
+        self.erasure_hook = Some(hook);
         self
     }
 
