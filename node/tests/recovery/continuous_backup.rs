@@ -51,6 +51,31 @@ fn any_file_contains(path: &Path, text: &str) -> bool {
     }
 }
 
+/// `restore` ends with the key.
+fn assert_refusals(node: &Node, restore: &[&str]) {
+    for (args, code) in [
+        (restore[..4].to_vec(), "[backup_key]"),
+        (
+            [restore, &["--at", "2020-01-01T00:00:00Z"]].concat(),
+            "[outside_window]",
+        ),
+    ] {
+        let (status, _, stderr) = run_admin(node, &args);
+        assert!(status == 1 && stderr.contains(code), "{stderr}");
+    }
+}
+
+/// Once one shard is restored, the new cluster's own backup has data, but must not be taken for that of the others.
+async fn assert_a_partial_restore_misleads_no_other(node: &Node, url: &str, key_file: &str, old: &str) {
+    let restore = ["restore", "--from", url, "--identity", key_file, "--shard"];
+    admin_json(node, &[&restore[..], &["1"]].concat());
+    assert_eq!(wait_until_backed_up(node, url).await["empty"], false);
+    let planned = admin_json(node, &[&restore[..], &["2", "--dry-run"]].concat());
+    assert!(planned["backup"].as_str().unwrap().contains(old), "{planned}");
+    let (code, _, stderr) = run_admin(node, &[&restore[..], &["2", "--force", "why not"]].concat());
+    assert!(code == 1 && stderr.contains("[backup_ambiguous]"), "{stderr}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one() {
     let (dir, key) = (tempfile::tempdir().unwrap(), age::x25519::Identity::generate());
@@ -103,17 +128,18 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
     admin_json(node, &["backup", "verify", url, "--identity", key_file]);
 
     let restore = ["restore", "--all", "--from", url, "--identity", key_file];
-    for (args, code) in [
-        (restore[..4].to_vec(), "[backup_key]"),
-        (
-            [&restore[..], &["--at", "2020-01-01T00:00:00Z"]].concat(),
-            "[outside_window]",
-        ),
-    ] {
-        let (status, _, stderr) = run_admin(node, &args);
-        assert!(status == 1 && stderr.contains(code), "{stderr}");
-    }
-    assert_eq!(admin_json(node, &restore)["consistent"], true);
+    assert_refusals(node, &restore);
+    assert_a_partial_restore_misleads_no_other(node, url, key_file, old["cluster"].as_str().unwrap()).await;
+    let from_old = [
+        "--force",
+        "shard 1 has data",
+        "--cluster",
+        old["cluster"].as_str().unwrap(),
+    ];
+    assert_eq!(
+        admin_json(node, &[&restore[..], &from_old].concat())["consistent"],
+        true
+    );
     for id in &lots {
         assert_eq!(api.auction(id).await.unwrap().price, 1_100, "{id}");
     }

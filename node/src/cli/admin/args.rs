@@ -388,12 +388,15 @@ pub(crate) struct RestoreArgs {
     /// The moment to restore to, in RFC 3339, such as 2026-01-31T09:00:00Z. By default, the latest one.
     #[arg(long, value_name = "TIME", conflicts_with = "name", value_parser = super::restore::parse_time)]
     pub(crate) at: Option<u64>,
-    /// The cluster whose continuous backup to use, from `backup list`. By default, the newest one that holds data.
+    /// The cluster whose continuous backup to use, from `backup list`. Required only if that is ambiguous.
     #[arg(long, value_name = "ID", conflicts_with = "name")]
     pub(crate) cluster: Option<crate::storage::backup::ClusterId>,
     /// A file with the age secret key of encrypted backups.
     #[arg(long, value_name = "FILE")]
     pub(crate) identity: Option<std::path::PathBuf>,
+    /// Do not repeat the erasures and bans of newer backups. Use it only if their key is lost.
+    #[arg(long)]
+    pub(crate) skip_revocations: bool,
     /// Bring live auctions back paused, so that none closes before its bidders have returned.
     #[arg(long)]
     pub(crate) pause: bool,

@@ -61,6 +61,11 @@ impl Identities {
         let Some(path) = path else {
             return Ok(Identities::default());
         };
+        if path.to_string_lossy().contains("AGE-SECRET-KEY-") {
+            return Err(BackupError::Key(
+                "--identity takes the name of a file, not the key itself".into(),
+            ));
+        }
         let invalid = |error: String| BackupError::Key(format!("cannot read the key file {}: {error}", path.display()));
         let text = std::fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
         Identities::parse(&text).map_err(invalid)
@@ -134,6 +139,8 @@ mod tests {
         let key = x25519::Identity::generate();
         let error = Recipients::parse(key.to_string().expose_secret()).err().unwrap();
         assert!(!error.contains("SECRET"), "{error}");
+        let as_path = Identities::load(Some(Path::new(key.to_string().expose_secret())));
+        assert!(!as_path.err().unwrap().to_string().contains("SECRET"));
         assert!(Identities::parse(&key.to_public().to_string()).is_err());
         assert!(Identities::parse("# empty\n").is_err());
     }

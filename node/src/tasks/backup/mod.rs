@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   every interval:  Host::collect_log --> one segment --> Host::log_stored --> status
-//!   beside that:     list the snapshots --> upload those that are due --> the leader of shard 0 applies retention
+//!   beside that:     list the snapshots --> the leader of shard 0 applies retention --> upload those that are due
 //! ```
 //!
 //! Neither loop is on the path of a command, and neither queues anything. Entries that are not uploaded stay in the Raft
@@ -151,23 +151,45 @@ impl ContinuousBackup {
 
     async fn maintain_forever(&self, store: &ContinuousStore) {
         let period = MAINTENANCE_INTERVAL.min(Duration::from_millis(self.snapshot_interval_ms / 2));
-        let mut next_pass = Instant::now();
+        let (mut next_pass, mut pause) = (Instant::now(), self.interval / 2);
         loop {
-            tokio::time::sleep(self.interval / 2).await;
+            tokio::time::sleep(pause).await;
             let is_periodic = Instant::now() >= next_pass;
+            let has_failed = self.errors.lock()[Work::Snapshots as usize].is_some();
             // While another node's snapshot is missing, listing often lets the status show it soon.
-            if is_periodic || self.restorable().is_none() || !self.due_snapshots().is_empty() {
-                if is_periodic {
-                    next_pass = Instant::now() + period;
-                }
-                let result = self.maintain(store, is_periodic).await;
-                self.report(Work::Snapshots, result);
+            if !is_periodic && !has_failed && self.restorable().is_some() && self.due_snapshots().is_empty() {
+                continue;
             }
+            if let Err(error) = self.list_snapshots(store).await {
+                self.report(Work::Snapshots, Err(error.into()));
+                continue;
+            }
+            // Retention goes first, because a full store may have no space for a snapshot without it.
+            let mut expired = Ok(());
+            if is_periodic || has_failed {
+                (expired, next_pass) = (self.apply_retention(store).await, Instant::now() + period);
+            }
+            let result = self.upload_due_snapshots(store).await.and(expired);
+            // Each attempt encodes a whole shard.
+            pause = match result {
+                Ok(()) => self.interval / 2,
+                Err(_) => MAINTENANCE_INTERVAL.min(pause * 2),
+            };
+            self.report(Work::Snapshots, result);
         }
     }
 
-    async fn maintain(&self, store: &ContinuousStore, apply_retention: bool) -> Result<()> {
-        self.list_snapshots(store).await?;
+    /// While the backup is stuck, the latest moment that all shards have in common is kept, however old it gets.
+    async fn apply_retention(&self, store: &ContinuousStore) -> Result<()> {
+        let until_ms = self.status.borrow().restorable_until_ms;
+        if let Some(until_ms) = until_ms.filter(|_| self.led_shards().contains(&ShardId::META)) {
+            let horizon_ms = self.now_ms().saturating_sub(self.retention_ms);
+            store.expire(horizon_ms.min(until_ms)).await?;
+        }
+        Ok(())
+    }
+
+    async fn upload_due_snapshots(&self, store: &ContinuousStore) -> Result<()> {
         let (due, mut result) = (self.due_snapshots(), Ok(()));
         for shard in &due {
             match self.upload_snapshot(store, *shard).await {
@@ -175,9 +197,6 @@ impl ContinuousBackup {
                 // A shard that cannot be read must not keep the others from their snapshots.
                 uploaded => result = result.and(uploaded),
             }
-        }
-        if apply_retention && self.led_shards().contains(&ShardId::META) {
-            store.expire(self.now_ms().saturating_sub(self.retention_ms)).await?;
         }
         if !due.is_empty() {
             self.list_snapshots(store).await?;

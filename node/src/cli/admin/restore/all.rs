@@ -37,7 +37,7 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     let map = client.overview().await?.map;
     print_stderr(&format!("verifying the backups of {} shards", map.shards));
     let shards: Vec<ShardId> = (1..=map.shards).map(ShardId).collect();
-    let prepared = PreparedRestore::new(request, &shards, map.shards).await?;
+    let prepared = PreparedRestore::new(request, &shards, &map).await?;
     if prepared.at_ms.is_none() {
         print_stderr("warning: these backups are not from one moment, so the check after the restore may make repairs");
     }

@@ -78,7 +78,7 @@ pub(super) async fn one_shard(
             overview.map.shards
         );
     }
-    let prepared = PreparedRestore::new(request, &[shard], overview.map.shards).await?;
+    let prepared = PreparedRestore::new(request, &[shard], &overview.map).await?;
     let (backup, node) = (&prepared.shards[0], target_node(&overview, shard, request.on)?);
     let (auctions, index) = (backup.auctions, backup.index);
     let age = tables::ago(backup.taken_ms, crate::wall_clock::wall_ms());

@@ -12,7 +12,7 @@ use crate::storage::backup::{BackupError, BackupStore, Identities};
 use crate::storage::spool::{Spool, SpoolEntry};
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use placement::ShardId;
+use placement::{ClusterMap, ShardId};
 use raft_store::ShardReplay;
 use raft_store::recovery::pause::pause_open_auctions;
 use raft_store::recovery::revocations::{Reapplied, Revocations};
@@ -41,10 +41,10 @@ pub(super) struct PreparedRestore {
 }
 
 impl PreparedRestore {
-    pub(super) async fn new(request: &RestoreArgs, shards: &[ShardId], shard_count: u32) -> Result<PreparedRestore> {
+    pub(super) async fn new(request: &RestoreArgs, shards: &[ShardId], target: &ClusterMap) -> Result<PreparedRestore> {
         let identities = Identities::load(request.identity.as_deref())?;
         let store = BackupStore::open(&request.from)?.decrypt_with(identities.clone());
-        let catalog = Catalog::read(&store, shards, shard_count).await?;
+        let catalog = Catalog::read(&store, shards, target).await?;
         let source = catalog.choose(&store, request).await?;
         let mut prepared = PreparedRestore {
             shards: Vec::new(),
@@ -55,7 +55,14 @@ impl PreparedRestore {
             spool: Spool::new()?,
         };
         let mut reader = SourceReader { store, log: None };
-        let mut revocations = reader.revocations(catalog.latest(), &source, shards).await?.into_iter();
+        let mut revocations = Vec::new();
+        if !request.skip_revocations {
+            for later in catalog.later_than(&source) {
+                revocations.push(reader.revocations(&later, shards).await.context(
+                    "cannot read the latest backup, which is needed for its erasures and bans (see --skip-revocations)",
+                )?);
+            }
+        }
         if let Source::Continuous { store, at_ms } = &source {
             let (cluster, at) = (store.cluster, format_time(*at_ms));
             print_stderr(&format!(
@@ -63,10 +70,11 @@ impl PreparedRestore {
             ));
             reader.log(&source).await?.prepare(shards, *at_ms).await?;
         }
-        for shard in shards.iter().copied() {
+        for (at, shard) in shards.iter().copied().enumerate() {
             let (name, taken_ms, mut replay) = reader.state(&source, shard).await?;
-            let later = revocations.next().unwrap_or_default();
-            prepared.reapplied.add(later.apply(&mut replay.state));
+            for later in &revocations {
+                prepared.reapplied.add(later[at].apply(&mut replay.state));
+            }
             if request.pause {
                 prepared.paused += pause_open_auctions(&mut replay.state);
             }
@@ -135,8 +143,9 @@ impl SourceReader {
         match source {
             Source::Continuous { at_ms, .. } => {
                 let log = self.log(source).await?;
+                let replay = log.state_at(shard, *at_ms).await?;
                 let name = format!("continuous/{}/{}", log.cluster(), log.base(shard, *at_ms)?);
-                Ok((name, *at_ms, log.state_at(shard, *at_ms).await?))
+                Ok((name, *at_ms, replay))
             }
             Source::Manual(backups) => {
                 let (name, manifest) = &backups[&shard];
@@ -147,24 +156,13 @@ impl SourceReader {
 
     /// Each shard's erasures and bans in the `latest` source. A damaged newer backup is a common reason to restore an
     /// older one, so damage only causes a warning.
-    async fn revocations(
-        &mut self,
-        latest: Option<Source>,
-        restored: &Source,
-        shards: &[ShardId],
-    ) -> Result<Vec<Revocations>> {
-        let latest = match latest {
-            Some(Source::Continuous { store, .. }) => {
-                let end_of_log = Source::Continuous { store, at_ms: u64::MAX };
-                self.log(&end_of_log).await?.prepare_newest(shards).await?;
-                end_of_log
-            }
-            Some(manual) if manual.oldest_ms() > restored.oldest_ms() => manual,
-            _ => return Ok(Vec::new()),
-        };
+    async fn revocations(&mut self, latest: &Source, shards: &[ShardId]) -> Result<Vec<Revocations>> {
+        if matches!(latest, Source::Continuous { .. }) {
+            self.log(latest).await?.prepare_newest(shards).await?;
+        }
         let mut revocations = Vec::new();
         for shard in shards {
-            revocations.push(match self.state(&latest, *shard).await {
+            revocations.push(match self.state(latest, *shard).await {
                 Ok((.., replay)) => Revocations::of(&replay.state),
                 Err(error)
                     if matches!(

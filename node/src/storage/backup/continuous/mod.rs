@@ -177,7 +177,19 @@ impl ContinuousStore {
         (summary, body): &(VerifiedBackup, Bytes),
     ) -> Result<u64, BackupError> {
         let epoch = self.epoch_directory(summary.epoch);
-        Ok(epoch.put(shard.0, shards, summary, body, taken_ms).await?.1.bytes)
+        let stored = epoch.put(shard.0, shards, summary, body, taken_ms).await;
+        if stored.is_err() {
+            // The next attempt has another name. If this fails too, retention deletes the parts.
+            let name = SnapshotName {
+                shard,
+                taken_ms,
+                epoch: summary.epoch,
+                index: summary.index,
+            };
+            let files = self.snapshot_files().await.ok().and_then(|mut all| all.remove(&name));
+            let _ = self.delete_snapshots(files.into_iter().flatten()).await;
+        }
+        Ok(stored?.1.bytes)
     }
 
     /// The finished snapshots, in order.

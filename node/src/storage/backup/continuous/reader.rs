@@ -97,13 +97,30 @@ impl LogReader {
         base.ok_or_else(|| BackupError::Missing(format!("shard {} has no snapshot that is old enough", shard.0)))
     }
 
-    /// The shard's state after its entries up to a time.
-    pub(crate) async fn state_at(&self, shard: ShardId, at_ms: u64) -> Result<ShardReplay, BackupError> {
-        let base = self.base(shard, at_ms)?;
+    /// The shard's state after its entries up to a time. If its snapshot is corrupt, an older one is used.
+    pub(crate) async fn state_at(&mut self, shard: ShardId, at_ms: u64) -> Result<ShardReplay, BackupError> {
+        loop {
+            let base = self.base(shard, at_ms)?;
+            let error = match self.state_from(base, at_ms).await {
+                Err(error @ (BackupError::Corrupt(_) | BackupError::Missing(_))) => error,
+                result => return result,
+            };
+            self.snapshots.retain(|snapshot| *snapshot != base);
+            let older = match at_ms {
+                u64::MAX => self.prepare_newest(&[shard]).await,
+                _ => self.prepare(&[shard], at_ms).await,
+            };
+            if older.is_err() || self.base(shard, at_ms).is_err() {
+                return Err(error);
+            }
+        }
+    }
+
+    async fn state_from(&self, base: SnapshotName, at_ms: u64) -> Result<ShardReplay, BackupError> {
         let directory = self.store.epoch_directory(base.epoch);
         let (_, body) = directory.read_body(&base.in_epoch()).await?;
         let mut replay = ShardReplay::new(body).map_err(|error| BackupError::Corrupt(format!("{base}: {error}")))?;
-        self.replay(shard, &mut replay, Until::Time(at_ms))?;
+        self.replay(base.shard, &mut replay, Until::Time(at_ms))?;
         Ok(replay)
     }
 

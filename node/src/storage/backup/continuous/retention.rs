@@ -1,7 +1,6 @@
 //! Deletes what no restore within the retention period needs.
 //!
-//! Each shard keeps its newest snapshot from before the period, and the log from there on. A shard whose backup has
-//! stopped therefore keeps its last snapshot for as long as it takes.
+//! Each shard keeps its newest snapshot from before the period, and the log from there on.
 
 use super::{CLOCK_MARGIN_MS, CONCURRENCY, ContinuousStore, SnapshotName, is_manifest};
 use crate::storage::backup::BackupError;
@@ -30,12 +29,17 @@ impl ContinuousStore {
         }
         // A newer one is unfinished, and may still be uploading.
         files.retain(|snapshot, _| snapshot.taken_ms < horizon_ms);
-        let (manifests, parts) = files.into_values().flatten().partition(is_manifest);
-        self.delete(manifests).await?;
-        self.delete(parts).await?;
+        self.delete_snapshots(files.into_values().flatten()).await?;
         let segments = self.segments(0..=oldest_ms.saturating_sub(CLOCK_MARGIN_MS + 1)).await?;
         self.delete(segments.iter().map(|segment| self.path(segment)).collect())
             .await
+    }
+
+    /// Deletes the manifests first, so that no snapshot looks finished without its parts.
+    pub(super) async fn delete_snapshots(&self, files: impl Iterator<Item = Path>) -> Result<(), BackupError> {
+        let (manifests, parts) = files.partition(is_manifest);
+        self.delete(manifests).await?;
+        self.delete(parts).await
     }
 
     async fn delete(&self, paths: Vec<Path>) -> Result<(), BackupError> {

@@ -4,13 +4,14 @@
 //! result is what the nodes reported. `verify` checks it against the objects.
 
 use super::segment::{self, MAX_HEADER_BYTES};
-use super::window::{Coverage, Window};
-use super::{CONCURRENCY, ContinuousStore, SegmentName};
+use super::window::{Coverage, Window, of_shard};
+use super::{CONCURRENCY, ContinuousStore, SegmentName, SnapshotName};
 use crate::storage::backup::BackupError;
 use futures_util::{StreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
+use placement::ShardId;
 use proto::log::v1 as pb;
-use raft_store::BackupPosition;
+use raft_store::{BackupPosition, state::FIRST_FEED_EPOCH};
 
 /// The newest segments are all read, because they decide the latest restorable moment.
 const NEWEST_SEGMENTS: usize = 256;
@@ -24,19 +25,38 @@ pub(crate) struct ClusterSurvey {
     /// The number of auction shards, or 0 if there is no segment.
     pub(crate) shards: u32,
     pub(crate) encrypted: bool,
-    /// The restorable times, in order.
+    /// The times to which all shards can be restored, in order.
     pub(crate) windows: Vec<Window>,
     /// When the cluster was first seen to have an auction or an account.
     pub(crate) has_data_since_ms: Option<u64>,
     /// The size of the log.
     pub(crate) log_bytes: u64,
+    snapshots: Vec<SnapshotName>,
+    coverage: Coverage,
 }
 
 impl ClusterSurvey {
-    /// The windows in which the cluster had data. A new cluster is empty until it is restored, and backs that up too.
-    pub(crate) fn windows_with_data(&self) -> impl Iterator<Item = &Window> {
-        let has_data = |window: &&Window| self.has_data_since_ms.is_some_and(|since| since <= window.until_ms);
-        self.windows.iter().filter(has_data)
+    /// The times to which `shards` can be restored, and in which the cluster had data. A new cluster is empty until it
+    /// is restored, and backs that up too.
+    pub(crate) fn windows_with_data(&self, shards: &[ShardId]) -> Vec<Window> {
+        let mut windows = self.windows_of(shards);
+        windows.retain(|window| self.has_data_since_ms.is_some_and(|since| since <= window.until_ms));
+        windows
+    }
+
+    /// Whether each of `shards` has been restored in this cluster, so that it continues an earlier history.
+    pub(crate) fn has_restored(&self, shards: &[ShardId]) -> bool {
+        let newest = |shard: &ShardId| of_shard(&self.snapshots, *shard).last();
+        let mut newest = shards.iter().map(newest);
+        newest.all(|snapshot| snapshot.is_some_and(|snapshot| snapshot.epoch > FIRST_FEED_EPOCH))
+    }
+
+    pub(super) fn windows_of(&self, shards: &[ShardId]) -> Vec<Window> {
+        self.coverage.windows(&self.snapshots, shards)
+    }
+
+    pub(super) fn all_shards(&self) -> Vec<ShardId> {
+        (1..=self.shards).map(ShardId).collect()
     }
 }
 
@@ -50,8 +70,9 @@ impl ContinuousStore {
             windows: Vec::new(),
             has_data_since_ms: None,
             log_bytes: segments.iter().map(|segment| segment.bytes).sum(),
+            snapshots,
+            coverage: Coverage::default(),
         };
-        let mut coverage = Coverage::default();
         let headers = stream::iter(sample(&segments)).map(|segment| self.read_header(segment));
         let mut headers = headers.buffered(CONCURRENCY);
         while let Some(header) = headers.next().await {
@@ -61,10 +82,10 @@ impl ContinuousStore {
                 survey.has_data_since_ms.get_or_insert(header.collected_ms);
             }
             for (shard, position) in header.positions.iter().map(BackupPosition::from_proto) {
-                coverage.add(shard, position);
+                survey.coverage.add(shard, position);
             }
         }
-        survey.windows = coverage.windows(&snapshots, survey.shards);
+        survey.windows = survey.windows_of(&survey.all_shards());
         Ok(survey)
     }
 

@@ -112,7 +112,7 @@ async fn every_moment_is_restored_exactly_and_only_with_the_key() {
     assert_eq!(fixture.verify().await, (vec![], vec![0, 1, 2, 3, 4, 5]));
 
     let keyless = open(&fixture.dir).survey_continuous().await.unwrap().remove(0);
-    assert!(keyless.encrypted && keyless.windows_with_data().count() == 1);
+    assert!(keyless.encrypted && keyless.windows_with_data(&[SHARD]).len() == 1);
     assert!(fixture.moments_ms.iter().all(|at| keyless.windows[0].contains(*at)));
     assert!(matches!(
         fixture.restore(&keyless.store, 5).await,
@@ -149,6 +149,21 @@ async fn a_missing_or_corrupt_segment_is_reported_and_costs_only_the_times_that_
         assert!(!problems.is_empty());
         assert_eq!(proven, [0, 3, 4, 5]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_snapshot_is_reported_and_the_one_before_it_is_used() {
+    let fixture = Fixture::new().await;
+    let newest = fixture.store.snapshots().await.unwrap().pop().unwrap();
+    let part = format!("backup/continuous/{CLUSTER}/{newest}/part-00000");
+    std::fs::write(fixture.dir.path().join(part), "damaged").unwrap();
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);
+    let (problems, proven) = fixture.verify().await;
+    assert!(
+        problems.len() == 1 && problems[0].contains("part-00000"),
+        "{problems:?}"
+    );
+    assert_eq!(proven, [0, 1, 2, 3, 4, 5]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

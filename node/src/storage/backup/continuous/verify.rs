@@ -50,11 +50,12 @@ impl ClusterSurvey {
                 Err(error) => return Err(error),
             }
         }
-        result.windows = reader.coverage.windows(&valid, self.shards);
+        let shards = only.map_or_else(|| self.all_shards(), |shard| vec![shard]);
+        result.windows = reader.coverage.windows(&valid, &shards);
         // The start of a window moves when retention runs, but the end of the last one never goes back.
+        let claimed = self.windows_of(&shards);
         let is_proven = |claimed: &Window| result.windows.iter().any(|window| window.contains(claimed.until_ms));
-        let has_new_gap = result.windows.len() > self.windows.len();
-        if only.is_none() && (has_new_gap || !self.windows.last().is_none_or(is_proven)) {
+        if result.windows.len() > claimed.len() || !claimed.last().is_none_or(is_proven) {
             let problem = "the nodes reported more than can be restored: an object is missing or corrupt";
             result.problems.push(problem.into());
         }

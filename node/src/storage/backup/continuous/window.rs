@@ -23,7 +23,7 @@ impl Window {
 }
 
 /// The unbroken runs of stored entries in each shard.
-#[derive(Default, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(super) struct Coverage(BTreeMap<ShardId, Vec<BackupPosition>>);
 
 impl Coverage {
@@ -61,12 +61,12 @@ impl Coverage {
     }
 
     /// The times to which all `shards` can be restored, in order. `snapshots` must be sorted.
-    pub(super) fn windows(&self, snapshots: &[SnapshotName], shards: u32) -> Vec<Window> {
-        let of_shard = |shard| {
-            let own = of_shard(snapshots, ShardId(shard)).iter();
+    pub(super) fn windows(&self, snapshots: &[SnapshotName], shards: &[ShardId]) -> Vec<Window> {
+        let of_shard = |shard: &ShardId| {
+            let own = of_shard(snapshots, *shard).iter();
             union(own.filter_map(|snapshot| self.window_of(snapshot)))
         };
-        let common = (1..=shards).map(of_shard).reduce(|a, b| intersection(&a, &b));
+        let common = shards.iter().map(of_shard).reduce(|a, b| intersection(&a, &b));
         common.unwrap_or_default()
     }
 }
@@ -120,7 +120,10 @@ mod tests {
             };
             coverage.add(ShardId(shard), position);
         }
-        let windows = coverage.windows(&snapshots.iter().map(snapshot).collect::<Vec<_>>(), 2);
+        let windows = coverage.windows(
+            &snapshots.iter().map(snapshot).collect::<Vec<_>>(),
+            &[ShardId(1), ShardId(2)],
+        );
         windows.iter().map(|window| (window.from_ms, window.until_ms)).collect()
     }
 
