@@ -168,7 +168,10 @@ impl Task {
         let until = tokio::time::Instant::now() + time;
         loop {
             tokio::select! {
-                () = tokio::time::sleep_until(until) => return true,
+                () = tokio::time::sleep_until(until) => {
+                    self.expire();
+                    return true;
+                }
                 request = self.inbox.recv() => match request {
                     Some(request) => {
                         if let Some(Request::Bid { a, id, amount, reply }) = self.apply_request(request) {
@@ -497,6 +500,21 @@ impl Task {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_bid_times_out_while_no_node_accepts_a_connection() -> std::io::Result<()> {
+        // A bound socket that does not listen refuses every connection.
+        let node = tokio::net::TcpSocket::new_v4()?;
+        node.bind((std::net::Ipv4Addr::LOCALHOST, 0).into())?;
+        let (socket, _events) = crate::Socket::open(crate::SocketOptions {
+            nodes: vec![format!("http://{}", node.local_addr()?)],
+            bid_patience: Duration::from_millis(200),
+            ..crate::SocketOptions::default()
+        });
+        let verdict = tokio::time::timeout(Duration::from_secs(60), socket.bid("lamp", 100, "b1")).await?;
+        assert!(matches!(verdict, Err(BidError::Unknown)), "{verdict:?}");
+        Ok(())
+    }
 
     #[test]
     fn only_a_stable_connection_resets_the_backoff() {
