@@ -14,7 +14,7 @@ use crate::{
 use anyhow::{Context as _, Error, Result, ensure};
 use client::{Api, ApiOptions, Role, SeededRng, Session, wire::NewAuction};
 use image::{ImageFormat, Rgb, RgbImage};
-use reqwest::Method;
+use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 use std::{io::Cursor, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
@@ -23,6 +23,8 @@ const PAUSE: Duration = Duration::from_millis(700);
 /// An auction holds twelve, and a failed upload may keep its place.
 const PHOTOS_PER_LOT: u64 = 6;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// An erasure takes several commits, and starts over when it is repeated.
+const STAFF_TIMEOUT: Duration = Duration::from_secs(12);
 /// The time from the earlier restore point to the ban and the erasure.
 const REVOCATION_DELAY_MS: u64 = 1_000;
 
@@ -68,7 +70,7 @@ impl BackOffice {
             nodes.rotate_left(1);
         }
         let clerk = Clerk {
-            client: OrderClient::new(apis[0].nodes())?,
+            client: OrderClient::with_timeout(apis[0].nodes(), STAFF_TIMEOUT)?,
             apis,
             cards: cards.clone(),
             recorder: recorder.clone(),
@@ -154,7 +156,7 @@ impl Clerk {
         retry(Duration::from_secs(8), Duration::from_millis(200), is_ready).await
     }
 
-    /// Each change of an account's roles writes an audit entry that names the account.
+    /// Each grant of a role writes an audit entry that names the account. A restore would repeat a removal.
     async fn admit_members(self) -> Result<()> {
         for (n, api) in self.apis.iter().cycle().enumerate() {
             sleep(PAUSE).await;
@@ -166,7 +168,8 @@ impl Clerk {
             let id = &member.user.id;
             self.recorder.acknowledge(began, format!("account {id}"));
             let began = clock::now();
-            self.administer(id, json!({ "roles": ["bidder"] }), n).await?;
+            self.administer(id, json!({ "roles": ["bidder", "seller", "auditor"] }), n)
+                .await?;
             self.recorder.acknowledge(began, format!("audit {id}"));
         }
         Ok(())
@@ -182,7 +185,10 @@ impl Clerk {
             ..OrderRequest::get("me".into(), &erased.token)
         };
         let began = clock::now();
-        self.client.call(&request, 0).await?;
+        let (status, body) = self.client.send(&request, 0).await?;
+        // After a lost response, the repeat finds no account.
+        let is_erased = status.is_success() || [StatusCode::UNAUTHORIZED, StatusCode::NOT_FOUND].contains(&status);
+        ensure!(is_erased, "the erasure was refused: {body}");
         self.recorder.acknowledge(began, format!("erased {}", erased.user.id));
         Ok(())
     }

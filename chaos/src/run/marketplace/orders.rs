@@ -44,7 +44,7 @@ impl OrderClient {
     }
 
     /// `timeout` bounds each attempt.
-    pub(super) fn with_timeout(nodes: &[String], timeout: Duration) -> Result<OrderClient> {
+    pub(crate) fn with_timeout(nodes: &[String], timeout: Duration) -> Result<OrderClient> {
         let http = client::tls::http().timeout(timeout).build()?;
         let nodes = nodes.into();
         Ok(OrderClient { http, nodes })
