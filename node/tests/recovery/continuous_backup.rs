@@ -76,20 +76,37 @@ async fn assert_a_partial_restore_misleads_no_other(node: &Node, url: &str, key_
     assert!(code == 1 && stderr.contains("[backup_ambiguous]"), "{stderr}");
 }
 
+/// The URL, the file with the secret key, and the nodes' config.
+fn encrypted_backup_in(dir: &Path) -> (String, String, String) {
+    let (key, dir) = (age::x25519::Identity::generate(), dir.display());
+    let (url, key_file) = (format!("file://{dir}/backup"), format!("{dir}/key"));
+    std::fs::write(&key_file, key.to_string().expose_secret()).unwrap();
+    let recipient = key.to_public();
+    let config = format!("[backup]\nurl = '{url}'\nrecipients = '{recipient}'\ninterval_ms = 500");
+    (url, key_file, config)
+}
+
+/// Node 0 is down already.
+async fn replace_all_nodes(cluster: &mut Cluster) {
+    cluster.kill(&[1, 2]);
+    for node in &cluster.nodes {
+        std::fs::remove_dir_all(node.home.join("data")).unwrap();
+    }
+    cluster.start_all().await;
+}
+
+async fn assert_prices(api: &client::Api, lots: &[String], price: u64) {
+    for id in lots {
+        assert_eq!(api.auction(id).await.unwrap().price, price, "{id}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one() {
-    let (dir, key) = (tempfile::tempdir().unwrap(), age::x25519::Identity::generate());
-    let (url, key_file) = (
-        &format!("file://{}/backup", dir.path().display()),
-        dir.path().join("key"),
-    );
-    std::fs::write(&key_file, key.to_string().expose_secret()).unwrap();
-    let key_file = key_file.to_str().unwrap();
-    let config = format!(
-        "[backup]\nurl = '{url}'\nrecipients = '{}'\ninterval_ms = 500",
-        key.to_public()
-    );
-    let mut cluster = Cluster::start(&config).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (url, key_file, config) = &encrypted_backup_in(dir.path());
+    let key_file = key_file.as_str();
+    let mut cluster = Cluster::start(config).await;
     let api = cluster.api(1);
     let (seller, bidders) = create_users(&api, 2).await;
     let lots: Vec<String> = (0..12).map(|n| format!("secret-lot-{n}")).collect();
@@ -116,12 +133,8 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
         "a failover leaves no gap: {old:#}"
     );
 
-    cluster.kill(&[1, 2]);
-    for node in &cluster.nodes {
-        std::fs::remove_dir_all(node.home.join("data")).unwrap();
-    }
+    replace_all_nodes(&mut cluster).await;
     assert!(!any_file_contains(&dir.path().join("backup"), "secret-lot"));
-    cluster.start_all().await;
     let node = &cluster.nodes[0];
     // The new cluster's own backup is more recent, but empty.
     assert_ne!(wait_until_backed_up(node, url).await["cluster"], old["cluster"]);
@@ -140,16 +153,12 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
         admin_json(node, &[&restore[..], &from_old].concat())["consistent"],
         true
     );
-    for id in &lots {
-        assert_eq!(api.auction(id).await.unwrap().price, 1_100, "{id}");
-    }
+    assert_prices(&api, &lots, 1_100).await;
 
     wait_until_backed_up(node, url).await;
     let rewind = ["--at", &earlier, "--pause", "--force", "to undo the second bids"];
     assert_eq!(admin_json(node, &[&restore[..], &rewind].concat())["paused"], 12);
-    for id in &lots {
-        assert_eq!(api.auction(id).await.unwrap().price, 1_000, "{id}");
-    }
+    assert_prices(&api, &lots, 1_000).await;
     wait_until_backed_up(node, url).await;
     admin_json(node, &["backup", "verify", url, "--identity", key_file]);
     cluster.assert_no_panic();

@@ -1,3 +1,5 @@
+//! Erasures, bans and lost rights of a later state, applied to an earlier one.
+
 #![allow(clippy::unwrap_used)]
 
 use super::*;
