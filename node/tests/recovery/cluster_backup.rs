@@ -114,7 +114,7 @@ impl StalledBackup {
     }
 }
 
-/// Changes the shards, and restarts a node, which loses its captures but leads its shards again.
+/// Changes the shards, and restarts a node, which loses its captures and then leads shard 1.
 async fn trade_and_restart_a_node(cluster: &mut Cluster, seller: &str, lots: &[(String, u64)]) {
     let api = cluster.api(0);
     let rival = api.with_token(&create_users(&api, 1).await.1[0].token);
@@ -126,7 +126,15 @@ async fn trade_and_restart_a_node(cluster: &mut Cluster, seller: &str, lots: &[(
     seller.start("late").await.unwrap();
     cluster.kill(&[2]);
     cluster.start_all().await;
-    cluster.wait_for_preferred_leaders().await;
+    // The transfer is refused until the node has caught up.
+    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    while let (1.., _, stderr) = run_admin(&cluster.nodes[0], &["shard", "transfer-leader", "1", "--to", "3"]) {
+        assert!(
+            stderr.contains("[not_now]") && std::time::Instant::now() < deadline,
+            "{stderr}"
+        );
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,13 +7,24 @@ use crate::common::{
     poll_json, run_admin,
 };
 use serde_json::{Value, json};
+use std::path::Path;
 use std::time::{Duration, Instant, UNIX_EPOCH};
+
+const DIRECTORY: &str = "/api/v1/admin/users?q=alice";
 
 async fn sign_in(node: &str, who: &str) -> Value {
     let key = refresh_token_of(&Browser::new().sign_in(node, who).await);
     let (status, session) = refresh(node, &key).await;
     assert_eq!(status, 200, "{session:#}");
     session
+}
+
+/// Whether any backup below `path` holds the erased user's address.
+fn has_address(path: &Path) -> bool {
+    match std::fs::read_dir(path) {
+        Ok(mut entries) => entries.any(|entry| has_address(&entry.unwrap().path())),
+        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap()).contains("Elm Street"),
+    }
 }
 
 /// Polls until the response no longer contains `text`.
@@ -49,15 +60,13 @@ async fn a_restore_keeps_later_revocations_and_pauses_auctions() {
         as_user(session).create(&auction(lot, 600_000)).await.unwrap();
         as_user(session).start(lot).await.unwrap();
     }
-    let address = json!({"name": "Alice", "phone": "5550100", "country": "KR", "line1": "Elm Street"});
+    let address = json!({"name": "Alice", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "Elm Street"});
     assert_eq!(
         call("PUT", "/api/v1/me/wallet/address", &alice["token"], address).await,
         200
     );
     let alice_id = alice["user"]["id"].as_str().unwrap();
-    let directory = call_api(http, "GET", "/api/v1/admin/users", &operator, json!({}))
-        .await
-        .1;
+    let directory = call_api(http, "GET", DIRECTORY, &operator, json!({})).await.1;
     assert!(directory.to_string().contains(alice_id), "{directory:#}");
     let first = admin_json(node, &["backup", "--to", url, "--all"]);
     assert_eq!(first["consistent"], true);
@@ -79,14 +88,18 @@ async fn a_restore_keeps_later_revocations_and_pauses_auctions() {
         "restore", "--from", url, "--all", "--at", &at, "--pause", "--force", "a drill",
     ];
     let restored = admin_json(node, &restore);
-    let reapplied = &restored["reapplied"];
-    assert_eq!([&reapplied["erased"], &reapplied["banned"]], [1, 1], "{restored:#}");
+    assert_eq!(["erased", "banned"].map(|key| &restored["reapplied"][key]), [1, 1]);
 
     poll_json(&cluster, 0, "alices", |lot| lot["phase"] == "closed").await;
     poll_json(&cluster, 0, "carols", |lot| lot["phase"] == "paused").await;
-    wait_until_gone(http, "/api/v1/admin/users", &operator, alice_id).await;
-    let alice = sign_in(http, "alice").await;
-    wait_until_gone(http, "/api/v1/me/wallet", &alice["token"], "Elm Street").await;
+    wait_until_gone(http, DIRECTORY, &operator, alice_id).await;
+    // The job deletes the wallet before the directory entry.
+    let after = home.path().join("after");
+    admin_json(
+        node,
+        &["backup", "--to", &format!("file://{}", after.display()), "--all"],
+    );
+    assert!(has_address(&home.path().join("backups")) && !has_address(&after));
     let bob = call_api(http, "GET", &bobs_account, &operator, json!({})).await.1;
     assert_eq!(bob["blocked"], "fraud", "{bob:#}");
     assert_eq!(call("GET", &bobs_account, &leaked, json!({})).await, 401);
