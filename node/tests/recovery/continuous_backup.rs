@@ -1,6 +1,6 @@
 //! Continuous backup of real nodes to a directory, and `restore --all` from it into a new cluster.
 
-use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, run_admin};
+use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin};
 use age::secrecy::ExposeSecret as _;
 use serde_json::Value;
 use std::path::Path;
@@ -68,11 +68,13 @@ fn assert_refusals(node: &Node, restore: &[&str]) {
 /// Once one shard is restored, the new cluster's own backup has data, but must not be taken for that of the others.
 async fn assert_a_partial_restore_misleads_no_other(node: &Node, url: &str, key_file: &str, old: &str) {
     let restore = ["restore", "--from", url, "--identity", key_file, "--shard"];
-    admin_json(node, &[&restore[..], &["1"]].concat());
+    let with_data = placement::shard_of("secret-lot-0", SHARDS).0;
+    let (first, second) = (&with_data.to_string(), &(with_data % SHARDS + 1).to_string());
+    admin_json(node, &[&restore[..], &[first]].concat());
     assert_eq!(wait_until_backed_up(node, url).await["empty"], false);
-    let planned = admin_json(node, &[&restore[..], &["2", "--dry-run"]].concat());
+    let planned = admin_json(node, &[&restore[..], &[second, "--dry-run"]].concat());
     assert!(planned["backup"].as_str().unwrap().contains(old), "{planned}");
-    let (code, _, stderr) = run_admin(node, &[&restore[..], &["2", "--force", "why not"]].concat());
+    let (code, _, stderr) = run_admin(node, &[&restore[..], &[second, "--force", "why not"]].concat());
     assert!(code == 1 && stderr.contains("[backup_ambiguous]"), "{stderr}");
 }
 
@@ -145,7 +147,7 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
     assert_a_partial_restore_misleads_no_other(node, url, key_file, old["cluster"].as_str().unwrap()).await;
     let from_old = [
         "--force",
-        "shard 1 has data",
+        "one shard has data",
         "--cluster",
         old["cluster"].as_str().unwrap(),
     ];

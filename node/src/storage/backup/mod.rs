@@ -31,8 +31,8 @@ pub(crate) use continuous::ClusterId;
 #[cfg(test)]
 pub(crate) use encryption::test_keys;
 pub(crate) use encryption::{Identities, Recipients, is_encrypted};
-pub(crate) use status::BackupStatus;
 pub(crate) use manifest::{BackupManifest, BackupPart};
+pub(crate) use status::BackupStatus;
 pub(crate) use store::{BackupEntry, BackupStore};
 
 use crate::storage::location::OpenError;

@@ -89,12 +89,7 @@ impl PreparedRestore {
                 body: prepared.spool.append(&body)?,
             });
         }
-        let Reapplied { erased, banned, .. } = prepared.reapplied;
-        if erased + banned > 0 {
-            print_stderr(&format!(
-                "{erased} erasures and {banned} bans from after that time will be applied again"
-            ));
-        }
+        print_reapplied(prepared.reapplied);
         if request.pause {
             print_stderr(&format!("{} live auctions will come back paused", prepared.paused));
         }
@@ -103,6 +98,21 @@ impl PreparedRestore {
 
     pub(super) fn body(&self, shard: &PreparedShard) -> Result<Bytes> {
         Ok(self.spool.read(shard.body)?)
+    }
+}
+
+fn print_reapplied(reapplied: Reapplied) {
+    let counts = [
+        ("erasures", reapplied.erased),
+        ("bans", reapplied.banned),
+        ("lost roles", reapplied.demoted),
+        ("sign-outs", reapplied.signed_out),
+        ("revoked API tokens", reapplied.revoked_tokens),
+    ];
+    let counts = counts.iter().filter(|(_, count)| *count > 0);
+    let counts: Vec<String> = counts.map(|(what, count)| format!("{what}: {count}")).collect();
+    if !counts.is_empty() {
+        print_stderr(&format!("applied again from after that time: {}", counts.join(", ")));
     }
 }
 
