@@ -189,7 +189,8 @@ impl Host {
     /// Returns an item's media after applying `command`. Without one, this is a local read.
     ///
     /// # Errors
-    /// As for `execute_account_op`. An inner `NotFound` means that the item has no media.
+    /// As for `execute_account_op`. An inner `NotFound` means that the item has no media, or
+    /// that its list was dropped after the close.
     pub async fn execute_media_command(
         &self,
         shard: ShardId,
@@ -199,8 +200,14 @@ impl Host {
         let Some(command) = command else {
             let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
             let state = local.group.replica.state.read();
-            let gallery = state.item_media.get(auction);
-            return Ok(gallery.map(|gallery| gallery.items.clone()).ok_or(Reason::NotFound));
+            let items = state.item_media.get(auction).map(|gallery| gallery.items.clone());
+            // Only a closed auction's list is ever dropped. An open one must not be looked up in the media store, whose
+            // manifest may be from a history that a restore has discarded.
+            let is_open = state
+                .shard
+                .seller(auction, auction::rules::phase::Access::ItemMedia)
+                .is_some();
+            return Ok(items.or_else(|| is_open.then(Default::default)).ok_or(Reason::NotFound));
         };
         let now_ms = self.wall_ms();
         let command = item_media::MediaCommand { now_ms, ..command };

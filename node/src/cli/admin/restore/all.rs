@@ -89,6 +89,7 @@ impl Restore<'_> {
 
     async fn install_all(&self) -> Failures {
         let (mut failures, total) = (Failures::new(), self.prepared.shards.len());
+        let now_ms = wall_ms();
         for prepared in &self.prepared.shards {
             let outcome = if self.request.dry_run {
                 "would be restored".to_owned()
@@ -99,7 +100,7 @@ impl Restore<'_> {
                 "restored".to_owned()
             };
             let (shard, auctions) = (prepared.shard.0, prepared.auctions);
-            let age = tables::ago(prepared.taken_ms, wall_ms());
+            let age = tables::ago(prepared.taken_ms, now_ms);
             print_stderr(&format!(
                 "[{shard}/{total}] shard {shard}, {auctions} auctions, backed up {age}: {outcome}"
             ));
