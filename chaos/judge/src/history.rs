@@ -10,7 +10,7 @@ mod payments;
 mod readiness;
 
 pub use disaster::{
-    AcknowledgedWrite, CommandResult, Destruction, ExternalEffects, RESTORE_TOLERANCE, RestoredCluster,
+    AcknowledgedWrite, CommandResult, Destruction, ExternalEffects, RESTORE_TOLERANCE, RestoredCluster, Violation,
 };
 pub use marketplace::{
     BookedOrder, ORDER_STATUSES, OrderAction, OrderState, OrderWebhook, ParcelState, Postings, ProxyBid,

@@ -51,7 +51,7 @@ pub struct RestoredCluster {
     /// The restore point that the command reported, in Unix milliseconds.
     pub at_ms: u64,
     /// Violations that the restore's own `admin check` found, whether or not it repaired them.
-    pub violations: Vec<String>,
+    pub violations: Vec<Violation>,
     /// Everything that is true in this cluster.
     pub facts: Vec<String>,
     /// The last bid of each auction: (auction id, version, hash).
@@ -60,6 +60,18 @@ pub struct RestoredCluster {
     pub resumed: Vec<String>,
     /// The photos that are listed as ready but do not open, each with the reason.
     pub broken_photos: Vec<String>,
+}
+
+/// A finding of `admin check`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Violation {
+    /// The invariant, such as `order_without_sale`.
+    pub code: String,
+    /// What violates it, such as `auction card-7`.
+    pub object: String,
+    /// `repaired`, or why it was not.
+    pub outcome: String,
 }
 
 /// The result of a command that must succeed, such as `backup verify`.

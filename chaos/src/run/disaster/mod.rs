@@ -200,7 +200,8 @@ impl<'a> Disaster<'a> {
         let restored = RestoredCluster {
             requested_ms,
             at_ms: report["at_ms"].as_u64().context("the restore reports no `at_ms`")?,
-            violations: violations(&report["check"])?,
+            violations: serde_json::from_value(report["check"]["violations"].clone())
+                .context("the restore reports no result of `admin check`")?,
             ..state.with_context(|| format!("reading the {name} restored state"))?
         };
         self.recorder.write(&Record::RestoredCluster(restored.clone()));
@@ -256,11 +257,4 @@ fn retire(testbed: &Testbed, errors: &mut Vec<Error>) -> Result<()> {
     testbed.shut_down();
     errors.extend(testbed.panics().into_iter().map(Error::msg));
     testbed.environment.wipe_item_store()
-}
-
-/// The findings in the report of `admin check`.
-fn violations(report: &Value) -> Result<Vec<String>> {
-    let found = report["violations"].as_array();
-    let found = found.context("the restore reports no result of `admin check`")?;
-    Ok(found.iter().map(|it| format!("`admin check` found {it}")).collect())
 }

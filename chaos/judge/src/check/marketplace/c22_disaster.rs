@@ -10,7 +10,7 @@
 
 use crate::{
     check::{CheckResult, ms},
-    history::{Destruction, ExternalEffects, Location, Nanos, RESTORE_TOLERANCE, RestoredCluster},
+    history::{Destruction, ExternalEffects, Location, Nanos, RESTORE_TOLERANCE, RestoredCluster, Violation},
     index::HistoryIndex,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -76,7 +76,8 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         check_hashes(index, destruction, restored, &mut out);
         check_causes(restored, &mut out);
         check_show_lots(restored, &mut out);
-        for problem in restored.violations.iter().chain(&restored.broken_photos) {
+        check_violations(destruction, &writes, restored, &mut out);
+        for problem in &restored.broken_photos {
             out.fail(format!("{}: {problem}", name(restored)), vec![]);
         }
     }
@@ -180,6 +181,23 @@ fn check_writes(destruction: &Destruction, writes: &[Write], restored: &Restored
     if is_latest {
         out.figure("lost_writes", f64::from(lost));
         out.figure("lost_ms", ms(destruction.t - oldest_lost));
+    }
+}
+
+/// A repair would hide an inconsistent restore from the other rules. The exception is a creation that was in flight at
+/// the restore point: it lists the auction or show in its seller's account with a second commit, as after a crash.
+fn check_violations(destruction: &Destruction, writes: &[Write], restored: &RestoredCluster, out: &mut CheckResult) {
+    let earliest = destruction.time_of(restored.at_ms) - RESTORE_TOLERANCE;
+    for Violation { code, object, outcome } in &restored.violations {
+        let creation = object.replacen("auction ", "created ", 1);
+        let had_finished = |write: &Write| write.fact == creation && write.acknowledged.is_some_and(|t| t < earliest);
+        let is_unlisted = ["auction_not_in_account", "show_not_in_account"].contains(&code.as_str());
+        if !is_unlisted || outcome != "repaired" || writes.iter().any(had_finished) {
+            out.fail(
+                format!("{} has `{code}` for {object}: {outcome}", name(restored)),
+                vec![],
+            );
+        }
     }
 }
 

@@ -95,6 +95,10 @@ fn check_with(changes: &[(&str, Value)]) -> CheckResult {
     super::check(&HistoryIndex::of(&History::of(&records)))
 }
 
+fn violation(code: &str, object: &str, outcome: &str) -> Value {
+    json!([{"code": code, "object": object, "outcome": outcome}])
+}
+
 #[track_caller]
 fn assert_finding(what: &str, result: &CheckResult, status: Status, finding: &str) {
     let is_found = result.findings.iter().any(|found| found.message.contains(finding));
@@ -108,6 +112,11 @@ fn a_correct_restore_passes_and_reports_its_loss() {
     let expected = [("restore_point_age_ms", 2e3), ("lost_writes", 2.0), ("lost_ms", 1e3)];
     assert_eq!(result.figures, expected);
     for (what, path, value) in [
+        (
+            "a creation was in flight",
+            "/latest/violations",
+            violation("auction_not_in_account", "auction y", "repaired"),
+        ),
         ("a recent photo trails", "/latest/facts/photo_ready x p2", Value::Null),
         (
             "a write is within the tolerance",
@@ -135,7 +144,9 @@ fn the_disaster_checker_catches_each_mutant() {
         ("the audit log is not restored", "/latest/facts/audit ada", no(), "lacks `audit ada`"),
         ("photos are not restored", "/latest/facts/photo_ready x p1", no(), "lacks `photo_ready x p1`"),
         ("a lost photo stays listed", "/latest/broken_photos", json!(["p2: 404"]), "p2: 404"),
-        ("a repair hides a violation", "/latest/violations", json!(["an order without a sale"]), "without a sale"),
+        ("a repair hides a violation", "/latest/violations", violation("order_without_sale", "order 7", "repaired"), "`order_without_sale`"),
+        ("a finished creation is half restored", "/latest/violations", violation("auction_not_in_account", "auction x", "repaired"), "for auction x"),
+        ("an interrupted creation is not repaired", "/latest/violations", violation("auction_not_in_account", "auction y", "failed"), "y: failed"),
         ("an order precedes its close", "/latest/facts/ordered x bo 100", yes(), "without its cause `closed`"),
         ("an order has another buyer", "/latest/facts/ordered l1 eve 500", yes(), "without its cause `closed`"),
         ("a lot opens outside its show", "/latest/facts/opened l2", yes(), "has not started it"),
