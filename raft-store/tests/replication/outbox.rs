@@ -116,5 +116,5 @@ async fn the_upgrade_and_a_restore_schedule_the_migration() {
     let (_, backup) = host.backup(SHARD).await.unwrap();
     let restored = host.recover_shard(SHARD, RestoreSource::Backup(backup), "test", Some("a drill"));
     restored.await.unwrap();
-    assert_eq!(job_names(&host), [MIGRATION]);
+    assert_eq!(job_names(&host), [MIGRATION, "_shard-1 restores/shard.restored/"]);
 }
