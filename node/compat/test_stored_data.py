@@ -129,8 +129,13 @@ class ReleasedData(StoredDataCase):
         # Shard 0 is the cluster map, which a new cluster creates for itself.
         each_shard = [["--shard", str(shard + 1)] for shard in range(int(fixture.manifest.settings["cluster.shards"]))]
         selections = [["--all"]] if (backup / "cluster").exists() else each_shard
-        with webhooks.Receiver() as receiver, fixture.empty_cluster(self.scratch(), 1) as cluster:
-            (node,) = cluster.nodes
+        cluster = fixture.empty_cluster(self.scratch(), 1)
+        (node,) = cluster.nodes
+        # Released backups hold no item media, which their manual says to copy separately. Without it, photos are lost.
+        for old in fixture.cluster(self.scratch()).nodes:
+            if (old.data / "items").exists():
+                shutil.copytree(old.data / "items", node.data / "items", dirs_exist_ok=True)
+        with webhooks.Receiver() as receiver, cluster:
             for shards in selections:
                 self.succeeds(
                     "admin", "--node", node.grpc, "restore", "--from", backup.as_uri(), *shards, "--force", "test"
