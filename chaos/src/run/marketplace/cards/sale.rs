@@ -122,9 +122,27 @@ impl<'a> Sale<'a> {
             unless_refused(seller.start(&a).await)?;
             let buyer = self.shop.api.with_token(&self.buyer.token);
             unless_refused(buyer.bid(&a, self.record.price as u64, &key).await)?;
+            if self.has_money_back() {
+                // This buyer could rightly pay again. By not doing so, any second charge is the cluster's fault.
+                let is_charging = |order: &Value| is_unpaid(order) && order["charge"]["status"] == "pending";
+                return self
+                    .wait_until("left to its buyer", |it| !is_charging(it))
+                    .await
+                    .map(drop);
+            }
             self.pay().await
         };
         repeat.await.with_context(|| format!("resuming {a}"))
+    }
+
+    /// Whether the provider has returned all of this sale's charge, by refunds or a chargeback.
+    fn has_money_back(&self) -> bool {
+        let mut charges = self.shop.services.stripe.books().charges.into_iter();
+        charges.any(|charge| {
+            let refunded: u64 = charge.refunds.iter().map(|refund| refund.amount).sum();
+            charge.amount == self.record.total as u64
+                && (refunded == charge.amount || charge.dispute == Some(DisputeStatus::Lost))
+        })
     }
 
     fn lot(&self) -> NewAuction {
