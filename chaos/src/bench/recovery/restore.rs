@@ -114,6 +114,8 @@ async fn sell_one(seller: &Api, buyer: &Api, id: &str) -> Result<()> {
     seller.start(id).await?;
     let verdict = buyer.bid(id, PRICE, "buy").await?;
     ensure!(verdict.ok, "the bid on {id} was rejected: {verdict:?}");
+    // Otherwise the sales outrun the jobs that create their orders, and the restore is charged with that backlog.
+    buyer.order(id).await?;
     Ok(())
 }
 
@@ -128,6 +130,8 @@ async fn measure(
     let at = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string();
     let mut command = supervised_command(cluster.binary());
     command.args(["admin", "--json", "--node", &cluster.grpc(1)?, "restore", "--all"]);
+    // The end of the log has the largest size, which a smaller restore must not be charged with reading.
+    command.arg("--skip-revocations");
     command.args(["--from", &store.url(PREFIX), "--at", &at, "--identity"]);
     command.arg(&store.identity).envs(store.credentials());
     let (began, child) = (Instant::now(), command.stdout(Stdio::piped()).spawn()?);
