@@ -110,6 +110,11 @@ fn check_request(request: &Request, effects: &[usize], versions: &Versions) -> R
     }
     let Some(action) = &request.action else { return Ok(()) };
     let own = history.iter().filter(|(at, _)| effects.contains(at));
+    // Confirming a delivered lot commits nothing, but may then wait for its payout and return a later order. It took
+    // effect at some version between the request and that order.
+    let is_repeated_confirmation = effects.is_empty() && matches!(action, Action::ConfirmDelivery);
+    let before_returned = recent.iter().take_while(|(_, order)| !is_returned(order));
+    let own = own.chain(before_returned.filter(|_| is_repeated_confirmation));
     let mut witnesses = own.map(|(_, order)| order).chain([&view.order]);
     match witnesses.any(|order| shows_effect(order, view.line, action)) {
         true => Ok(()),
