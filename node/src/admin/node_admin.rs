@@ -218,14 +218,20 @@ impl NodeAdmin {
             return Ok(successor);
         }
         let transferred = self.host.transfer_leadership(shard, leader, to).await;
-        transferred.map_err(|why| not_now(&why))?;
+        // The reconciler acts on a stored preference too. If its transfer comes first, this one fails although the
+        // leadership has moved, so only the outcome counts.
+        let failure = match transferred {
+            Err(why) if to.is_none() || shard == ShardId::META => return Err(not_now(&why)),
+            Err(why) => why,
+            Ok(()) => "leadership was transferred, but no new leader is known yet".to_owned(),
+        };
         let deadline = tokio::time::Instant::now() + NEW_LEADER_TIMEOUT;
         loop {
             if let Some(successor) = self.leader(shard).await.filter(|now| *now != leader) {
                 return Ok(successor);
             }
             if tokio::time::Instant::now() > deadline {
-                return Err(not_now("leadership was transferred, but no new leader is known yet"));
+                return Err(not_now(&failure));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

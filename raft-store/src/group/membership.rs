@@ -181,21 +181,28 @@ impl Group {
                 is_preferred(node) && Some(voter) != previous_target && is_eligible(node)
             })
         };
+        // Until one voter has the whole log, its last entry cannot commit, so this wait delays nothing. It matters
+        // right after an election, and when a follower's fsync is slow.
+        self.wait_for_voter(TRANSFER_TIMEOUT, || self.caught_up_voter(|_, _| true))
+            .await;
+        self.wait_for_voter(CATCH_UP_TIMEOUT, best)
+            .await
+            .or_else(|| self.caught_up_voter(|voter, node| Some(voter) != previous_target && is_eligible(node)))
+            .or_else(|| self.caught_up_voter(|_, node| is_eligible(node)))
+    }
+
+    /// Waits until `find` returns a voter. It is called again whenever replication progresses.
+    async fn wait_for_voter(&self, timeout: Duration, find: impl Fn() -> Option<u64>) -> Option<u64> {
         let mut data = self.raft.data_metrics();
-        let caught_up = async {
+        let found = async {
             loop {
-                if let Some(successor) = best() {
-                    return Some(successor);
+                if let Some(voter) = find() {
+                    return Some(voter);
                 }
                 data.changed().await.ok()?;
             }
         };
-        let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
-        waited
-            .ok()
-            .flatten()
-            .or_else(|| self.caught_up_voter(|voter, node| Some(voter) != previous_target && is_eligible(node)))
-            .or_else(|| self.caught_up_voter(|_, node| is_eligible(node)))
+        tokio::time::timeout(timeout, found).await.ok().flatten()
     }
 
     /// Whether a node's replica lags by at most `MAX_CANDIDATE_LAG` entries, and no membership change is in progress.
