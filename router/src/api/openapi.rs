@@ -176,6 +176,9 @@ fn postprocess(api: &mut Value) {
         "MapChange",
         "Checkout",
         "ExternalPayment",
+        "AuctionEdit",
+        "NewOffer",
+        "ReadPosition",
     ] {
         mark_unsigned(&mut api["components"]["schemas"][request]);
     }
@@ -439,6 +442,33 @@ mod tests {
             }
         });
         assert!(checked > 100, "{checked}");
+    }
+
+    /// utoipa describes a `u32` as an `int32`, which would declare half of the values that a request may carry invalid.
+    #[test]
+    fn no_request_describes_an_unsigned_integer_as_int32() {
+        let api = document();
+        let mut pending = Vec::new();
+        visit(&api["paths"], "", &mut |operation, pointer| {
+            pending.extend(
+                operation
+                    .get("requestBody")
+                    .map(|body| (pointer.to_owned(), body.clone())),
+            );
+        });
+        let mut seen = std::collections::BTreeSet::new();
+        while let Some((start, root)) = pending.pop() {
+            visit(&root, &start, &mut |schema, pointer| {
+                if let Some(target) = schema["$ref"].as_str().map(|target| &target[1..])
+                    && seen.insert(target.to_owned())
+                {
+                    pending.push((target.to_owned(), api.pointer(target).unwrap().clone()));
+                }
+                let is_unbounded = schema["minimum"] == 0 && schema["maximum"].is_null();
+                assert!(!is_unbounded || schema["format"] != "int32", "{pointer}: {schema}");
+            });
+        }
+        assert!(seen.contains("/components/schemas/ReadPosition"), "{seen:?}");
     }
 
     /// Generators name the inline enum of `Bidder.status` `BidderStatus`, and fail if a schema has that name.

@@ -3335,7 +3335,7 @@ export interface components {
         /** @description A new definition that replaces a specific version. */
         AuctionEdit: components["schemas"]["NewAuction"] & {
             /**
-             * Format: int32
+             * Format: int64
              * @description The version to replace. Required unless `If-Match` is given.
              */
             version?: number | null;
@@ -4751,7 +4751,7 @@ export interface components {
             /** @description Allows a price below the reserve. */
             below_reserve?: boolean;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of the new offer. A repeat with the same number returns that offer instead of skipping a bidder.
              */
             offer: number;
@@ -5376,7 +5376,7 @@ export interface components {
         /** @description How far the caller has read. */
         ReadPosition: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The `number` of the newest message that the caller has seen.
              */
             up_to: number;
