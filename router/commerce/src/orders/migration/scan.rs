@@ -19,7 +19,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
-use futures_util::future::try_join_all;
+use futures_util::{StreamExt as _, future::try_join_all, stream};
 use marketplace::outbox::{
     JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, job_name, queue_and_type, shard_of_partition, shard_partition,
 };
@@ -27,6 +27,8 @@ use serde::{Deserialize, Serialize};
 
 const SCAN_DELAY_MS: u64 = 5_000;
 const AUCTIONS_PER_JOB: usize = 100;
+/// Most sales need only reads, and concurrent reads of a shard share one confirmation of its leader.
+const CONCURRENT_REPAIRS: usize = 8;
 /// The partition of the job that starts the scans of all shards.
 const CLUSTER_PARTITION: &str = "migration";
 const RETRY_SUFFIX: &str = ".retry";
@@ -193,12 +195,10 @@ impl Job for ScanShard {
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let page = closed_auctions(cx, attempt.partition, self.after.as_ref(), AUCTIONS_PER_JOB).await?;
-        let mut outcome = Ok(JobOutcome::Done);
-        for auction in &page {
-            if let Err(error) = repair(cx, auction).await {
-                outcome = Err(error);
-            }
-        }
+        let repairs: Vec<_> = page.iter().map(|auction| repair(cx, auction)).collect();
+        // A failure must not keep the rest of the page from being repaired.
+        let results: Vec<_> = stream::iter(repairs).buffered(CONCURRENT_REPAIRS).collect().await;
+        let outcome = results.into_iter().collect::<Result<()>>().map(|()| JobOutcome::Done);
         if self.is_retry {
             return outcome;
         }
