@@ -6,6 +6,9 @@
 //!
 //! `ice_lite` applies the budget to viewers. A publisher's peer connection reads its own socket, so `BudgetedRuntime`
 //! wraps that socket.
+//!
+//! The wrapper also ends each burst of reads at a DTLS datagram. The `webrtc` crate installs the SRTP keys only between
+//! bursts, so it would discard the media that directly follows the handshake: the publisher's first keyframe.
 
 use parking_lot::Mutex;
 use quinn_udp::{RecvMeta, Transmit};
@@ -14,6 +17,7 @@ use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use webrtc::runtime::{
@@ -79,6 +83,8 @@ pub(crate) struct BudgetedRuntime;
 struct BudgetedSocket {
     inner: Arc<dyn AsyncUdpSocket>,
     budget: Mutex<DtlsBudget>,
+    /// The last read returned DTLS, so the next one yields.
+    ends_burst: AtomicBool,
 }
 
 impl AsyncUdpSocket for BudgetedSocket {
@@ -96,12 +102,21 @@ impl AsyncUdpSocket for BudgetedSocket {
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
+        if self.ends_burst.swap(false, Ordering::Relaxed) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let polled = self.inner.poll_recv(cx, bufs, meta);
         if let Poll::Ready(Ok(count)) = &polled {
             for (buffer, meta) in bufs.iter_mut().zip(meta.iter()).take(*count) {
                 let filled = buffer.get_mut(..meta.len).unwrap_or_default();
                 for datagram in filled.chunks_mut(meta.stride.max(1)) {
-                    if matches!(datagram.first(), Some(20..=63)) && !self.budget.lock().allows(datagram) {
+                    if !matches!(datagram.first(), Some(20..=63)) {
+                        continue;
+                    }
+                    if self.budget.lock().allows(datagram) {
+                        self.ends_burst.store(true, Ordering::Relaxed);
+                    } else {
                         // No protocol starts with this byte (RFC 7983), so the demultiplexer discards the datagram.
                         datagram[0] = 0xff;
                     }
@@ -132,8 +147,11 @@ impl Runtime for BudgetedRuntime {
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        let (inner, budget) = (TokioRuntime.wrap_udp_socket(socket)?, Mutex::default());
-        Ok(Arc::new(BudgetedSocket { inner, budget }))
+        Ok(Arc::new(BudgetedSocket {
+            inner: TokioRuntime.wrap_udp_socket(socket)?,
+            budget: Mutex::default(),
+            ends_burst: AtomicBool::new(false),
+        }))
     }
 
     fn wrap_tcp_listener(&self, listener: TcpListener) -> io::Result<Arc<dyn AsyncTcpListener>> {
@@ -226,5 +244,24 @@ mod tests {
         let (dtls, others): (Vec<_>, Vec<_>) = first.chunks(2).map(|pair| (pair[0], pair[1])).unzip();
         assert_eq!(dtls, [22, 22, 22, 22, 22, 0xff, 0xff]);
         assert_eq!(others, [0x80; 7], "RTP is unaffected");
+    }
+
+    #[tokio::test]
+    async fn media_is_not_read_in_the_same_burst_as_the_handshake() {
+        use futures_util::FutureExt as _;
+
+        let ours = BudgetedRuntime
+            .wrap_udp_socket(UdpSocket::bind("127.0.0.1:0").unwrap())
+            .unwrap();
+        let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
+        for datagram in [record(1, &[12]), vec![0x80; 20], vec![0x80; 21]] {
+            peer.send_to(&datagram, ours.local_addr().unwrap()).unwrap();
+        }
+        let mut buffer = [0; 2_000];
+        ours.recv_from(&mut buffer).await.unwrap();
+        assert_eq!(buffer[0], HANDSHAKE);
+        assert!(ours.recv_from(&mut buffer).now_or_never().is_none());
+        assert_eq!(ours.recv_from(&mut buffer).await.unwrap().0, 20);
+        assert_eq!(ours.recv_from(&mut buffer).await.unwrap().0, 21);
     }
 }
