@@ -52,6 +52,13 @@ class Http(SnapshotEdit):
             "schema BidInput.max: now required",
         )
 
+    def test_an_int32_may_state_the_maximum_that_it_always_had(self):
+        version = self.schemas["AuctionEdit"]["allOf"][1]["properties"]["version"]
+        version.update(format="int64", maximum=2**32 - 1)
+        self.assert_breaks()
+        version["maximum"] -= 1
+        self.assert_breaks("schema AuctionEdit.version: maximum changed from None to 4294967294")
+
     def test_narrowed_request(self):
         inputs = self.current["operations"][SEARCH]["inputs"]
         inputs["query q"]["maxLength"] = 50
