@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use auction::AuctionId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use placement::{NodeId, roster::Roster};
+use placement::{ClusterMap, NodeId, roster::Roster};
 use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -51,6 +51,7 @@ pub(crate) struct SessionRouter {
     me: NodeId,
     local: Option<StreamAdapter>,
     peers: Arc<PeerPool>,
+    map: watch::Receiver<Arc<ClusterMap>>,
     roster: watch::Receiver<Arc<Roster>>,
     refusals: ExpiringSet<NodeId>,
     placements: ExpiringSet<(AuctionId, NodeId)>,
@@ -78,12 +79,14 @@ impl SessionRouter {
         me: NodeId,
         media: Option<sfu::Media>,
         peers: Arc<PeerPool>,
+        map: watch::Receiver<Arc<ClusterMap>>,
         roster: watch::Receiver<Arc<Roster>>,
     ) -> SessionRouter {
         SessionRouter {
             me,
             local: media.map(|media| StreamAdapter { media }),
             peers,
+            map,
             roster,
             refusals: ExpiringSet(Mutex::default()),
             placements: ExpiringSet(Mutex::default()),
@@ -109,9 +112,10 @@ impl SessionRouter {
             kind,
             region,
             me: self.me,
+            cluster_version: self.map.borrow().cluster_version(),
         };
         let mut nodes = request.rank(&roster, |sfu| Observed {
-            is_down: !self.peers.is_alive(sfu.id),
+            is_down: self.peers.is_down(sfu.id),
             has_refused: self.refusals.contains(&sfu.id, now),
             has_stream: self.placements.contains(&(auction.clone(), sfu.id), now),
         });

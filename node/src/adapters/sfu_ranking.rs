@@ -9,6 +9,8 @@ use std::cmp::Reverse;
 
 /// Maximum SFUs that are tried for one offer. Their timeouts must fit within the HTTP request's.
 const ATTEMPTS_MAX: usize = 6;
+/// The first cluster version that excludes release 0.1.0, whose nodes report no load and accept no forwarded offer.
+const FORWARDED_OFFERS_SINCE: u32 = 5;
 
 /// The kind of session that an offer opens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,6 +25,7 @@ pub(super) enum SessionKind {
 /// What this node knows about an SFU besides its roster entry.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Observed {
+    /// It has failed its liveness check. One that has not been contacted yet is not down.
     pub(super) is_down: bool,
     /// It has just refused an offer or failed to respond.
     pub(super) has_refused: bool,
@@ -37,6 +40,7 @@ pub(super) struct SessionRequest<'a> {
     /// The region that the client named. The default is this node's.
     pub(super) region: Option<&'a str>,
     pub(super) me: NodeId,
+    pub(super) cluster_version: u32,
 }
 
 impl SessionRequest<'_> {
@@ -76,11 +80,14 @@ impl SessionRequest<'_> {
             }
             let has_stream = seen.has_stream || origin.is_some_and(|origin| origin.id == sfu.id);
             let is_viewer = self.kind != SessionKind::Publisher;
-            let is_doubtful = is_remote && (seen.has_refused || load.capacity == 0);
+            // A node that has just started has not reported yet. That must not send its region's clients elsewhere.
+            let is_unreported = load.capacity == 0;
+            let may_be_too_old = is_unreported && self.cluster_version < FORWARDED_OFFERS_SINCE;
+            let is_doubtful = is_remote && (seen.has_refused || may_be_too_old);
             let key = (
                 (sfu.draining, is_doubtful),
                 (self.region != Some(region), own_region != Some(region), is_remote),
-                (!has_stream, !(has_stream || is_root && is_viewer)),
+                (is_unreported, !has_stream, !(has_stream || is_root && is_viewer)),
                 load.used.saturating_mul(1_000) / load.capacity.max(1),
             );
             ranked.push((key, sfu.id));
@@ -132,11 +139,22 @@ mod tests {
     }
 
     fn rank(roster: &Roster, kind: SessionKind, region: Option<&str>, seen: &[(u64, Observed)]) -> Vec<u64> {
+        rank_at(FORWARDED_OFFERS_SINCE, roster, kind, region, seen)
+    }
+
+    fn rank_at(
+        cluster_version: u32,
+        roster: &Roster,
+        kind: SessionKind,
+        region: Option<&str>,
+        seen: &[(u64, Observed)],
+    ) -> Vec<u64> {
         let request = SessionRequest {
             auction: "lamp",
             kind,
             region,
             me: NodeId(1),
+            cluster_version,
         };
         let observe = |sfu: &Member| seen.iter().find(|(node, _)| *node == sfu.id.0).map(|(_, seen)| *seen);
         let ranked = request.rank(roster, |sfu| observe(sfu).unwrap_or_default());
@@ -181,7 +199,19 @@ mod tests {
         entry(&mut roster, 4).viewers = Load::default();
         let (mut refused, mut down) = (Observed::default(), Observed::default());
         (refused.has_refused, down.is_down) = (true, true);
-        assert_eq!(rank(&roster, VIEWER, None, &[(2, refused), (5, down)]), [6, 2, 4]);
+        let seen = [(2, refused), (5, down)];
+        assert_eq!(rank(&roster, VIEWER, None, &seen), [4, 6, 2]);
+        let beside_old_nodes = rank_at(FORWARDED_OFFERS_SINCE - 1, &roster, VIEWER, None, &seen);
+        assert_eq!(beside_old_nodes, [6, 2, 4]);
+    }
+
+    #[test]
+    fn an_sfu_without_a_load_report_is_last_in_its_region_but_precedes_other_regions() {
+        let mut roster = cluster(&[("us", 0), ("eu", 0), ("eu", 99)]);
+        entry(&mut roster, 3).publishers = Load::default();
+        assert_eq!(rank(&roster, SessionKind::Publisher, None, &[]), [4, 3, 2]);
+        roster.members.remove(&NodeId(4));
+        assert_eq!(rank(&roster, SessionKind::Publisher, None, &[]), [3, 2]);
     }
 
     #[test]

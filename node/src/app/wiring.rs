@@ -210,7 +210,8 @@ impl Parts<'_> {
 
     fn ports(&self, membership: &Membership, recordings: RecordingAdapter, admin: Arc<dyn Admin>) -> Ports {
         let (me, map, roster) = (self.shards.me, membership.map(), membership.roster());
-        let sessions = SessionRouter::new(me, self.media.clone(), self.shards.peers.clone(), roster.clone());
+        let peers = self.shards.peers.clone();
+        let sessions = SessionRouter::new(me, self.media.clone(), peers, map.clone(), roster.clone());
         let shards = Arc::new(self.shards.clone());
         Ports {
             redis: self.services.redis.clone(),

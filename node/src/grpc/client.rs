@@ -57,7 +57,8 @@ pub(crate) struct PeerClient {
     pub(super) commands: CommandStream,
     pub(super) subscriptions: Multiplexer,
     limits: GrpcLimits,
-    /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it.
+    /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it. It is 0 until
+    /// the first ping has succeeded or failed.
     alive_until: Arc<AtomicU64>,
 }
 
@@ -565,13 +566,19 @@ impl PeerClient {
             }
             // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
             let soon = clocks.local_us() + CONNECT_TIMEOUT.as_micros() as u64;
-            self.alive_until.fetch_min(soon, Ordering::Relaxed);
+            let until = self.alive_until.load(Ordering::Relaxed);
+            self.alive_until.store(until.clamp(1, soon), Ordering::Relaxed);
             tokio::time::sleep(PING_INTERVAL).await;
         }
     }
 
     /// Whether the latest pong still counts at the local time `now_us`.
     pub(super) fn is_alive_at(&self, now_us: u64) -> bool {
-        now_us <= self.alive_until.load(Ordering::Relaxed)
+        now_us < self.alive_until.load(Ordering::Relaxed)
+    }
+
+    /// Whether the first ping has succeeded or failed.
+    pub(super) fn is_probed(&self) -> bool {
+        self.alive_until.load(Ordering::Relaxed) > 0
     }
 }

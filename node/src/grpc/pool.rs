@@ -161,4 +161,10 @@ impl PeerPool {
         let (now_us, peers) = (self.clocks.local_us(), self.peers.read());
         node == self.me || peers.get(&node).is_some_and(|peer| peer.client.is_alive_at(now_us))
     }
+
+    /// Whether a node is known not to be alive. A shard node is neither alive nor down while its first ping is in flight.
+    pub(crate) fn is_down(&self, node: NodeId) -> bool {
+        let is_probed = self.peers.read().get(&node).is_some_and(|peer| peer.client.is_probed());
+        (is_probed || !self.is_in_map(node)) && !self.is_alive(node)
+    }
 }

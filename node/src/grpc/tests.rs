@@ -477,6 +477,21 @@ async fn a_node_announces_quiescence_before_it_delays_a_pong() {
     }
 }
 
+/// The pool's tasks share the test's thread, so nothing is sent before the test first yields.
+#[tokio::test]
+async fn a_node_is_down_only_after_its_first_ping_has_failed() {
+    let mut pair = pair(64).await;
+    assert!(!pair.peers.is_down(OTHER), "the pool has no client yet");
+    pair.peers.get(OTHER).unwrap();
+    assert!(!pair.peers.is_down(OTHER) && !pair.peers.is_alive(OTHER));
+    assert!(pair.peers.is_down(NodeId(9)) && !pair.peers.is_down(NodeId(1)));
+
+    pair.kill_server();
+    while !pair.peers.is_down(OTHER) {
+        tokio::task::yield_now().await;
+    }
+}
+
 /// The longer liveness timeout of a quiesced node must not hide a broken connection.
 #[tokio::test]
 async fn a_quiesced_node_that_dies_is_detected() {
