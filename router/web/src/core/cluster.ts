@@ -12,6 +12,8 @@ export interface RosterEntry {
   draining: boolean;
   sockets: Load | null;
   viewers: Load | null;
+  /** Typical round trips in ms, to each shard node beyond the LAN, by id. Absent from release 0.2.0. */
+  round_trips?: Record<string, number>;
 }
 
 export interface MapNode {
@@ -25,7 +27,13 @@ export interface MapNode {
 }
 
 /** `goal` is the planned placement, while it differs from `replicas`. */
-export interface Shard { id: number; leader: number | null; replicas: number[]; goal: number[] | null }
+export interface Shard { id: number; leader: number | null; replicas: number[]; goal: number[] | null; home_region?: string | null }
+
+/** The failure that every shard must survive. */
+export type Survival = 'zone' | 'region';
+
+/** Either `leader_region` is set, or `markets` is not empty. */
+export interface RegionPolicy { leader_region: string | null; markets: string[]; survive: Survival }
 
 export interface PlannedMove { shard: number; from: number | null; to: number | null }
 
@@ -76,6 +84,8 @@ export interface Overview {
   audit: AuditEntry[];
   /** Absent while the admin API is disabled, and from release 0.2.0. */
   backup?: BackupHealth;
+  /** Absent from release 0.2.0. */
+  region_policy?: RegionPolicy | null;
 }
 
 export interface Sample {

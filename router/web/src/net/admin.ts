@@ -1,7 +1,7 @@
 /** Requests to the admin API, as the signed-in account or with an API token that the operator has entered. */
 import { signal } from '@preact/signals';
 import { withTimeout } from '../core/abort';
-import type { Activity, AuditEntry, MapNode, Overview, PlannedMove, RosterEntry } from '../core/cluster';
+import type { Activity, AuditEntry, MapNode, Overview, PlannedMove, RegionPolicy, RosterEntry, Survival } from '../core/cluster';
 import type { Problem } from '../core/types';
 import { tabStore } from '../storage';
 import { elsewhere, origin } from './origins';
@@ -60,7 +60,7 @@ export const getOverview = (): Promise<Overview> => json('admin/overview');
 export const getActivity = (seconds: number): Promise<Activity> => json(`cluster/activity?seconds=${seconds}`);
 
 export interface ShardStatus { id: number; leader: number | null; replicas: number[]; term: number | null; applied: number | null; held_total_ms: number | null }
-interface Status { me: number; nodes: Omit<MapNode, 'standing'>[]; roster?: RosterEntry[]; shards: ShardStatus[] }
+interface Status { me: number; nodes: Omit<MapNode, 'standing'>[]; roster?: RosterEntry[]; shards: ShardStatus[]; region_policy?: RegionPolicy | null }
 export const getStatus = (): Promise<Status> => json('cluster');
 
 /** As much of the overview as is available while the admin API is disabled. */
@@ -69,14 +69,16 @@ export async function getBasicOverview(): Promise<Overview> {
   const nodes = status.nodes.map((node): MapNode => ({ ...node, standing: 'active' }));
   const shards = status.shards.map((shard) => ({ ...shard, goal: null }));
   const none = { warnings: [], moves: [], waits: [], sealed: [], overrides: [], history: [], audit: [] };
-  return { ...none, node: status.me, version: 0, paused: false, may_be_old: false, nodes, shards, roster: status.roster ?? [] };
+  return { ...none, node: status.me, version: 0, paused: false, may_be_old: false, nodes, shards, roster: status.roster ?? [], region_policy: status.region_policy ?? null };
 }
 
 export interface Versions { cluster_version: number; nodes: { id: number; build: string }[] }
 export const getVersions = (): Promise<Versions> => json('admin/versions');
 
 export type MapChange =
-  | { kind: 'rebalance' | 'pause' | 'resume_rebalance' }
+  | { kind: 'rebalance' | 'pause' | 'resume_rebalance' | 'clear_regions' }
+  | { kind: 'leader_region'; region: string; survive: Survival }
+  | { kind: 'markets'; regions: string[]; survive: Survival }
   | { kind: 'drain' | 'resume' | 'decommission'; node: number }
   | { kind: 'move'; shard: number; from: number; to: number }
   | { kind: 'clear_override'; shard: number; node: number }

@@ -14,6 +14,7 @@ import { OperationDialog } from '../ui/cluster/operation';
 import { OverviewTab } from '../ui/cluster/overview';
 import { ErrorNote, OperationButton, StatusBadge } from '../ui/cluster/parts';
 import { MovesTab, ProgressStrip } from '../ui/cluster/progress';
+import { RegionsTab } from '../ui/cluster/regions';
 import { ShardPanel, ShardsTab } from '../ui/cluster/shards';
 import { TokensTab } from '../ui/cluster/tokens';
 import { VideoTab } from '../ui/cluster/video';
@@ -21,12 +22,12 @@ import { Pause, Play, Warning } from '../ui/icons';
 import { SkeletonRows } from '../ui/kit/states';
 import '../styles/cluster.css';
 
-const CLUSTER_TABS = { overview: OverviewTab, nodes: NodesTab, shards: ShardsTab, video: VideoTab, moves: MovesTab, backups: BackupsTab };
+const CLUSTER_TABS = { overview: OverviewTab, nodes: NodesTab, shards: ShardsTab, regions: RegionsTab, video: VideoTab, moves: MovesTab, backups: BackupsTab };
 type Tab = keyof typeof CLUSTER_TABS | 'tokens' | 'audit';
 
 function allowedTabs(): Tab[] {
   const [isEnabled, canAudit] = [access.value?.enabled, hasScope('audit:read')];
-  const tabs: Tab[] = canRead.value ? ['overview', 'nodes', 'shards', 'video'] : [];
+  const tabs: Tab[] = canRead.value ? ['overview', 'nodes', 'shards', 'regions', 'video'] : [];
   if (canRead.value && isEnabled) tabs.push('moves', 'backups');
   if (canAudit && isEnabled) tabs.push('tokens');
   if (canAudit) tabs.push('audit');

@@ -71,6 +71,7 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
     <form class="stack" onSubmit={submit} data-step="plan" data-moves={plan.moves.length}>
       {flow.state.step === 'plan' && flow.state.hasChanged && <p class="banner warn" role="alert">{t('cluster.plan.changed')}</p>}
       <p class="muted">{t(`cluster.effect.${operation.kind}`)}</p>
+      {'survive' in operation && <p class="muted">{t(`cluster.effect.survive.${operation.survive}`)}</p>}
       {plan.warnings.length > 0 && <ul class="banner warn" lang="en">{plan.warnings.map((warning) => <li key={warning}>{warning}</li>)}</ul>}
       {isMoving && isEmpty && <p class="banner">{t(operation.kind === 'rebalance' ? 'cluster.plan.balanced' : 'cluster.plan.nothing')}</p>}
       {isMoving && plan.moves.length > 0 && <Impact moves={plan.moves} />}
@@ -138,6 +139,12 @@ function DoneStep({ operation }: { operation: Operation }): VNode {
   );
 }
 
+function titleOf(operation: Operation): string {
+  if (operation.kind === 'markets') return t('cluster.title.markets', { regions: operation.regions.join(', ') });
+  const { kind, ...subject } = operation;
+  return t(kind === 'cancel' && 'shard' in subject ? 'cluster.title.cancelOne' : `cluster.title.${kind}`, subject);
+}
+
 export function OperationDialog({ operation, overview }: { operation: Operation; overview: Overview }): VNode {
   const flow = useOperation(operation);
   const [force, setForce] = useState('');
@@ -145,10 +152,8 @@ export function OperationDialog({ operation, overview }: { operation: Operation;
   const props = { operation, flow, force, setForce };
   const isDone = state.step === 'stored' && overview.version > state.base && (!movesReplicas(operation) || pending.value.length === 0);
   const step = state.step === 'stored' ? (isDone ? 'done' : 'running') : 'plan';
-  const { kind, ...subject } = operation;
-  const title = t(kind === 'cancel' && 'shard' in subject ? 'cluster.title.cancelOne' : `cluster.title.${kind}`, subject);
   return (
-    <Dialog title={title} onClose={closeDialog} class="ops ops-dialog" testId="operation">
+    <Dialog title={titleOf(operation)} onClose={closeDialog} class="ops ops-dialog" testId="operation">
       <ol class="ops-stepper">{STEPS.map((one) => <li key={one} aria-current={one === step ? 'step' : undefined}>{t(`cluster.stage.${one}`)}</li>)}</ol>
       {state.step === 'planning' && <p class="loading" role="status"><span class="spinner" aria-hidden="true" />{t('cluster.plan.loading')}</p>}
       {state.step === 'plan' && <PlanStep {...props} plan={state.plan} isPaused={overview.paused} />}

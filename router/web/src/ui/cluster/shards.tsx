@@ -24,7 +24,8 @@ export function ShardsTab({ overview }: { overview: Overview }): VNode {
       {FILTERS.map((one) => <button key={one} type="button" class="chip" aria-pressed={one === filter} onClick={() => setFilter(one)}>{t(`cluster.filter.${one}`)} {lists[one].length}</button>)}
     </div>
   );
-  const heads = [t('cluster.col.shard'), t('cluster.col.status'), t('cluster.leader'), t('cluster.replicas'), `#${t('cluster.liveAuctions')}`, `#${t('cluster.bidRate')}`, `#${t('cluster.col.stall')}`];
+  const homeHead = overview.region_policy ? [t('cluster.homeRegion')] : [];
+  const heads = [t('cluster.col.shard'), t('cluster.col.status'), ...homeHead, t('cluster.leader'), t('cluster.replicas'), `#${t('cluster.liveAuctions')}`, `#${t('cluster.bidRate')}`, `#${t('cluster.col.stall')}`];
   return (
     <Section title={t('cluster.tab.shards')} hint={t('cluster.shards.hint')} tools={filters}>
       <Table label={t('cluster.tab.shards')} heads={heads}>
@@ -32,6 +33,7 @@ export function ShardsTab({ overview }: { overview: Overview }): VNode {
           <tr key={shard.id} data-shard={shard.id} data-leader={shard.leader ?? ''}>
             <th scope="row"><ShardLink id={shard.id} /></th>
             <td><StatusBadge status={shardHealth(shard, overview)} /></td>
+            {overview.region_policy && <td>{shard.home_region ?? '–'}</td>}
             <td>{nodeName(shard.leader)}</td>
             <td>{shard.replicas.join(', ')}{shard.goal && <span class="faint"> → {shard.goal.join(', ')}</span>}</td>
             <td class="num">{formatNumber(traffic.value.get(shard.id)?.auctions_live ?? 0)}</td>
@@ -94,6 +96,7 @@ export function ShardPanel({ id, overview }: { id: number; overview: Overview })
       {id === 0 && <p class="hint">{t('cluster.metaShard.hint')}</p>}
       <dl class="facts ops-facts">
         <dt>{t('cluster.col.status')}</dt><dd><StatusBadge status={shardHealth(shard, overview)} /></dd>
+        {shard.home_region && <><dt>{t('cluster.homeRegion')}</dt><dd>{shard.home_region}</dd></>}
         <dt>{t('cluster.liveAuctions')}</dt><dd>{formatNumber(load?.auctions_live ?? 0)}</dd>
         <dt>{t('cluster.bidRate')}</dt><dd>{formatNumber(load?.bids_per_s ?? 0)}</dd>
         <dt>{t('cluster.col.stall')}</dt><dd>{formatNumber(load?.stall_ms ?? 0)} ms</dd>
