@@ -1,4 +1,7 @@
 //! Timeouts, intervals and limits of the Raft groups, and the failure detection times that follow from them.
+//!
+//! The options suit a LAN. At a distance each timeout grows with the *allowance* of the measured round trip
+//! (`placement::rtt`), which is 0 on a LAN.
 
 use std::time::Duration;
 
@@ -8,6 +11,24 @@ pub(crate) const QUIESCED_MULTIPLIER: u32 = 10;
 pub(crate) const QUIESCED_MISSED_INTERVALS: u64 = 3;
 /// Cap on an announced interval, in lease durations.
 pub(crate) const MAX_INTERVAL_LEASES: u64 = 10;
+/// What TCP adds to the round trip before it retransmits: Linux's `TCP_RTO_MIN`.
+const RETRANSMIT_DELAY_MS: u64 = 200;
+/// Number of retransmission timeouts that two losses in a row cost, because the second timeout is twice as long.
+pub(crate) const DOUBLE_LOSS_TIMEOUTS: u64 = 3;
+
+/// For how long a distant TCP stream stalls when a segment and its retransmission are both lost. At 1 % loss that
+/// happens every few minutes, so it must not look like a failure. Zero on a LAN.
+pub(crate) fn loss_allowance(allowance_ms: u64) -> Duration {
+    match allowance_ms {
+        0 => Duration::ZERO,
+        _ => Duration::from_millis(DOUBLE_LOSS_TIMEOUTS * (allowance_ms + RETRANSMIT_DELAY_MS)),
+    }
+}
+
+/// A duration in whole milliseconds.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
 
 /// Elections, heartbeats, deadlines, compaction of each group.
 #[derive(Clone, Debug)]
@@ -18,6 +39,10 @@ pub struct RaftOptions {
     pub election_min: Duration,
     /// The election timeout. Also the duration of leader leases and node leases.
     pub election_max: Duration,
+    /// Whether the interval between candidates grows with the round trip. If not, `election_min` alone sets it.
+    pub adapt_stagger: bool,
+    /// Whether leases and the election timeout grow with the round trip. If not, they are exactly `election_max`.
+    pub adapt_lease: bool,
     /// Idle time after which a shard quiesces. Zero disables quiescence.
     pub quiesce_after: Duration,
     /// How long the preferred node must have been alive before an idle shard's leadership returns to it.
@@ -30,7 +55,7 @@ pub struct RaftOptions {
     pub max_elections_per_tick: usize,
     /// Enables Pre-Vote, so that a node returning from a partition does not depose a healthy leader.
     pub pre_vote: bool,
-    /// Timeout for connecting, votes and heartbeats.
+    /// Timeout for connecting, votes and heartbeats on a LAN.
     pub rpc_timeout: Duration,
     /// Timeout for one response to a pipelined append. It includes the follower's fsync, so it must exceed
     /// `rpc_timeout`, or a slow fsync causes the whole window to be resent.
@@ -65,25 +90,45 @@ pub struct RaftOptions {
     pub append_entries_max: u64,
     /// Maximum bytes per append. An append always carries at least one entry.
     pub append_bytes_max: usize,
-    /// Maximum appends in flight to one follower.
+    /// Maximum appends in flight to one follower on a LAN. Distance adds one for each millisecond of the round trip.
     pub append_window: usize,
     /// Capacity in frames of each outgoing stream to a peer.
     pub link_queue: usize,
-    /// Idle timeout of a replication connection. It closes after one to two of these periods.
+    /// Idle timeout of a replication connection on a LAN. It closes after one to two of these periods.
     pub link_idle_timeout: Duration,
     /// Capacity of each group's openraft request queue.
     pub group_queue: u64,
 }
 
 impl RaftOptions {
+    /// The election timeout, and the length of leader leases and node leases, for a round trip with this allowance.
+    #[must_use]
+    pub fn lease_ms(&self, allowance_ms: u64) -> u64 {
+        let allowance_ms = if self.adapt_lease { allowance_ms } else { 0 };
+        millis(self.election_max + loss_allowance(allowance_ms))
+    }
+
+    /// The interval between candidates. It covers a pre-vote and a vote, so that the next candidate splits no vote.
+    #[must_use]
+    pub fn stagger_ms(&self, allowance_ms: u64) -> u64 {
+        let allowance_ms = if self.adapt_stagger { allowance_ms } else { 0 };
+        millis(self.election_min) / 2 + 2 * allowance_ms
+    }
+
+    /// The timeout of a Raft heartbeat on a LAN, which must fit in the lease. One as short as the heartbeat interval
+    /// would make every response late on a busy machine, and the leader would lose its lease.
+    pub(crate) fn heartbeat_timeout(&self) -> Duration {
+        self.rpc_timeout.min(self.election_max * 2 / 3)
+    }
+
     /// The heartbeat interval of a node whose replicas have all been quiesced for a while.
     pub(crate) fn quiesced_heartbeat_interval(&self) -> Duration {
         self.heartbeat * QUIESCED_MULTIPLIER
     }
 
-    /// Worst-case time to detect a silent node failure in a quiesced cluster: three announced heartbeat intervals, one
-    /// more until the next tick, and one lease. The lease covers a node that a peer's detection wakes just before its
-    /// own, because waking restarts the timeout.
+    /// Worst-case time to detect a silent node failure in a quiesced cluster on a LAN: three announced heartbeat
+    /// intervals, one more until the next tick, and one lease. The lease covers a node that a peer's detection wakes
+    /// just before its own, because waking restarts the timeout.
     #[must_use]
     pub fn quiesced_detection_time(&self) -> Duration {
         let interval = self.quiesced_heartbeat_interval();
@@ -105,6 +150,8 @@ impl Default for RaftOptions {
             heartbeat: Duration::from_millis(50),
             election_min: Duration::from_millis(150),
             election_max: Duration::from_millis(300),
+            adapt_stagger: true,
+            adapt_lease: true,
             quiesce_after: Duration::from_secs(2),
             leader_return_after: Duration::from_secs(10),
             wake_ahead: Duration::from_secs(5),

@@ -54,6 +54,7 @@ const HEARTBEATS: &str = "rushroom_raft_heartbeats_total";
 const PREFERRED_TRANSFERS: &str = "rushroom_raft_preferred_leader_transfers_total";
 const DEGRADED_TRANSFERS: &str = "rushroom_raft_degraded_leader_transfers_total";
 const PEERS_ALIVE: &str = "rushroom_raft_peers_alive";
+const PEER_ROUND_TRIP: &str = "rushroom_raft_peer_round_trip_seconds";
 const LAG: &str = "rushroom_raft_lag_entries";
 const DEGRADED: &str = "rushroom_raft_degraded";
 const LOG_MEMORY: &str = "rushroom_raft_log_memory_bytes";
@@ -228,6 +229,7 @@ fn describe_raft() {
         "Leadership transfers attempted because this node is degraded, by outcome: done or stayed"
     );
     describe_gauge!(PEERS_ALIVE, "Peers from which this node receives heartbeats");
+    describe_gauge!(PEER_ROUND_TRIP, "Typical round trip to each other shard node (node)");
     describe_gauge!(
         LAG,
         "Maximum replication lag in the groups led here, by follower (node)"
@@ -465,6 +467,11 @@ pub fn pending_media_jobs(status: JobStatus, count: usize) {
 /// Records the number of assigned replicas that are not open.
 pub fn offline_replicas(count: usize) {
     gauge!(OFFLINE_REPLICAS).set(count as f64);
+}
+
+/// Records the typical round trip to a peer.
+pub fn peer_round_trip(node: NodeId, typical_ms: u32) {
+    gauge!(PEER_ROUND_TRIP, "node" => node.0.to_string()).set(f64::from(typical_ms) / 1_000.0);
 }
 
 /// Records a node's maximum replication lag over the groups led here.

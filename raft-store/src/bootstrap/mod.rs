@@ -69,6 +69,11 @@ impl Bootstrap {
         }
     }
 
+    /// Whether all initial members replied to the previous poll.
+    pub(crate) fn awaits_confirmation(&self) -> bool {
+        self.candidate.is_some()
+    }
+
     /// Takes the replies to one poll, which must have begun after the previous one ended.
     pub(crate) fn decide(&mut self, replies: &BTreeMap<NodeId, DiskState>) -> Action {
         let previous = self.candidate.take();

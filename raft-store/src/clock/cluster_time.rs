@@ -137,23 +137,29 @@ impl ClusterTime {
         }
     }
 
-    /// Records a peer's clock sample.
-    pub(crate) fn record_sample(&self, node: NodeId, incarnation: u64, sample: Option<pb::ClockSample>) {
-        if let Some(sample) = sample {
-            self.hybrid.observe(sample.timestamp_us);
-            let clocks = ClockPair {
-                mono: sample.mono_us,
-                wall: sample.wall_us,
-            };
-            let echo = sample.held_us.map(|held_us| SampleEcho {
-                incarnation: sample.echo_life,
-                mono: sample.echo_us,
-                held_us,
-            });
-            self.detector
-                .lock()
-                .record_sample(node, incarnation, self.clocks(), ClockSample { clocks, echo });
-        }
+    /// Records a peer's clock sample. Returns the round trip that it completes, in milliseconds.
+    pub(crate) fn record_sample(&self, node: NodeId, incarnation: u64, sample: Option<pb::ClockSample>) -> Option<u64> {
+        let sample = sample?;
+        self.hybrid.observe(sample.timestamp_us);
+        let clocks = ClockPair {
+            mono: sample.mono_us,
+            wall: sample.wall_us,
+        };
+        let echo = sample.held_us.map(|held_us| SampleEcho {
+            incarnation: sample.echo_life,
+            mono: sample.echo_us,
+            held_us,
+        });
+        let mut detector = self.detector.lock();
+        let (now, sample) = (self.clocks(), ClockSample { clocks, echo });
+        detector.record_sample(node, incarnation, now, sample);
+        detector.round_trip(now, sample).map(|us| us / 1_000)
+    }
+
+    /// Whether neither this node's monotonic clock nor the peer's is faulty. A round trip is measured with both.
+    pub(crate) fn can_time(&self, node: NodeId) -> bool {
+        let faults = self.faults.lock();
+        faults.fault.is_none() && !faults.faulty_peers.contains(&node)
     }
 
     /// Whether this node considers a peer's monotonic clock faulty.

@@ -16,7 +16,8 @@
 //!
 //! **Drift.** Two clocks disagree if the offset between two kept samples changed by more than `max_drift_ms`, after
 //! subtracting both errors. A slow network therefore causes no false positives. The default, 50 ms in 10 s, is 0.5 %. A
-//! rate of 1.1 shows within a second, and a 2 s step in the next sample.
+//! rate of 1.1 shows within a second, and a 2 s step in the next sample. Between distant nodes the errors add one
+//! round trip to the threshold.
 //!
 //! **Attribution.** The local clock is faulty if more than half of the peers, and at least two, differ from it in the
 //! same direction. A differing peer is faulty if a majority of all nodes, including this one, agrees with the local
@@ -187,6 +188,13 @@ impl SkewDetector {
             mono,
             held_us: now.mono.saturating_sub(at),
         })
+    }
+
+    /// The round trip in microseconds that a sample completes, unless the two clocks contradict each other.
+    #[must_use]
+    pub fn round_trip(&self, now: ClockPair, sample: ClockSample) -> Option<u64> {
+        let echo = sample.echo.filter(|echo| echo.incarnation == self.incarnation)?;
+        now.mono.checked_sub(echo.mono)?.checked_sub(echo.held_us)
     }
 
     /// Records a sample from one incarnation of a peer.

@@ -1,32 +1,38 @@
 //! The proposal forwarder, and the lease renewal that precedes each proposal.
 //!
-//! openraft rejects proposals if no quorum has acknowledged the leader within the lease, which is the normal state of a
+//! A proposal is rejected if no quorum has acknowledged the leader within the lease, which is the normal state of a
 //! quiesced shard. The forwarder then sends one heartbeat and waits for a quorum. That costs a round trip and wakes all
-//! replicas.
+//! replicas. The forwarder applies this rule itself, because openraft's lease is longer (see `stickiness`).
 //!
 //! The forwarder is a single task, so proposals are logged in call order (see `group`). It does not retry: without a
 //! quorum the proposal is rejected, and the client retries.
 
-use super::{Proposal, RaftHandle};
+use super::{Proposal, RaftHandle, distance::member_allowance_ms};
 use crate::{
     clock::cluster_time::ClusterTime,
     group::quiescence::Quiescence,
     metrics,
     state::cluster_version::ClusterVersion,
+    transport::peers::PeerConnections,
     types::{EncodedPayload, LeaderId},
 };
 use openraft::{
-    Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId,
+    Instant as _, ServerState,
+    async_runtime::watch::WatchReceiver,
+    errors::{ClientWriteError, ForwardToLeader},
+    impls::ProgressResponder,
+    raft::responder::Responder as _,
+    vote::RaftLeaderId,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
-/// Wakes a quiesced leader and renews its lease, so that openraft accepts its proposals.
+/// Wakes a quiesced leader and renews its lease, so that it may propose.
 #[derive(Clone)]
 pub(super) struct LeaseKeeper {
     pub(super) raft: RaftHandle,
     pub(super) quiescence: Arc<Quiescence>,
-    pub(super) lease: Duration,
+    pub(super) peers: Arc<PeerConnections>,
     pub(super) cluster_version: Arc<ClusterVersion>,
 }
 
@@ -44,7 +50,13 @@ enum LeaseState {
 }
 
 impl LeaseKeeper {
-    fn lease_state(&self) -> LeaseState {
+    pub(super) fn lease(&self) -> Duration {
+        let allowance_ms = member_allowance_ms(&self.raft, &self.peers);
+        Duration::from_millis(self.peers.options().lease_ms(allowance_ms))
+    }
+
+    /// `max_age` is the age from which a quorum's acknowledgement is stale.
+    fn lease_state(&self, max_age: Duration) -> LeaseState {
         let (leads, voters) = {
             let server = self.raft.server_metrics();
             let server = server.borrow_watched();
@@ -54,7 +66,7 @@ impl LeaseKeeper {
         let fresh = || {
             let data = self.raft.data_metrics();
             let acked = data.borrow_watched().last_quorum_acked;
-            acked.is_some_and(|at| at.elapsed() < self.lease * 2 / 3)
+            acked.is_some_and(|at| at.elapsed() < max_age)
         };
         match leads {
             false => LeaseState::NotLeader,
@@ -64,16 +76,19 @@ impl LeaseKeeper {
         }
     }
 
-    /// If the lease is stale, sends a heartbeat and waits up to one lease period for a quorum.
-    pub(super) async fn renew(&self) {
-        match self.lease_state() {
-            LeaseState::NotLeader | LeaseState::Fresh => return,
+    /// If the lease is stale, sends a heartbeat and waits up to one lease period for a quorum. Returns `false` if this
+    /// replica leads and its lease has expired.
+    pub(super) async fn renew(&self) -> bool {
+        let lease = self.lease();
+        let renew_after = lease * 2 / 3;
+        match self.lease_state(renew_after) {
+            LeaseState::NotLeader | LeaseState::Fresh => return true,
             // A sole voter sends no message that would wake it, and its clock would appear stalled.
             LeaseState::SoleVoter => {
                 if self.quiescence.is_quiesced() && self.quiescence.wake() {
                     metrics::wakeup("proposal");
                 }
-                return;
+                return true;
             }
             LeaseState::Stale => {}
         }
@@ -84,13 +99,14 @@ impl LeaseKeeper {
         let _ = self.raft.trigger().heartbeat().await;
         let mut data = self.raft.data_metrics();
         let acked = async {
-            while self.lease_state() == LeaseState::Stale {
+            while self.lease_state(renew_after) == LeaseState::Stale {
                 if data.changed().await.is_err() {
                     return;
                 }
             }
         };
-        let _ = tokio::time::timeout(self.lease, acked).await;
+        let _ = tokio::time::timeout(lease, acked).await;
+        self.lease_state(lease) != LeaseState::Stale
     }
 }
 
@@ -109,8 +125,13 @@ pub(super) async fn forward_proposals(
         accepted,
     }) = waiting.recv().await
     {
-        lease_keeper.renew().await;
+        let has_lease = lease_keeper.renew().await;
         let (responder, outcome) = ProgressResponder::complete_only();
+        if !has_lease {
+            responder.on_complete(Err(ClientWriteError::ForwardToLeader(ForwardToLeader::empty())));
+            let _ = accepted.send(outcome);
+            continue;
+        }
         let leader = LeaderId::new(term, id);
         let submitted = raft
             .write(EncodedPayload::splice(

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 /// Timeout of a membership change. The change may still commit, so the reconciler checks again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout of a leadership transfer.
+/// Timeout of a leadership transfer on a LAN.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a transfer waits for its preferred target to catch up.
@@ -129,7 +129,9 @@ impl Group {
         let guard: Precondition<TypeConfig> = Precondition::LastMembershipLogId {
             last_membership_log_id: expected_membership,
         };
-        self.renew_lease().await;
+        if !self.renew_lease().await {
+            return Err("the leader cannot reach a quorum".into());
+        }
         let changed = self.raft.change_membership_if(change, retain, [guard]);
         match tokio::time::timeout(CHANGE_TIMEOUT, changed).await {
             Ok(Ok(_)) => Ok(()),
@@ -183,7 +185,7 @@ impl Group {
         };
         // Until one voter has the whole log, its last entry cannot commit, so this wait delays nothing. It matters
         // right after an election, and when a follower's fsync is slow.
-        self.wait_for_voter(TRANSFER_TIMEOUT, || self.caught_up_voter(|_, _| true))
+        self.wait_for_voter(self.transfer_timeout(), || self.caught_up_voter(|_, _| true))
             .await;
         self.wait_for_voter(CATCH_UP_TIMEOUT, best)
             .await
@@ -205,7 +207,7 @@ impl Group {
         tokio::time::timeout(timeout, found).await.ok().flatten()
     }
 
-    /// Whether a node's replica lags by at most `MAX_CANDIDATE_LAG` entries, and no membership change is in progress.
+    /// Whether a node's replica lags by at most `max_candidate_lag` entries, and no membership change is in progress.
     pub(crate) fn is_nearly_caught_up(&self, node: NodeId) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -217,8 +219,17 @@ impl Group {
         let target_replica = members.find(|(_, member)| member.node() == node);
         target_replica.is_some_and(|(replica, _)| {
             lag.get(&ReplicaId(*replica))
-                .is_some_and(|entries| *entries <= MAX_CANDIDATE_LAG)
+                .is_some_and(|entries| *entries <= self.max_candidate_lag(node))
         })
+    }
+
+    /// A distant replica has more entries in flight: up to one for each millisecond of its round trip.
+    fn max_candidate_lag(&self, node: NodeId) -> u64 {
+        MAX_CANDIDATE_LAG + self.peers.round_trips.allowance_ms(node)
+    }
+
+    fn transfer_timeout(&self) -> Duration {
+        TRANSFER_TIMEOUT + self.loss_allowance()
     }
 
     async fn start_transfer(&self, to: u64) -> Result<(), String> {
@@ -235,7 +246,7 @@ impl Group {
             .await
             .map_err(|error| error.to_string())?;
         let stepped_down = leadership.wait_for(|leadership| !leadership.leading);
-        match tokio::time::timeout(TRANSFER_TIMEOUT, stepped_down).await {
+        match tokio::time::timeout(self.transfer_timeout(), stepped_down).await {
             Ok(_) => Ok(()),
             Err(_) => Err("the target replica did not take over in time".into()),
         }
@@ -260,7 +271,7 @@ impl Group {
         else {
             return false;
         };
-        let timed_out = pending.at.elapsed() >= TRANSFER_TIMEOUT;
+        let timed_out = pending.at.elapsed() >= self.transfer_timeout();
         if timed_out {
             pending.at = Instant::now();
         }
@@ -288,12 +299,17 @@ impl Group {
         sets.map(|set| set.iter().filter_map(with_node).collect()).collect()
     }
 
-    /// An eligible voter that is fully caught up.
+    /// An eligible voter that has the whole log. A distant voter only has to be nearly caught up, because the next tick
+    /// entry leaves before its acknowledgement arrives. It waits for the rest before it campaigns.
     fn caught_up_voter(&self, is_eligible: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
         let lag = lag(&self.raft.metrics().borrow_watched());
-        let is_caught_up = |voter: u64| voter != self.id && lag.get(&ReplicaId(voter)) == Some(&0);
+        let is_caught_up = |voter: u64, node| {
+            let is_distant = self.peers.round_trips.allowance_ms(node) > 0 && !self.peers.is_lost(node);
+            let max_lag = if is_distant { self.max_candidate_lag(node) } else { 0 };
+            voter != self.id && lag.get(&ReplicaId(voter)).is_some_and(|entries| *entries <= max_lag)
+        };
         let mut voters = self.voters().into_iter().flatten();
-        let successor = voters.find(|(voter, node)| is_caught_up(*voter) && is_eligible(*voter, *node));
+        let successor = voters.find(|(voter, node)| is_caught_up(*voter, *node) && is_eligible(*voter, *node));
         successor.map(|(voter, _)| voter)
     }
 }

@@ -18,12 +18,13 @@
 //! A restarted leader does not resume its old term (`enable_leader_restore` is off), because a leader epoch's
 //! timestamps must not continue in another process.
 //!
-//! A quiesced leader's openraft lease has expired, so the forwarder renews it with a heartbeat before it proposes.
+//! A quiesced leader's lease has expired, so the forwarder renews it with a heartbeat before it proposes.
 //!
 //! Lease reads are not used, and `liveness` replaces openraft's heartbeat and election timers.
 
 mod backup_progress;
 pub(crate) mod compaction;
+mod distance;
 mod forwarder;
 mod local_replica;
 pub(crate) mod membership;
@@ -32,6 +33,7 @@ pub(crate) mod pager;
 pub(crate) mod quiescence;
 mod registry;
 pub(crate) mod shard_upgrade;
+mod stickiness;
 mod vote_log_hints;
 
 pub use backup_progress::BackupPosition;
@@ -41,9 +43,12 @@ pub(crate) use registry::GroupRegistry;
 
 use crate::{
     clock::cluster_time::ClusterTime,
-    config::RaftOptions,
+    config::{RaftOptions, millis},
     error::ReadError,
-    group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
+    group::{
+        membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, stickiness::LeaderContact,
+        vote_log_hints::VoteLogHints,
+    },
     state::{
         ReplicatedState,
         cluster_version::ClusterVersion,
@@ -70,11 +75,11 @@ use openraft::{
     async_runtime::watch::WatchReceiver,
     errors::ClientWriteError,
     metrics::RaftServerMetrics,
-    raft::{ClientWriteResult, ReadPolicy},
+    raft::{ClientWriteResult, ReadPolicy, linearizable_read::LinearizerOption},
     type_config::alias::OneshotReceiverOf,
 };
 use parking_lot::{Mutex, RwLock};
-use placement::{NodeId, ShardId};
+use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
 use std::{
     collections::BTreeMap,
     io,
@@ -149,6 +154,8 @@ pub(crate) struct Group {
     leadership: watch::Sender<Leadership>,
     proposals: mpsc::Sender<Proposal>,
     lease_keeper: LeaseKeeper,
+    pub(crate) leader_contact: LeaderContact,
+    pub(crate) peers: Arc<PeerConnections>,
     /// The last leadership transfer that this replica started.
     pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
     /// Log positions from granted votes.
@@ -218,7 +225,7 @@ impl Group {
         let lease_keeper = LeaseKeeper {
             raft: raft.clone(),
             quiescence: quiescence.clone(),
-            lease: context.raft.election_max,
+            peers: context.peers.clone(),
             cluster_version: context.cluster_version.clone(),
         };
         let group = Group {
@@ -235,18 +242,16 @@ impl Group {
             leadership,
             proposals,
             lease_keeper: lease_keeper.clone(),
+            leader_contact: LeaderContact::default(),
+            peers: context.peers.clone(),
             transfer: Mutex::default(),
             vote_hints,
             stopping: CancellationToken::new(),
             failed: context.failed.clone(),
         };
         let group = Arc::new(group);
-        tokio::spawn(forward_proposals(
-            lease_keeper,
-            context.cluster_time.clone(),
-            id,
-            waiting,
-        ));
+        let time = context.cluster_time.clone();
+        tokio::spawn(forward_proposals(lease_keeper, time, id, waiting));
         tokio::spawn(publish_leadership(
             group.clone(),
             context.leadership_changes.clone(),
@@ -300,9 +305,9 @@ impl Group {
         self.raft.initialize(members).await.map_err(|error| error.to_string())
     }
 
-    /// Renews the leader lease if necessary. For writes that bypass `write`.
-    pub(crate) async fn renew_lease(&self) {
-        self.lease_keeper.renew().await;
+    /// Renews the leader lease if necessary. For writes that bypass `write`. Returns `false` if it has expired.
+    pub(crate) async fn renew_lease(&self) -> bool {
+        self.lease_keeper.renew().await
     }
 
     /// Proposes one payload; see `ReplicatedLog::propose`.
@@ -354,17 +359,22 @@ impl Group {
     }
 
     /// `ReadIndex`: confirms leadership and waits until all entries committed before the call are applied.
+    /// `timeout` is for a LAN, and grows with the distance.
     pub(crate) async fn read_index(&self, timeout: Duration) -> Result<(), Option<NodeId>> {
+        let timeout = timeout + self.loss_allowance();
         let confirmed = async {
-            self.vote_hints.wait_until_expired().await;
-            if self.stopping.is_cancelled() {
-                return Err(());
-            }
-            let read = self
-                .raft
-                .get_read_linearizer(ReadPolicy::ReadIndex)
-                .await
-                .map_err(|_| ())?;
+            let read = loop {
+                self.vote_hints.wait_until_expired().await;
+                if self.stopping.is_cancelled() {
+                    return Err(());
+                }
+                let began = tokio::time::Instant::now();
+                let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(self.lease());
+                let read = self.raft.get_read_linearizer(option).await.map_err(|_| ())?;
+                if !self.vote_hints.was_live_since(began) {
+                    break read;
+                }
+            };
             read.try_await_ready(&self.raft, Some(timeout))
                 .await
                 .map_err(|_| ())?
@@ -436,6 +446,14 @@ impl ReplicatedLog for Group {
 
     fn top_received_at(&self) -> Instant {
         *self.replica.top_received_at.lock()
+    }
+
+    fn quorum_allowance_ms(&self) -> u64 {
+        Group::quorum_allowance_ms(self)
+    }
+
+    fn peer_allowance_ms(&self) -> u64 {
+        Group::peer_allowance_ms(self)
     }
 
     fn find_cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {
@@ -537,19 +555,21 @@ pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: 
 }
 
 fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    // These values cannot change while the group runs, so they are upper bounds. The timeouts that follow the round
+    // trip are enforced in `network`, `forwarder` and `stickiness`.
+    let longest_lease_ms = options.lease_ms(ALLOWANCE_MAX_MS);
     let config = Config {
         cluster_name: "rushroom".into(),
         // `liveness` ticks all groups together, and triggers heartbeats and elections.
         enable_tick: false,
         enable_elect: false,
-        // Without ticks this is only the heartbeat RPC deadline, which must fit in the lease. A deadline as short as
-        // the heartbeat period makes every response late on a busy machine, and the leader loses its lease.
-        heartbeat_interval: ms(options.election_max) * 2 / 3,
-        election_timeout_min: ms(options.election_max) - 1,
+        // Without ticks this is only the deadline of a heartbeat.
+        heartbeat_interval: longest_lease_ms * 2 / 3,
+        // The deadline of a vote or a leadership transfer.
+        election_timeout_min: longest_lease_ms - 1,
         // The leader lease.
-        election_timeout_max: ms(options.election_max),
-        install_snapshot_timeout: ms(options.snapshot_timeout),
+        election_timeout_max: longest_lease_ms,
+        install_snapshot_timeout: millis(options.snapshot_timeout),
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
         max_payload_entries: options.append_entries_max,

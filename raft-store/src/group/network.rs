@@ -168,6 +168,10 @@ impl ReplicaClient {
         self.peers.call(self.node, class, self.group, self.target, body, ttl)
     }
 
+    fn append_window(&self) -> usize {
+        self.peers.options().append_window + self.peers.round_trips.allowance_ms(self.node) as usize
+    }
+
     async fn control(&self, body: request::Body) -> Result<response::Body, CallError> {
         self.start_call(TrafficClass::Control, body, self.peers.options().rpc_timeout)?
             .response()
@@ -326,10 +330,15 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let body = request::Body::Append(raft_proto::append_to(&rpc, 0));
         let answer = self
-            .start_call(self.class, body, self.peers.options().rpc_timeout)?
+            .start_call(self.class, body, self.peers.options().heartbeat_timeout())?
             .response()
-            .await?;
-        let response::Body::Append(appended) = answer else {
+            .await;
+        // A retransmitted heartbeat can arrive after a later quiesce request, and wake the follower. If the leader
+        // stayed quiesced, that follower would campaign.
+        if self.peers.round_trips.allowance_ms(self.node) > 0 {
+            self.wake_group();
+        }
+        let response::Body::Append(appended) = answer? else {
             return Err(unexpected_response());
         };
         Ok(match raft_proto::appended_from(appended).map_err(decode_error)? {
@@ -377,7 +386,10 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             response::Body::Vote(response) => {
                 let response = raft_proto::vote_response_from(response).map_err(decode_error)?;
                 self.record_log_comparison(&rpc, &response);
-                self.vote_hints.record(self.target, &rpc, &response, Instant::now());
+                // A probe that was sent before this vote arrived takes a round trip, and the next one needs the hint.
+                let round_trip = Duration::from_millis(self.peers.round_trips.allowance_ms(self.node));
+                let needed_at = Instant::now() + round_trip;
+                self.vote_hints.record(self.target, &rpc, &response, needed_at);
                 Ok(response)
             }
             _ => Err(unexpected_response()),
@@ -533,7 +545,7 @@ where
                 ..
             } = self;
             let more = input.is_some();
-            let has_capacity = in_flight.len() < client.peers.options().append_window;
+            let has_capacity = in_flight.len() < client.append_window();
             let until = delayed.until();
             let to_send = tokio::select! {
                 biased;

@@ -12,7 +12,7 @@
 //!
 //! openraft counts every response as proof of leadership, which these local ones are not. Writes are safe, because new
 //! entries need real acknowledgements, but `ReadIndex` relies on that proof alone. So the hints expire `HINT_LIFETIME`
-//! after the vote, and reads wait until then.
+//! after the vote, plus a round trip at a distance. Reads wait until then, and repeat if a late vote adds a hint.
 
 use crate::types::{LogId, TypeConfig, Vote};
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
@@ -35,13 +35,14 @@ struct LogHint {
 pub(crate) struct VoteLogHints(Mutex<BTreeMap<u64, LogHint>>);
 
 impl VoteLogHints {
-    /// Records a vote response, if it proves that the voter's log is a prefix of the local one.
+    /// Records a vote response, if it proves that the voter's log is a prefix of the local one. The hint's lifetime
+    /// counts from `needed_at`.
     pub(crate) fn record(
         &self,
         voter: u64,
         request: &VoteRequest<TypeConfig>,
         response: &VoteResponse<TypeConfig>,
-        now: Instant,
+        needed_at: Instant,
     ) {
         let (Some(ours), Some(theirs), true) = (request.last_log_id, response.last_log_id, response.vote_granted)
         else {
@@ -51,7 +52,7 @@ impl VoteLogHints {
             let hint = LogHint {
                 vote: request.vote,
                 match_index: theirs.index,
-                expires_at: now + HINT_LIFETIME,
+                expires_at: needed_at + HINT_LIFETIME,
             };
             self.0.lock().insert(voter, hint);
         }
@@ -70,6 +71,11 @@ impl VoteLogHints {
         let applies =
             hint.vote.leader_id == request.vote.leader_id && last.index <= hint.match_index && now < hint.expires_at;
         applies.then_some(last)
+    }
+
+    /// Whether a hint may have answered a request since `since`.
+    pub(crate) fn was_live_since(&self, since: Instant) -> bool {
+        self.0.lock().values().any(|hint| hint.expires_at > since)
     }
 
     /// Waits until all hints have expired, after which every response is a real one.
@@ -113,6 +119,8 @@ mod tests {
         let got = hints.last_known(2, &request, now + Duration::from_millis(after));
         assert_eq!(got.is_some(), known, "{ours:?} {theirs:?} {term} {last} {after}");
         assert_eq!(hints.last_known(3, &request, now), None, "replica 3 did not vote");
+        assert!(!known || hints.was_live_since(now), "a concurrent read is repeated");
+        assert!(!hints.was_live_since(now + HINT_LIFETIME));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 use super::{ChangeError, ChangeRequest, Host, HostInner, replicas::HostHandle};
 use crate::{
     bootstrap::{self, Action, Bootstrap, DiskState},
+    config::millis,
     rebalance::rpc::{AdmissionHandler, request_rejoin},
     storage::run_blocking,
     transport::peers::TrafficClass,
@@ -90,7 +91,17 @@ pub(super) async fn admit(inner: &Arc<HostInner>, me: &Node, disk_id: u64) -> io
         let mut peers: BTreeSet<NodeId> = initial_members.iter().copied().collect();
         peers.extend(inner.admission.lock().last_caller);
         peers.remove(&me.id);
-        let poll = |peer| async move { Some((peer, client.identify(peer).await?)) };
+        // A poll that confirms another uses open connections. It times the peers before the first election, for which
+        // the heartbeats may be too late.
+        let is_confirmation = protocol.awaits_confirmation();
+        let poll = |peer| async move {
+            let sent_at = tokio::time::Instant::now();
+            let state = client.identify(peer).await?;
+            if is_confirmation {
+                inner.liveness.record_round_trip(peer, millis(sent_at.elapsed()));
+            }
+            Some((peer, state))
+        };
         let replies = join_all(peers.into_iter().map(poll)).await;
         match protocol.decide(&replies.into_iter().flatten().collect()) {
             Action::Bootstrap(roster) => break (roster, None),

@@ -3,22 +3,29 @@
 //! A replica remembers its leader until it learns of another, and an isolated replica never does. Knowing a leader
 //! therefore proves nothing. A lease runs from the last node heartbeats that prove contact, and not from the moment at
 //! which their absence is noticed, so it ends equally soon on an idle and a busy node.
+//!
+//! At a distance a failover can take longer than the lease. Contact with a leader then lasts longer, so that its
+//! followers stay ready. Contact with a quorum does not, so an isolated node becomes unready equally soon.
 
 use super::Host;
-use crate::config::RaftOptions;
+use crate::config::{RaftOptions, loss_allowance};
 use placement::{ClusterMap, NodeId, ShardId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The length of a contact lease with the default timeouts.
 pub const CONTACT_LEASE: Duration = Duration::from_secs(3);
+/// What distance adds to the slowest failover, in loss allowances: two node leases and the election.
+const FAILOVER_ALLOWANCES: u32 = 3;
 
 /// The remaining lease of each node that has sent a heartbeat. This node's own lease is always full.
 struct NodeLeases(BTreeMap<NodeId, Duration>);
 
 impl NodeLeases {
-    fn new(me: NodeId, silences: BTreeMap<NodeId, Duration>, options: &RaftOptions) -> NodeLeases {
+    /// `allowance_ms` is that of the round trips during a failover.
+    fn new(me: NodeId, silences: BTreeMap<NodeId, Duration>, options: &RaftOptions, allowance_ms: u64) -> NodeLeases {
         // A lease must outlast the slowest failover, or the followers of a failed leader would lose theirs.
         let length = CONTACT_LEASE.max(options.quiesced_detection_time() + options.election_max * 2);
+        let length = length + loss_allowance(allowance_ms) * FAILOVER_ALLOWANCES;
         let peers = silences.into_iter();
         let peers = peers.map(|(node, silence)| (node, length.saturating_sub(silence)));
         NodeLeases(peers.chain([(me, length)]).collect())
@@ -48,11 +55,18 @@ impl Host {
         if !self.ready() {
             return Duration::ZERO;
         }
-        let (map, leases) = (self.inner.map.borrow().clone(), self.node_leases());
+        let (map, leases) = (self.inner.map.borrow().clone(), self.node_leases(0));
+        let leader_leases = self.node_leases(
+            self.inner
+                .context
+                .peers
+                .round_trips
+                .farthest_ms(|node| map.nodes.contains_key(&node)),
+        );
         let lease_of = |shard| {
             let leader = self.group(shard).and_then(|group| group.current_leadership().leader);
             leader.map_or(Duration::ZERO, |node| {
-                leases.of(node).min(leases.of_quorum(&map, shard))
+                leader_leases.of(node).min(leases.of_quorum(&map, shard))
             })
         };
         let shards = map.shards_on(self.node()).map(|(shard, _)| shard);
@@ -65,11 +79,12 @@ impl Host {
     #[must_use]
     pub fn meta_quorum_lease(&self) -> Duration {
         let map = self.inner.map.borrow().clone();
-        self.node_leases().of_quorum(&map, ShardId::META)
+        self.node_leases(0).of_quorum(&map, ShardId::META)
     }
 
-    fn node_leases(&self) -> NodeLeases {
-        NodeLeases::new(self.node(), self.inner.liveness.silences(), &self.inner.options.raft)
+    fn node_leases(&self, allowance_ms: u64) -> NodeLeases {
+        let silences = self.inner.liveness.silences();
+        NodeLeases::new(self.node(), silences, &self.inner.options.raft, allowance_ms)
     }
 }
 
@@ -82,7 +97,7 @@ mod tests {
         let silences = silences
             .iter()
             .map(|(id, ms)| (NodeId(*id), Duration::from_millis(*ms)));
-        NodeLeases::new(NodeId(1), silences.collect(), options)
+        NodeLeases::new(NodeId(1), silences.collect(), options, 0)
     }
 
     #[test]
@@ -113,5 +128,18 @@ mod tests {
         };
         let one_idle_interval = options.quiesced_heartbeat_interval().as_millis() as u64;
         assert!(leases(&options, &[(2, one_idle_interval)]).of(NodeId(2)) > CONTACT_LEASE);
+    }
+
+    #[test]
+    fn contact_with_a_distant_leader_outlasts_the_slowest_failover() {
+        let options = RaftOptions::default();
+        for allowance_ms in [20, 151, 400] {
+            let interval_ms = options.quiesced_heartbeat_interval().as_millis() as u64;
+            let detection_ms = 3 * interval_ms + 2 * options.lease_ms(allowance_ms);
+            let failover_ms = detection_ms + options.stagger_ms(allowance_ms) + 2 * allowance_ms;
+            let silences = [(NodeId(2), Duration::from_millis(failover_ms))].into();
+            let leases = NodeLeases::new(NodeId(1), silences, &options, allowance_ms);
+            assert!(!leases.of(NodeId(2)).is_zero(), "{allowance_ms} ms");
+        }
     }
 }

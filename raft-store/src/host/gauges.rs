@@ -28,6 +28,9 @@ use std::{
 impl Host {
     /// Updates this node's shard gauges. Call it just before rendering the metrics.
     pub fn update_gauges(&self) {
+        for (node, round_trip) in self.round_trips() {
+            metrics::peer_round_trip(node, round_trip.typical_ms);
+        }
         let map = self.inner.map.borrow().clone();
         if map.epoch == 0 {
             return;

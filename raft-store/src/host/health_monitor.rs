@@ -47,7 +47,7 @@ pub(super) async fn run(host: Weak<HostInner>) {
     let Some(mut wakeups) = host.upgrade().map(|inner| inner.context.wakeups.subscribe()) else {
         return;
     };
-    let mut is_idle = false;
+    let (mut is_idle, mut short_settings) = (false, BTreeSet::new());
     loop {
         if is_idle {
             let _ = tokio::time::timeout(QUIESCED_POLL_INTERVAL, wakeups.changed()).await;
@@ -57,6 +57,7 @@ pub(super) async fn run(host: Weak<HostInner>) {
         // Mark before polling, so that a concurrent wake-up triggers another poll.
         wakeups.mark_unchanged();
         let Some(inner) = host.upgrade() else { return };
+        super::pinned::warn_once(&inner, &mut short_settings);
         let probe = probe.get_or_insert_with(|| DiskProbe::new(inner.options.disk_stall));
         let disk_problems = probe_disk(&inner, probe);
         for problem in HealthProblem::DISK {

@@ -19,6 +19,7 @@ mod health_monitor;
 mod marketplace;
 mod open;
 mod options;
+mod pinned;
 mod replicas;
 mod restore;
 mod types;
@@ -51,7 +52,7 @@ use futures_util::{
 };
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::{Mutex, RwLock};
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{ClusterMap, NodeId, ShardId, rtt::RoundTrip};
 use proto::raft::v1::raft_server::RaftServer;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -62,7 +63,7 @@ use std::{
 use tokio::{sync::watch, task::JoinSet};
 use tracing::Instrument as _;
 
-/// How long a read waits for a quorum, or for the requested version.
+/// How long a read waits for a quorum, or for the requested version, on a LAN.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// This node's replicas. Cheap to clone.
@@ -139,7 +140,9 @@ async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<A
         }
     };
     let timed_out = Err(ReadError::Behind);
-    tokio::time::timeout(READ_TIMEOUT, read).await.unwrap_or(timed_out)
+    tokio::time::timeout(READ_TIMEOUT + group.loss_allowance(), read)
+        .await
+        .unwrap_or(timed_out)
 }
 
 impl Host {
@@ -468,6 +471,15 @@ impl Host {
     #[must_use]
     pub fn is_peer_alive(&self, node: NodeId) -> bool {
         self.inner.liveness.is_alive(node)
+    }
+
+    /// The round trips to the other shard nodes. Omits those that are down or not measured yet.
+    #[must_use]
+    pub fn round_trips(&self) -> BTreeMap<NodeId, RoundTrip> {
+        let peers = &self.inner.context.peers;
+        let mut estimates = peers.round_trips.estimates();
+        estimates.retain(|node, _| !peers.is_lost(*node));
+        estimates
     }
 
     /// A counter that increments whenever a local replica sees a leadership change.

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     bootstrap::{self, DiskState, meta_shard},
     clock::{cluster_time::ClusterTime, skew},
+    config::loss_allowance,
     error::OpenError,
     group::{
         Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica,
@@ -65,6 +66,8 @@ use tokio::{
 
 /// Delay per rank before a replica other than the preferred leader initializes a new group itself.
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
+/// How often a replica that waits to initialize its group reads the round trips again.
+const INITIALIZE_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError> {
     validate_options(&options)?;
@@ -556,7 +559,14 @@ async fn initialize_group(group: Arc<Group>, members: BTreeMap<u64, ReplicaNode>
     if members.is_empty() {
         return;
     }
-    tokio::time::sleep(INITIALIZE_AFTER * u32::try_from(rank).unwrap_or(u32::MAX)).await;
+    let (opened_at, rank) = (tokio::time::Instant::now(), u32::try_from(rank).unwrap_or(u32::MAX));
+    tokio::time::sleep(INITIALIZE_AFTER * rank).await;
+    // Distant members open their replicas later, and would refuse the vote. The first round trips can be overestimates.
+    let is_member = |node| members.values().any(|member| member.node() == node);
+    let delay = || loss_allowance(group.peers.round_trips.farthest_ms(is_member));
+    while opened_at.elapsed() < INITIALIZE_AFTER * rank + delay() * rank.saturating_add(1) {
+        tokio::time::sleep(INITIALIZE_POLL_INTERVAL).await;
+    }
     if group.leadership().borrow().leader.is_some() {
         return;
     }

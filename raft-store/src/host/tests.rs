@@ -563,3 +563,51 @@ async fn replaced_replica_is_not_reopened_after_a_rollback() {
     );
     close(host).await;
 }
+
+/// A recorder that keeps the gauges, by name and labels.
+#[derive(Default)]
+struct Gauges(parking_lot::Mutex<std::collections::BTreeMap<String, Arc<metrics::atomics::AtomicU64>>>);
+
+impl metrics::Recorder for Gauges {
+    fn describe_counter(&self, _: metrics::KeyName, _: Option<metrics::Unit>, _: metrics::SharedString) {}
+    fn describe_gauge(&self, _: metrics::KeyName, _: Option<metrics::Unit>, _: metrics::SharedString) {}
+    fn describe_histogram(&self, _: metrics::KeyName, _: Option<metrics::Unit>, _: metrics::SharedString) {}
+
+    fn register_counter(&self, _: &metrics::Key, _: &metrics::Metadata<'_>) -> metrics::Counter {
+        metrics::Counter::noop()
+    }
+
+    fn register_gauge(&self, key: &metrics::Key, _: &metrics::Metadata<'_>) -> metrics::Gauge {
+        let labels: Vec<_> = key.labels().map(|label| (label.key(), label.value())).collect();
+        let name = format!("{} {labels:?}", key.name());
+        metrics::Gauge::from_arc(self.0.lock().entry(name).or_default().clone())
+    }
+
+    fn register_histogram(&self, _: &metrics::Key, _: &metrics::Metadata<'_>) -> metrics::Histogram {
+        metrics::Histogram::noop()
+    }
+}
+
+#[tokio::test]
+async fn each_measured_peer_has_a_round_trip_gauge() {
+    let dir = tempfile::tempdir().unwrap();
+    let host = open(dir.path()).await;
+    let round_trips = &host.inner.context.peers.round_trips;
+    for now_ms in [0, 500, 1_000] {
+        round_trips.record(NodeId(2), now_ms, 2);
+        round_trips.record(NodeId(3), now_ms, 240);
+    }
+    round_trips.record(NodeId(4), 0, 90);
+    let gauges = Gauges::default();
+    metrics::with_local_recorder(&gauges, || host.update_gauges());
+    let seconds = |node: u64| {
+        let name = format!("rushroom_raft_peer_round_trip_seconds [(\"node\", \"{node}\")]");
+        let bits = gauges.0.lock().get(&name)?.load(Ordering::Relaxed);
+        Some(f64::from_bits(bits).to_string())
+    };
+    assert_eq!(
+        [2, 3, 4].map(seconds),
+        [Some("0.002".into()), Some("0.24".into()), None]
+    );
+    close(host).await;
+}

@@ -17,12 +17,14 @@
 //! Either alone is inconclusive (a broken connection, a stuck listener). Both together, with no heartbeat since, prove
 //! the exit, and the peer is lost at once. Power loss gives neither signal and needs the timeout.
 //!
+//! **A distant peer's lease is longer** by the time that TCP may need to retransmit a heartbeat (`set_extension`).
+//!
 //! **Local pauses are discounted.** After this process is frozen, every peer looks silent. So a late tick extends all
 //! leases by the length of the gap.
 //!
 //! This module is sans-IO: time is an argument, in milliseconds.
 
-use crate::config::{MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS};
+use crate::config::{DOUBLE_LOSS_TIMEOUTS, MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS};
 use placement::NodeId;
 use std::collections::BTreeMap;
 
@@ -45,6 +47,8 @@ struct PeerLease {
     unhealthy: bool,
     /// The announced interval until its next heartbeat, or 0 for the normal one.
     next_interval_ms: u64,
+    /// What its distance adds to the lease.
+    extension_ms: u64,
     /// Number of open heartbeat streams from the peer.
     open_streams: u32,
     /// A connection to it was refused, and no heartbeat has arrived since.
@@ -142,6 +146,7 @@ impl FailureDetector {
             leaving,
             unhealthy,
             next_interval_ms,
+            extension_ms: 0,
             open_streams: 0,
             refused: false,
             exited: false,
@@ -164,6 +169,13 @@ impl FailureDetector {
         HeartbeatEffect {
             newly_alive,
             cluster_woke,
+        }
+    }
+
+    /// Sets what a known peer's distance adds to its lease.
+    pub(crate) fn set_extension(&mut self, node: NodeId, extension_ms: u64) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.extension_ms = extension_ms;
         }
     }
 
@@ -224,13 +236,16 @@ impl FailureDetector {
         let mut lost = Vec::new();
         for (node, peer) in &mut self.peers {
             peer.last_heartbeat = (peer.last_heartbeat + frozen_ms).min(now);
+            let lease_ms = self.lease_ms + peer.extension_ms;
             let (since, timeout) = match self.active_since {
                 // A quiesced peer that is alive learns of the wake-up and responds within one lease.
-                Some(active) if peer.next_interval_ms > 0 => (peer.last_heartbeat.max(active), self.lease_ms),
-                Some(_) => (peer.last_heartbeat, self.lease_ms),
+                Some(active) if peer.next_interval_ms > 0 => (peer.last_heartbeat.max(active), lease_ms),
+                Some(_) => (peer.last_heartbeat, lease_ms),
                 None => (
                     peer.last_heartbeat,
-                    self.lease_ms.max(peer.next_interval_ms * QUIESCED_MISSED_INTERVALS),
+                    lease_ms
+                        .max(peer.next_interval_ms * QUIESCED_MISSED_INTERVALS)
+                        .max(peer.next_interval_ms + peer.extension_ms),
                 ),
             };
             #[cfg(feature = "sim")]
@@ -269,14 +284,14 @@ impl FailureDetector {
     }
 
     /// Whether a peer sent a heartbeat in the last `fresh` ms. During and just after full quiescence, its announced
-    /// interval applies if that is longer.
+    /// interval applies if that is longer. A distant peer is allowed one retransmission on top.
     pub(crate) fn is_fresh(&self, now: u64, node: NodeId, fresh: u64) -> bool {
         let was_quiesced = self
             .cluster_active_since
             .is_none_or(|since| now.saturating_sub(since) < self.lease_ms);
         let fresh = |peer: &PeerLease| {
             let interval = if was_quiesced { peer.next_interval_ms * 3 / 2 } else { 0 };
-            now.saturating_sub(peer.last_heartbeat) < fresh.max(interval)
+            now.saturating_sub(peer.last_heartbeat) < fresh.max(interval) + peer.extension_ms / DOUBLE_LOSS_TIMEOUTS
         };
         self.peers.get(&node).is_some_and(fresh)
     }

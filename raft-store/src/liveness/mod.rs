@@ -27,6 +27,9 @@
 //! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::cluster_time`). A node with a
 //! faulty clock or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
 //!
+//! **Distance.** The same samples measure the round trip to each peer (`transport::round_trips`). A peer's lease
+//! follows its own round trip, and a group's timers follow that of its farthest member.
+//!
 //! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
 //!
 //! Sans-IO modules decide: `failure_detector`, `election_timer` and `leader_balancer`.
@@ -40,12 +43,12 @@ mod ticker;
 use crate::{
     clock::cluster_time::ClusterTime,
     codec::raft_proto,
-    config::RaftOptions,
+    config::{RaftOptions, millis},
     group::{Group, GroupContext, GroupRegistry, LocalReplica},
     metrics,
     proposer::ProposerHandle,
     state::cluster_version::{self, ClusterVersion},
-    transport::peers::PeerConnections,
+    transport::{peers::PeerConnections, round_trips::Distance},
 };
 use election_timer::TimerOptions;
 use failure_detector::{FailureDetector, HeartbeatStatus, PeerLiveness};
@@ -72,6 +75,7 @@ type Outbox = BTreeMap<NodeId, (Vec<pb::QuiesceRequest>, Vec<pb::StateDigest>)>;
 pub(crate) struct NodeLiveness {
     me: NodeId,
     started_at: Instant,
+    /// The intervals on a LAN.
     options: TimerOptions,
     /// In milliseconds.
     wake_ahead: u64,
@@ -95,21 +99,14 @@ pub(crate) struct NodeLiveness {
 impl NodeLiveness {
     pub(crate) fn new(me: NodeId, context: &GroupContext, groups: GroupRegistry) -> NodeLiveness {
         let raft = &context.raft;
-        let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let options = TimerOptions {
-            heartbeat_ms: ms(raft.heartbeat).max(2),
-            fresh_ack_ms: ms(raft.election_max) / 2,
-            lease_ms: ms(raft.election_max),
-            stagger_ms: ms(raft.election_min) / 2,
-            quiesce_after_ms: ms(raft.quiesce_after),
-        };
+        let options = TimerOptions::new(raft, 0);
         NodeLiveness {
             me,
             started_at: context.started_at,
             options,
-            wake_ahead: ms(raft.wake_ahead),
+            wake_ahead: millis(raft.wake_ahead),
             balancer_options: BalancerOptions {
-                min_uptime_idle: ms(raft.leader_return_after),
+                min_uptime_idle: millis(raft.leader_return_after),
                 ..BalancerOptions::default()
             },
             raft: raft.clone(),
@@ -254,6 +251,14 @@ impl NodeLiveness {
         self.send(node, heartbeat);
     }
 
+    /// Records a round trip to a peer. One that a faulty clock has timed is only better than no estimate.
+    pub(crate) fn record_round_trip(&self, node: NodeId, sample_ms: u64) {
+        let round_trips = &self.peers.round_trips;
+        if self.cluster_time.can_time(node) || round_trips.distance(node) == Distance::Unmeasured {
+            round_trips.record(node, self.now(), sample_ms);
+        }
+    }
+
     /// Handles a peer's heartbeat.
     pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodeHeartbeat) {
         let node = NodeId(heartbeat.node);
@@ -264,14 +269,22 @@ impl NodeLiveness {
             return;
         }
         // Do this first, because any delay counts as round-trip time.
-        self.cluster_time.record_sample(node, heartbeat.life, heartbeat.clock);
+        if let Some(sample_ms) = self.cluster_time.record_sample(node, heartbeat.life, heartbeat.clock) {
+            self.record_round_trip(node, sample_ms);
+        }
         let status = HeartbeatStatus {
             incarnation: heartbeat.life,
             leaving: heartbeat.leaving,
             unhealthy: heartbeat.unfit,
             next_interval_ms: heartbeat.next_ms.into(),
         };
-        let effect = self.detector.lock().record_heartbeat(self.now(), node, status);
+        let extension_ms = self.raft.lease_ms(self.peers.round_trips.allowance_ms(node)) - self.options.lease_ms;
+        let effect = {
+            let mut detector = self.detector.lock();
+            let effect = detector.record_heartbeat(self.now(), node, status);
+            detector.set_extension(node, extension_ms);
+            effect
+        };
         if effect.newly_alive {
             tracing::debug!(node = node.0, "peer is alive");
             self.peers.mark_alive(node);
@@ -349,7 +362,7 @@ impl NodeLiveness {
             metrics::wakeup(reason);
         }
         if group.current_leadership().leading {
-            group.quiescence.reject_votes_for(self.options.lease_ms);
+            group.quiescence.reject_votes_for(millis(group.lease()));
             let group = group.clone();
             // An error means that the group has stopped, which `group` reports to the host.
             tokio::spawn(async move { drop(group.raft.trigger().heartbeat().await) });
@@ -398,7 +411,7 @@ impl NodeLiveness {
             return true;
         }
         if let Some(node) = leader.leader.filter(|_| leader_is_alive) {
-            group.quiescence.reject_votes_for(self.options.lease_ms);
+            group.quiescence.reject_votes_for(millis(group.lease()));
             self.request_group_heartbeat(node, group);
         }
         leader_is_alive

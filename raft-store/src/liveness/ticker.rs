@@ -17,7 +17,7 @@
 
 use super::{
     NodeLiveness, Outbox,
-    election_timer::{ElectionTimer, TimerAction},
+    election_timer::{ElectionTimer, TimerAction, TimerOptions},
     failure_detector::PeerLiveness,
     leader_balancer::{LeaderBalancer, MisplacedLeader},
     replica_status::{self, ReplicaRole},
@@ -31,7 +31,7 @@ use crate::{
     types::Vote,
 };
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
-use placement::{ClusterMap, NodeId, NodeState, ShardId};
+use placement::{ClusterMap, NodeId, NodeState, RegionPolicy, ShardId};
 use proto::raft::v1 as pb;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -82,6 +82,8 @@ struct Ticker {
     balancer: LeaderBalancer,
     /// Node states in the cluster map at the last full check.
     node_states: BTreeMap<NodeId, NodeState>,
+    /// The map's region policy at the last full check.
+    region_policy: Option<RegionPolicy>,
 }
 
 /// The host's state, as read on each tick.
@@ -108,6 +110,7 @@ pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Optio
         out: BTreeMap::new(),
         balancer: LeaderBalancer::default(),
         node_states: BTreeMap::new(),
+        region_policy: None,
     };
     let mut version = 0;
     let mut wakeups = liveness.wakeups.subscribe();
@@ -198,10 +201,8 @@ impl Ticker {
         self.seen_changes = changes;
         if self.full_scan {
             self.last_full_scan = now;
-            if self.node_states != map.rebalance.node_states {
-                self.node_states.clone_from(&map.rebalance.node_states);
-                self.balancer.clear_cooldowns();
-            }
+            self.follow_operator_changes(map);
+            liveness.peers.keep_distant_links_open();
         } else if self.quiesced {
             return;
         }
@@ -229,15 +230,18 @@ impl Ticker {
                 self.retry_transfer(shard);
             }
             match self.step(&group, shard, now, wall, map) {
-                Some(TimerAction::Campaign) if campaigns < max_elections(&liveness) => {
+                Some(action @ (TimerAction::Campaign | TimerAction::ForceCampaign))
+                    if campaigns < max_elections(&liveness) =>
+                {
                     campaigns += 1;
                     #[cfg(feature = "sim")]
                     crate::testing::record_campaign(liveness.me.0, shard.0);
-                    campaign(&group, liveness.raft.pre_vote).await;
-                }
-                Some(TimerAction::ForceCampaign) if campaigns < max_elections(&liveness) => {
-                    campaigns += 1;
-                    if let Some(vote) = self.replicas.get(&shard).and_then(|tracked| tracked.follower_vote) {
+                    let Some(vote) = self.replicas.get(&shard).and_then(|tracked| tracked.follower_vote) else {
+                        continue;
+                    };
+                    if action == TimerAction::Campaign {
+                        campaign(&group, vote, liveness.raft.pre_vote).await;
+                    } else {
                         // This can wait a lease for the log, and must not block the node's heartbeats.
                         tokio::spawn(async move { force_campaign(&group, vote).await });
                     }
@@ -254,6 +258,15 @@ impl Ticker {
             metrics::quiesced_groups(quiesced_count);
         }
         self.quiesced = quiesced && self.heartbeat_queue.is_empty();
+    }
+
+    /// Lets leaderships move at once if an operator has changed which nodes should lead.
+    fn follow_operator_changes(&mut self, map: &ClusterMap) {
+        if self.node_states != map.rebalance.node_states || self.region_policy != map.region_policy {
+            self.node_states.clone_from(&map.rebalance.node_states);
+            self.region_policy.clone_from(&map.region_policy);
+            self.balancer.clear_cooldowns();
+        }
     }
 
     /// Sends a heartbeat to every peer if one is due, or if there is something to deliver.
@@ -291,7 +304,7 @@ impl Ticker {
             leaving: liveness.is_leaving(),
         };
         let role = replica_status::role(group, &liveness.detector.lock(), me, now, map);
-        let o = &liveness.options;
+        let o = &TimerOptions::new(&liveness.raft, group.member_allowance_ms());
         match role {
             ReplicaRole::None => None,
             ReplicaRole::Follower(follower, vote) => {
@@ -530,9 +543,11 @@ fn max_elections(liveness: &NodeLiveness) -> usize {
     liveness.raft.max_elections_per_tick
 }
 
-async fn campaign(group: &Group, pre_vote: bool) {
+/// Campaigns against the leader of `vote`, whose lease has expired.
+async fn campaign(group: &Group, vote: Vote, pre_vote: bool) {
     metrics::campaign();
     tracing::info!(shard = group.shard.0, "starting an election");
+    group.end_openraft_lease(vote).await;
     // An error means that the group has stopped, which `group` reports to the host.
     let _ = group.raft.trigger().elect(pre_vote).await;
 }
@@ -547,11 +562,9 @@ async fn force_campaign(group: &Group, vote: Vote) {
         shard = group.shard.0,
         "starting an election at once: the leader's process exited"
     );
-    // An error means that the group has stopped, or that there is a newer leader.
-    let _ = group
-        .raft
-        .handle_transfer_leader(TransferLeaderRequest::new(vote, group.id, last))
-        .await;
+    let transfer = TransferLeaderRequest::new(vote, group.id, last);
+    // An error means that the group has stopped, that there is a newer leader, or that the log never matched.
+    let _ = tokio::time::timeout(group.lease(), group.raft.handle_transfer_leader(transfer)).await;
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see
-//! `liveness`).
+//! `liveness`), and for any replica within its leader's lease (`group::stickiness`).
 //!
 //! A request names its target replica. A node with a different replica of that group, for example after a disk
 //! replacement, rejects it. A vote cast under another replica's id could count twice.
@@ -213,7 +213,10 @@ async fn serve(
         request::Body::Vote(vote) => {
             let vote = raft_proto::vote_request_from(vote).map_err(|error| error.to_string())?;
             let last = vote.last_log_id;
-            let response = raft.vote(vote).await.map_err(|error| error.to_string())?;
+            let response = match group.reject_within_lease(&vote).await {
+                Some(rejection) => rejection,
+                None => raft.vote(vote).await.map_err(|error| error.to_string())?,
+            };
             if response.vote_granted {
                 group.quiescence.reset_election_timer();
             } else if last < response.last_log_id {
@@ -225,11 +228,20 @@ async fn serve(
         }
         request::Body::PreVote(vote) => {
             let vote = raft_proto::vote_request_from(vote).map_err(|bad| bad.to_string())?;
-            let response = raft.pre_vote(vote).await.map_err(|error| error.to_string())?;
+            let last = vote.last_log_id;
+            let response = match group.reject_within_lease(&vote).await {
+                Some(rejection) => rejection,
+                None => raft.pre_vote(vote).await.map_err(|error| error.to_string())?,
+            };
+            // At a distance the logs usually differ, and waiting for this replica's turn would take two round trips.
+            if last < response.last_log_id && group.member_allowance_ms() > 0 {
+                group.quiescence.set_log_comparison(LogComparison::Longer);
+            }
             response::Body::PreVote(raft_proto::vote_response_to(&response))
         }
         request::Body::Append(append) => {
             let append = raft_proto::append_from(append).map_err(|error| error.to_string())?;
+            group.leader_contact.record(append.vote);
             let prev = append.prev_log_id;
             let last = append.entries.last().map(|entry| entry.log_id).or(prev);
             let response = raft.append_entries(append).await.map_err(|error| error.to_string())?;
@@ -242,9 +254,9 @@ async fn serve(
         }
         request::Body::Transfer(transfer) => {
             let transfer = raft_proto::transfer_from(transfer).map_err(|error| error.to_string())?;
-            let response = raft
-                .handle_transfer_leader(transfer)
+            let response = tokio::time::timeout(group.lease(), raft.handle_transfer_leader(transfer))
                 .await
+                .map_err(|_| "this replica did not receive the leader's last entry in time")?
                 .map_err(|error| error.to_string())?;
             response::Body::Transfer(raft_proto::transferred_to(&response))
         }
@@ -374,10 +386,10 @@ async fn dispatch_append(
 async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::AppendRequest)>, responses: ResponseSender) {
     let calls: Arc<Mutex<VecDeque<u64>>> = Arc::default();
     let input = ReceiverStream::new(requests).map({
-        let calls = calls.clone();
+        let (calls, group) = (calls.clone(), group.clone());
         move |(call, append)| {
             calls.lock().push_back(call);
-            raft_proto::append_from(append)
+            raft_proto::append_from(append).inspect(|append| group.leader_contact.record(append.vote))
         }
     });
     // A malformed request ends the session, because later ones must not be applied over the gap.

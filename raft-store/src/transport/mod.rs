@@ -2,3 +2,4 @@
 
 pub mod connector;
 pub(crate) mod peers;
+pub(crate) mod round_trips;

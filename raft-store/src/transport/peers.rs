@@ -16,12 +16,23 @@
 //! closes its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported
 //! to the failure detector.
 //!
+//! Timeouts follow the peer's round trip (`round_trips`). A connection is needed to measure it, so the first attempts
+//! allow for the greatest supported distance. Links to a distant peer are kept open, because opening one costs three
+//! round trips.
+//!
 //! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `connector` the
 //! encryption.
 
-use crate::{config::RaftOptions, storage::snapshot::rate_limit::SnapshotRateLimiter, transport::connector::Connector};
+use crate::{
+    config::{RaftOptions, loss_allowance},
+    storage::snapshot::rate_limit::SnapshotRateLimiter,
+    transport::{
+        connector::Connector,
+        round_trips::{Distance, RoundTrips},
+    },
+};
 use parking_lot::{Mutex, RwLock};
-use placement::NodeId;
+use placement::{NodeId, rtt::ALLOWANCE_MAX_MS};
 use proto::raft::v1::{
     NodeHeartbeat, Request, Requests, Response, Responses, raft_client::RaftClient, request, response,
 };
@@ -41,6 +52,10 @@ pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 const HEARTBEAT_QUEUE: usize = 8;
 /// Initial reconnect backoff, which doubles on each attempt.
 const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(2);
+/// HTTP/2 keepalive interval, and the keepalive timeout on a LAN.
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// Round trips until the first response on a new connection: TCP, TLS and the request.
+const SETUP_ROUND_TRIPS: u64 = 3;
 
 /// A traffic class. Each has its own connection to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -92,16 +107,24 @@ impl PendingCall {
     }
 }
 
+struct CachedChannel {
+    address: String,
+    /// The distance that the channel's timeouts were chosen for.
+    distance: Distance,
+    channel: Channel,
+}
+
 /// This node's connections to all peers.
 pub(crate) struct PeerConnections {
     options: RaftOptions,
     connector: Connector,
     /// The rate limiter for all outgoing snapshots.
     pub(crate) snapshot_limiter: SnapshotRateLimiter,
+    pub(crate) round_trips: RoundTrips,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,
     heartbeats: Mutex<BTreeMap<NodeId, mpsc::Sender<NodeHeartbeat>>>,
-    channels: Mutex<HashMap<(NodeId, TrafficClass), (String, Channel)>>,
+    channels: Mutex<HashMap<(NodeId, TrafficClass), CachedChannel>>,
     /// Nodes that refused a connection since the last `take_refused`.
     refused: Mutex<BTreeSet<NodeId>>,
     /// Nodes that the failure detector considers lost.
@@ -115,6 +138,7 @@ impl PeerConnections {
             snapshot_limiter: SnapshotRateLimiter::new(options.snapshot_bytes_per_s),
             options,
             connector,
+            round_trips: RoundTrips::default(),
             addresses: RwLock::default(),
             links: Mutex::default(),
             heartbeats: Mutex::default(),
@@ -129,6 +153,11 @@ impl PeerConnections {
         &self.options
     }
 
+    /// What the timeout of a call to `node` adds at a distance.
+    pub(crate) fn loss_allowance(&self, node: NodeId) -> Duration {
+        loss_allowance(self.round_trips.allowance_ms(node))
+    }
+
     /// Adds or updates peer addresses.
     pub(crate) fn set_addresses(&self, addresses: impl IntoIterator<Item = (NodeId, String)>) {
         self.addresses.write().extend(addresses);
@@ -138,7 +167,7 @@ impl PeerConnections {
         self.addresses.read().get(&node).cloned()
     }
 
-    /// Queues a request. `PendingCall` yields the response.
+    /// Queues a request. `PendingCall` yields the response. `timeout` is for a LAN, and grows with the distance.
     pub(crate) fn call(
         self: &std::sync::Arc<Self>,
         node: NodeId,
@@ -157,11 +186,25 @@ impl PeerConnections {
         let (tx, rx) = oneshot::channel();
         let sent = self.link(node, class).try_send(QueuedCall { request, responder: tx });
         sent.map_err(|error| CallError::Unreachable(format!("the send queue to the peer: {error}")))?;
+        let timeout = timeout + self.loss_allowance(node);
         Ok(PendingCall {
             response: rx,
             deadline: tokio::time::Instant::now() + timeout,
             timeout,
         })
+    }
+
+    /// Opens the links to live distant peers, or keeps them from idling, so that neither an election nor the first
+    /// command after a pause waits for a handshake. It sends an empty request, which the peer refuses.
+    pub(crate) fn keep_distant_links_open(self: &std::sync::Arc<Self>) {
+        let is_wanted = |node: &NodeId| self.round_trips.distance(*node) == Distance::Far && !self.is_lost(*node);
+        for node in self.nodes().into_iter().filter(is_wanted) {
+            for class in [TrafficClass::Control, TrafficClass::Append] {
+                let (request, responder) = (Request::default(), oneshot::channel().0);
+                // A full queue means that the link is in use.
+                let _ = self.link(node, class).try_send(QueuedCall { request, responder });
+            }
+        }
     }
 
     /// Takes the nodes that refused a connection since the last call.
@@ -218,26 +261,42 @@ impl PeerConnections {
         link.clone()
     }
 
-    /// A lazily connected channel to a node, cached until its address changes.
+    /// A lazily connected channel to a node, cached until its address changes or it turns out to be distant.
     pub(crate) fn channel(&self, node: NodeId, class: TrafficClass) -> Result<Channel, CallError> {
         let address = self.addresses.read().get(&node).cloned();
         let address = address.ok_or_else(|| CallError::Unreachable(format!("node {} has no address", node.0)))?;
+        let distance = self.round_trips.distance(node);
         let mut channels = self.channels.lock();
-        if let Some((known, channel)) = channels.get(&(node, class))
-            && *known == address
+        if let Some(cached) = channels.get(&(node, class))
+            && cached.address == address
+            && (distance != Distance::Far || cached.distance == Distance::Far)
         {
-            return Ok(channel.clone());
+            return Ok(cached.channel.clone());
         }
         let endpoint = Channel::from_shared(format!("http://{address}"))
             .map_err(|error| CallError::Unreachable(error.to_string()))?
-            .connect_timeout(self.options.rpc_timeout)
+            .connect_timeout(connect_timeout(&self.options, distance))
             .tcp_nodelay(true)
-            .http2_keep_alive_interval(Duration::from_secs(1))
-            .keep_alive_timeout(Duration::from_secs(1))
+            .http2_keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(keep_alive_timeout(distance))
             .keep_alive_while_idle(true);
         let channel = self.connector.channel(node, &endpoint);
-        channels.insert((node, class), (address, channel.clone()));
+        let cached = CachedChannel {
+            address,
+            distance,
+            channel: channel.clone(),
+        };
+        channels.insert((node, class), cached);
         Ok(channel)
+    }
+
+    /// Called when a stream has failed. Drops its channel if the next connection needs other timeouts.
+    fn drop_outdated_channel(&self, node: NodeId, class: TrafficClass) {
+        let (key, distance) = ((node, class), self.round_trips.distance(node));
+        let mut channels = self.channels.lock();
+        if channels.get(&key).is_some_and(|cached| cached.distance != distance) {
+            channels.remove(&key);
+        }
     }
 
     async fn open(&self, node: NodeId, class: TrafficClass) -> Result<LinkStream, CallError> {
@@ -254,7 +313,8 @@ impl PeerConnections {
                 TrafficClass::Append | TrafficClass::Snapshot => client.append(requests).await,
             }
         };
-        match tokio::time::timeout(self.options.rpc_timeout, opened).await {
+        let timeout = connect_timeout(&self.options, self.round_trips.distance(node));
+        match tokio::time::timeout(timeout, opened).await {
             Ok(response) => Ok(LinkStream {
                 tx,
                 rx: response.map_err(unreachable)?.into_inner(),
@@ -264,16 +324,36 @@ impl PeerConnections {
     }
 }
 
+fn connect_timeout(options: &RaftOptions, distance: Distance) -> Duration {
+    match distance {
+        Distance::Lan => options.rpc_timeout,
+        Distance::Unmeasured | Distance::Far => {
+            options.rpc_timeout + Duration::from_millis(SETUP_ROUND_TRIPS * ALLOWANCE_MAX_MS)
+        }
+    }
+}
+
+/// An unmeasured peer gets the LAN's timeout, because a LAN keeps its first connections. That is long enough for any
+/// distance, except when packets are lost.
+fn keep_alive_timeout(distance: Distance) -> Duration {
+    match distance {
+        Distance::Unmeasured | Distance::Lan => KEEP_ALIVE,
+        Distance::Far => KEEP_ALIVE + loss_allowance(ALLOWANCE_MAX_MS),
+    }
+}
+
 /// Streams node heartbeats to one peer, and reconnects with backoff.
 async fn run_heartbeat_stream(
     peers: std::sync::Weak<PeerConnections>,
     node: NodeId,
     mut heartbeats: mpsc::Receiver<NodeHeartbeat>,
 ) {
-    let mut backoff = RECONNECT_BACKOFF_MIN;
+    let (mut backoff, mut has_reported) = (RECONNECT_BACKOFF_MIN, false);
+    let distance = || peers.upgrade().map(|peers| peers.round_trips.distance(node));
     loop {
         let Some(strong) = peers.upgrade() else { return };
         let backoff_max = strong.options.heartbeat * 2;
+        let was_far = distance() == Some(Distance::Far);
         let channel = strong.channel(node, TrafficClass::Control);
         drop(strong);
         if let Ok(channel) = channel {
@@ -281,28 +361,32 @@ async fn run_heartbeat_stream(
             let mut client = RaftClient::new(channel);
             let connected_at = Instant::now();
             let mut sent = std::pin::pin!(client.pulse(ReceiverStream::new(rx)));
-            let closed = loop {
+            let reason = loop {
                 tokio::select! {
-                    ended = &mut sent => {
-                        let reason = ended.err();
-                        tracing::debug!(node = node.0, ?reason, "the heartbeat stream to a peer ended");
-                        if reason.is_some_and(|reason| is_connection_refused(&reason))
-                            && let Some(peers) = peers.upgrade()
-                        {
-                            peers.refused.lock().insert(node);
-                            peers.ticker_wakeup.notify_one();
-                        }
-                        break false;
-                    }
+                    ended = &mut sent => break ended.err(),
                     heartbeat = heartbeats.recv() => match heartbeat {
+                        // This connection's keepalive would not survive packet loss at that distance.
+                        Some(_) if !was_far && distance() == Some(Distance::Far) => break None,
                         // A blocked stream drops heartbeats, like a broken one.
                         Some(heartbeat) => drop(tx.try_send(heartbeat)),
-                        None => break true,
+                        None => return,
                     },
                 }
             };
-            if closed {
-                return;
+            tracing::debug!(node = node.0, ?reason, "the heartbeat stream to a peer ended");
+            let Some(strong) = peers.upgrade() else { return };
+            strong.drop_outdated_channel(node, TrafficClass::Control);
+            match reason {
+                Some(reason) if is_connection_refused(&reason) => {
+                    strong.refused.lock().insert(node);
+                    strong.ticker_wakeup.notify_one();
+                }
+                Some(reason) if !has_reported && distance() == Some(Distance::Unmeasured) => {
+                    has_reported = true;
+                    let address = strong.address_of(node);
+                    tracing::info!(node = node.0, address, ?reason, "cannot reach a peer; retrying");
+                }
+                _ => {}
             }
             // Reconnect at once after a working stream ends: a refusal proves that the process exited.
             if connected_at.elapsed() >= backoff_max {
@@ -408,6 +492,9 @@ async fn run_link(
             },
             Err(error) => error,
         };
+        if let Some(peers) = peers.upgrade() {
+            peers.drop_outdated_channel(node, class);
+        }
         pending.fail(&error);
         // Fail the queued calls too, because the peer is unreachable.
         while let Ok(call) = calls.try_recv() {

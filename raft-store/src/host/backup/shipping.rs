@@ -28,7 +28,7 @@ use std::{
 /// How far a resolved timestamp trails the clock. It covers an entry that has its timestamp but is not in the log yet,
 /// and the clock of a future leader that has not heard from this node.
 const RESOLVED_LAG_MS: u64 = 250;
-/// How long a leader waits for the entries in its log to commit.
+/// How long a leader waits for the entries in its log to commit, on a LAN.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// New entries of one shard.
@@ -147,7 +147,8 @@ async fn confirm_last_index(group: &Group, reports: &[NodeReport]) -> Option<u64
         return None;
     }
     let mut applied = group.replica.applied.subscribe();
-    let committed = tokio::time::timeout(COMMIT_TIMEOUT, applied.wait_for(|applied| *applied >= tail.1));
+    let timeout = COMMIT_TIMEOUT + group.loss_allowance();
+    let committed = tokio::time::timeout(timeout, applied.wait_for(|applied| *applied >= tail.1));
     committed.await.ok()?.ok().map(|_| tail.1)
 }
 

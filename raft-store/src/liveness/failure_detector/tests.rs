@@ -305,3 +305,30 @@ fn each_state_change_is_reported_once() {
     detector.record_heartbeat(1_670, A, status(7));
     assert!(!detector.is_unhealthy(A));
 }
+
+#[test]
+fn a_distant_peer_gets_a_longer_lease_than_a_near_one() {
+    let far = NodeId(2);
+    // Whether this node is active, the peers' announced interval, and the silence after which each peer is lost.
+    for (active, next_interval_ms, expected) in [(true, 0, [300, 1_925]), (false, 500, [1_500, 2_125])] {
+        let mut detector = detector();
+        for node in [A, far] {
+            let status = HeartbeatStatus {
+                next_interval_ms,
+                ..status(7)
+            };
+            detector.record_heartbeat(1_000, node, status);
+        }
+        detector.set_extension(far, 1_625);
+        let mut lost = Vec::new();
+        for now in (1_025..4_000).step_by(25) {
+            lost.extend(
+                detector
+                    .tick(now, 0, active)
+                    .into_iter()
+                    .map(|node| (node, now - 1_000)),
+            );
+        }
+        assert_eq!(lost, [(A, expected[0]), (far, expected[1])]);
+    }
+}

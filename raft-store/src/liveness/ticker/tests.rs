@@ -173,3 +173,37 @@ async fn forced_campaign_is_ignored_if_the_log_never_matched() {
     assert_eq!(term(&group).await, 6, "no election starts");
     host.halt().await;
 }
+
+/// openraft's own lease is longer than any real one, and cannot be resumed once it has been ended.
+#[tokio::test]
+async fn votes_are_rejected_for_exactly_the_lease_that_the_distance_requires() {
+    let dir = tempfile::tempdir().unwrap();
+    let host = isolated_host(dir.path()).await;
+    let group = host.group(ShardId(0)).unwrap();
+    let members = [group.id, group.id + 1];
+    let nodes = members.iter().zip(1..).map(|(id, node)| (*id, ReplicaNode(node)));
+    let members = Membership::new(vec![members.into()], nodes.collect::<BTreeMap<_, _>>()).unwrap();
+    let leader = send_payload(&group, 5, true, LogPayload::Membership(members)).await;
+    let durable = group.raft.wait(None);
+    let last = durable.vote(leader, "the vote").await.unwrap().last_log_index.unwrap();
+    let last = LogId {
+        leader_id: *leader.leader_id(),
+        index: last + 1,
+    };
+    let request = openraft::raft::VoteRequest::new(Vote::new(6, group.id + 2), Some(last));
+    for lease_ms in [300, 1_725] {
+        tokio::time::pause();
+        group.leader_contact.record(leader);
+        tokio::time::advance(Duration::from_millis(lease_ms)).await;
+        let rejection = group.reject_within_lease(&request).await.unwrap();
+        assert_eq!((rejection.vote, rejection.vote_granted), (leader, false));
+        tokio::time::advance(Duration::from_millis(1)).await;
+        tokio::time::resume();
+        assert!(group.reject_within_lease(&request).await.is_none());
+        assert!(group.raft.pre_vote(request.clone()).await.unwrap().vote_granted);
+        for now_ms in [0, 500, 1_000] {
+            group.peers.round_trips.record(NodeId(2), now_ms, 240);
+        }
+    }
+    host.halt().await;
+}
