@@ -39,7 +39,8 @@ UNIT_SPELLINGS = {"milliseconds": "ms", "seconds": "s", "minutes": "min", "hours
 
 
 def documented(rushroom: Path) -> Json:
-    defaults = tomllib.loads(output(rushroom, "config", "default"))
+    # The default of a key that adapts while it is unset is commented out.
+    defaults = tomllib.loads(re.sub(r"(?m)^# (\w+ = \d+)$", r"\1", output(rushroom, "config", "default")))
     keys = {}
     for row in output(rushroom, "config", "doc").splitlines():
         if not (cells := re.match(r"\| `(\w+)\.(\w+)`[^|]*\| `(\w+)`[^|]*\|[^|]*?(?:\(([^()|]+)\))? \|", row)):

@@ -65,6 +65,14 @@ pub(super) fn host_options(
     options.queue.max_in_flight = config.proposer_max_in_flight as usize;
     options.queue.max_batch = config.proposer_max_batch as usize;
     options.queue.pipeline_depth = config.proposer_pipeline_depth as usize;
+    // A value that the operator has set wins over the measured round trips.
+    options.raft.adapt_stagger = !config.is_set("raft.election_min_ms");
+    options.raft.adapt_lease = !config.is_set("raft.election_max_ms");
+    options.clock.adapt_lead = !config.is_set("clock.max_lead_ms");
+    options.clock.adapt_grace = !config.is_set("clock.grace_ms");
+    options.clock.sparse_ticks = !config.is_set("clock.tick_ms");
+    options.queue.adapt_pipeline = !config.is_set("proposer.pipeline_depth");
+    options.queue.adapt_window = !config.is_set("proposer.max_in_flight");
     options
 }
 
@@ -103,6 +111,7 @@ pub(super) async fn media_options(
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
         trunk_silence: Duration::from_millis(config.media_trunk_silence_ms),
+        adapt_trunk_silence: !config.is_set("media.trunk_silence_ms"),
         send_threads: media_send_threads(config.media_send_threads, cores(), config.node_roles),
         viewers_max: limits.viewers as usize,
         publishers_max: limits.publishers as usize,
@@ -313,6 +322,39 @@ mod tests {
             "oidc_algorithms = 'HS256'",
         ] {
             assert!(with(invalid).is_none(), "{invalid}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_setting_adapts_unless_it_is_set_even_to_its_default() {
+        let pinned = async |settings: &str| {
+            let config = read(&[&TomlFile::parse("file", settings)]).unwrap();
+            let raft_store::Options { raft, clock, queue, .. } = host_options(&config, None, Connector::default());
+            let adapts = [
+                raft.adapt_stagger,
+                raft.adapt_lease,
+                clock.adapt_lead,
+                clock.adapt_grace,
+                clock.sparse_ticks,
+                queue.adapt_pipeline,
+                queue.adapt_window,
+                media_options(&config, None).await.unwrap().adapt_trunk_silence,
+            ];
+            (0..adapts.len()).filter(|at| !adapts[*at]).collect::<Vec<_>>()
+        };
+        assert!(pinned(&crate::config::default_file()).await.is_empty());
+        for (setting, at) in [
+            ("raft.election_min_ms = 150", 0),
+            ("raft.election_max_ms = 300", 1),
+            ("clock.max_lead_ms = 200", 2),
+            ("clock.hold_ms = 200", 2),
+            ("clock.grace_ms = 150", 3),
+            ("clock.tick_ms = 100", 4),
+            ("proposer.pipeline_depth = 1", 5),
+            ("proposer.max_in_flight = 256", 6),
+            ("media.trunk_silence_ms = 60", 7),
+        ] {
+            assert_eq!(pinned(setting).await, [at], "{setting}");
         }
     }
 

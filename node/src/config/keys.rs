@@ -35,6 +35,11 @@ impl Key {
             .ends_with("Sensitive.")
             .then(|| format!("{}_file", self.name))
     }
+
+    /// Whether the node adapts the setting while it is unset. Setting it, even to its default, pins the value.
+    pub(super) fn is_adaptive(&self) -> bool {
+        self.description.contains("Unless set, ")
+    }
 }
 
 static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| KEYS.iter().filter_map(Key::file_key).collect());
@@ -81,10 +86,12 @@ macro_rules! keys {
                 Some(Config { $($field: $field?,)* origins, deprecations, secret_files })
             }
 
-            /// The keys whose values differ in `other`, in the order of the reference.
+            /// The keys that differ in `other`, in the order of the reference. Pinning an adaptive key is a difference.
             pub(super) fn differing_keys(&self, other: &Config) -> Vec<&'static str> {
-                let keys = [$(($name, self.$field != other.$field),)*];
-                keys.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect()
+                let keys = [$(self.$field != other.$field,)*];
+                let pin_differs = |key: &Key| key.is_adaptive() && self.is_set(key.name) != other.is_set(key.name);
+                let keys = KEYS.iter().zip(keys);
+                keys.filter_map(|(key, differs)| (differs || pin_differs(key)).then_some(key.name)).collect()
             }
         }
     };
@@ -126,7 +133,7 @@ keys! {
     media_publisher_port: u16 = "media.publisher_port", "0", "", "First of limits.publishers (by default 64) consecutive UDP ports, one for each publisher. 0 picks free ports.";
     media_trunk_port: u16 = "media.trunk_port", "0", "", "UDP port for relaying streams between nodes. 0 picks a free port.";
     media_audio_wait_ms: u64 = "media.audio_wait_ms", "40", "ms", "How long audio may wait for the next video frame, to share its system call, at most 100. Applies to a send thread with 32 viewers or more. 0: audio is sent as it arrives.";
-    media_trunk_silence_ms: u64 = "media.trunk_silence_ms", "60", "ms", "Silence after which a relay fails over to its standby parent. Raise it on links with jitter, where needless failovers send extra copies between regions.";
+    media_trunk_silence_ms: u64 = "media.trunk_silence_ms", "60", "ms", "Silence after which a relay fails over to its standby parent. Unless set, it grows with the round trip to the parent.";
     media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, or all of them on an SFU-only node.";
     media_record: bool = "media.record", "false", "", "Records the streams published to this node from their first frame, without transcoding (about 0.7 GB per hour at 1.5 Mbit/s).";
     media_record_to: String = "media.record_to", "", "", "Storage for recordings, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `recordings` in each node's node.dir.";
@@ -180,8 +187,8 @@ keys! {
     site_contact_url: String = "site.contact_url", "", "", "URL or mailto: link for contacting you, linked in the footer. Empty: no link.";
     redis_url: String = "redis.url", "", "", "Redis for sharing rate limits, revocations, unique viewers and recent chat: redis://HOST:6379, or rediss:// for TLS. A comma-separated list names the nodes of one Redis Cluster. Empty: each node uses only its local state. Sensitive.";
     raft_heartbeat_ms: u64 = "raft.heartbeat_ms", "50", "ms", "Interval of node heartbeats, and minimum interval of a shard's Raft heartbeats.";
-    raft_election_min_ms: u64 = "raft.election_min_ms", "150", "ms", "Election stagger: followers campaign one after another, half of this apart.";
-    raft_election_max_ms: u64 = "raft.election_max_ms", "300", "ms", "Election timeout, and duration of leader leases.";
+    raft_election_min_ms: u64 = "raft.election_min_ms", "150", "ms", "Election stagger: followers campaign one after another, half of this apart. Unless set, it grows with the round trip between replicas.";
+    raft_election_max_ms: u64 = "raft.election_max_ms", "300", "ms", "Election timeout, and duration of leader leases. Unless set, it grows with the round trip between replicas.";
     raft_quiesce_after_ms: u64 = "raft.quiesce_after_ms" or "raft.rest_after_ms", "2000", "ms", "Idle time after which a shard quiesces and stops sending heartbeats. 0 disables quiescence.";
     raft_snapshot_bytes_per_s: u64 = "raft.snapshot_bytes_per_s", "67108864", "bytes/s", "Rate limit for all snapshots that this node sends. 0 disables the limit.";
     raft_snapshot_chunk_bytes: u64 = "raft.snapshot_chunk_bytes" or "raft.snapshot_piece_bytes", "262144", "bytes", "Chunk size of snapshot transfers, from 4096 to 1048576. Other traffic waits for at most one chunk.";
@@ -194,13 +201,13 @@ keys! {
     log_low_water_bytes: u64 = "log.low_water_bytes", "268435456", "bytes", "Free space below which the node reports its WAL disk as nearly full.";
     log_erase_within_hours: u64 = "log.erase_within_hours", "24", "hours", "Longest time that erased personal data stays in this node's WAL and snapshots, at most 8760. 0: no limit.";
     log_stall_ms: u64 = "log.stall_ms", "1000", "ms", "Duration of a WAL write after which the disk counts as stalled and the node transfers its leaderships.";
-    clock_max_lead_ms: u64 = "clock.max_lead_ms" or "clock.hold_ms", "200", "ms", "Maximum lead of a leader's clock over committed time. Bounds the bidding time that an outage uses up.";
+    clock_max_lead_ms: u64 = "clock.max_lead_ms" or "clock.hold_ms", "200", "ms", "Maximum lead of a leader's clock over committed time. Bounds the bidding time that an outage uses up. Unless set, it grows with the round trip to a quorum, and while all deadlines are over an hour away.";
     clock_step_ms: u64 = "clock.step_ms", "50", "ms", "Maximum advance of the clock per read. Bounds the bidding time that a process freeze uses up.";
-    clock_grace_ms: u64 = "clock.grace_ms", "150", "ms", "How long a new leader's clock stays stopped, so that edges can retry their commands.";
-    clock_tick_ms: u64 = "clock.tick_ms" or "clock.beat_ms", "100", "ms", "Maximum interval between log entries while a timer is pending. Tick entries fill the gaps.";
-    proposer_max_in_flight: u64 = "proposer.max_in_flight" or "lanes.window", "256", "commands", "Maximum commands of a shard that are proposed but not yet applied. Further commands are queued.";
+    clock_grace_ms: u64 = "clock.grace_ms", "150", "ms", "How long a new leader's clock stays stopped, so that edges can retry their commands. Unless set, it grows with the round trip between shard nodes.";
+    clock_tick_ms: u64 = "clock.tick_ms" or "clock.beat_ms", "100", "ms", "Maximum interval between log entries while a timer is pending. Tick entries fill the gaps. Unless set, it grows while all deadlines are over an hour away.";
+    proposer_max_in_flight: u64 = "proposer.max_in_flight" or "lanes.window", "256", "commands", "Maximum commands of a shard that are proposed but not yet applied. Further commands are queued. Unless set, it grows with the round trip to a quorum.";
     proposer_max_batch: u64 = "proposer.max_batch" or "lanes.entry_max", "128", "commands", "Maximum commands per log entry.";
-    proposer_pipeline_depth: u64 = "proposer.pipeline_depth" or "lanes.pipeline", "1", "entries", "Entries in flight at which a shard proposes only full batches. Raise it only for high-latency links.";
+    proposer_pipeline_depth: u64 = "proposer.pipeline_depth" or "lanes.pipeline", "1", "entries", "Entries in flight at which a shard proposes only full batches. Unless set, it grows with the round trip to a quorum.";
     proposer_max_linger_ms: u64 = "proposer.max_linger_ms", "10", "ms", "Longest time that a command waits on a busy node, so that more commands share a log entry and an fsync. At most 50. 0 disables the wait.";
     proposer_queue_ms: u64 = "proposer.queue_ms" or "lanes.lane_ms", "40", "ms", "Capacity of a shard's command queues, as the time needed to drain them.";
     chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat. Sellers and their moderators can add more for their own chats.";

@@ -492,7 +492,14 @@ mod tests {
         let file = TomlFile::parse("default", &default_file());
         assert_eq!(read(&[&file]).err().map(|e| format!("{e:?}")), None);
         for key in KEYS {
-            assert_eq!(file.get(key.name).unwrap().text, key.default, "{}", key.name);
+            let text = file.get(key.name).map(|setting| setting.text);
+            if key.is_adaptive() {
+                let (_, name) = key.name.split_once('.').unwrap();
+                assert_eq!(text, None, "{} is pinned", key.name);
+                assert!(default_file().contains(&format!("\n# {name} = {}\n", key.default)));
+            } else {
+                assert_eq!(text.unwrap(), key.default, "{}", key.name);
+            }
             assert!(reference_table().contains(key.name));
         }
     }

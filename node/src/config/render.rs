@@ -41,10 +41,12 @@ pub(crate) fn settings_file(settings: &BTreeMap<String, String>) -> String {
     tables.join("\n")
 }
 
-/// The output of `config default`: a TOML file with every default and its description.
+/// The output of `config default`: a TOML file with every default and its description. Adaptive settings are commented
+/// out, because a copy of the file would otherwise pin them.
 pub(crate) fn default_file() -> String {
     let mut out = String::from("# Rushroom's default settings. The variable RUSHROOM_SECTION_KEY overrides a key.\n");
     out.push_str("# A sensitive KEY can be read from a file that KEY_file names.\n");
+    out.push_str("# A key that is commented out adapts by itself. Setting it pins the value.\n");
     let mut section = "";
     for key in KEYS {
         let (table, name) = key.name.split_once('.').unwrap_or(("", key.name));
@@ -62,7 +64,8 @@ pub(crate) fn default_file() -> String {
             TomlType::StringArray => format!("{:?}", key.default.lines().collect::<Vec<_>>()),
             TomlType::String | TomlType::Other => format!("\"{}\"", key.default),
         };
-        let _ = write!(out, "# {}{unit}\n{name} = {value}\n", key.description);
+        let comment = if key.is_adaptive() { "# " } else { "" };
+        let _ = write!(out, "# {}{unit}\n{comment}{name} = {value}\n", key.description);
     }
     out
 }

@@ -160,6 +160,10 @@ mod tests {
         assert_eq!(outcome(&running, &moved), ["", "webhooks.endpoints"]);
         assert_eq!(outcome("", &format!("cluster.secret={one}")), ["", "cluster.secret"]);
         assert!(Update::between(&config(&running), config("")).is_err());
+        assert_eq!(
+            outcome("", "clock.step_ms=50;clock.grace_ms=150"),
+            ["", "clock.grace_ms"]
+        );
     }
 
     #[test]
