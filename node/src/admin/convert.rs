@@ -92,6 +92,8 @@ pub(crate) fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, Stri
             shard: shard.0,
             node: node.0,
         }),
+        MapChange::Regions(Some(policy)) => Pb::SetRegions(policy.to_proto()),
+        MapChange::Regions(None) => Pb::ClearRegions(pb::Empty {}),
         MapChange::Rebalance => Pb::Rebalance(pb::Empty {}),
         MapChange::Cancel(shard) => Pb::Cancel(pb::Cancel {
             shard: shard.map(|shard| shard.0),
@@ -132,6 +134,8 @@ pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeErr
             ..placement::Override::from_proto(o)?
         }),
         Pb::Lift(l) => MapChange::ClearOverride(ShardId(l.shard), NodeId(l.node)),
+        Pb::SetRegions(policy) => MapChange::Regions(Some(placement::RegionPolicy::from_proto(policy)?)),
+        Pb::ClearRegions(_) => MapChange::Regions(None),
         Pb::Rebalance(_) => MapChange::Rebalance,
         Pb::Cancel(c) => MapChange::Cancel(c.shard.map(ShardId)),
         Pb::Pause(_) => MapChange::PauseRebalance,

@@ -3,7 +3,7 @@
 //! Each rejection has a code for scripts and a message for operators. Some can be forced by giving a reason, which is
 //! recorded.
 
-use crate::{Node, NodeId, Override, RecoverySource, ReplicaId, ShardId};
+use crate::{Node, NodeId, Override, RecoverySource, RegionPolicy, ReplicaId, ShardId};
 use std::fmt;
 
 /// Maximum node weight. Above it, small shares would be lost to rounding.
@@ -51,6 +51,8 @@ pub enum MapChange {
         /// Who requested the move.
         owner: String,
     },
+    /// Sets or clears the region policy.
+    Regions(Option<RegionPolicy>),
     /// Recomputes the target placement of every shard.
     Rebalance,
     /// Drops the target of one shard (or of all), and rolls back moves in progress where that is still possible.
@@ -112,6 +114,8 @@ impl fmt::Display for MapChange {
                     shard.0, from.0, to.0
                 )
             }
+            MapChange::Regions(Some(policy)) => write!(f, "region policy: {policy}"),
+            MapChange::Regions(None) => f.write_str("no region policy"),
             MapChange::Rebalance => f.write_str("rebalance"),
             MapChange::Cancel(Some(shard)) => write!(f, "shard {}: cancel", shard.0),
             MapChange::Cancel(None) => f.write_str("cancel all"),
@@ -166,6 +170,17 @@ pub enum ChangeRejection {
     AcceptsNoShards(NodeId),
     /// Two replicas would share a zone although there are enough zones.
     SameZone(ShardId, String),
+    /// The cluster lacks what the requested region policy needs.
+    PolicyUnsatisfiable(String),
+    /// The change would violate the region policy.
+    BreaksPolicy(String),
+    /// The change needs a higher cluster version.
+    VersionTooLow {
+        /// The current cluster version.
+        current: u32,
+        /// The first version that supports the change.
+        required: u32,
+    },
     /// The shard has a move in progress.
     MoveInProgress(ShardId),
     /// There is nothing to cancel, or it is too late to roll back.
@@ -239,6 +254,9 @@ impl ChangeRejection {
             ChangeRejection::HasReplica(..) => "there",
             ChangeRejection::AcceptsNoShards(_) => "takes_none",
             ChangeRejection::SameZone(..) => "same_zone",
+            ChangeRejection::PolicyUnsatisfiable(_) => "policy_unsatisfiable",
+            ChangeRejection::BreaksPolicy(_) => "breaks_policy",
+            ChangeRejection::VersionTooLow { .. } => "version_too_low",
             ChangeRejection::MoveInProgress(_) => "under_way",
             ChangeRejection::NothingToCancel => "nothing_to_cancel",
             ChangeRejection::NotNewer { .. } => "not_newer",
@@ -264,6 +282,7 @@ impl ChangeRejection {
             self,
             ChangeRejection::TooFewNodes { .. }
                 | ChangeRejection::SameZone(..)
+                | ChangeRejection::BreaksPolicy(_)
                 | ChangeRejection::DiscardsReplicas(_)
                 | ChangeRejection::WouldLoseQuorum(..)
                 | ChangeRejection::ClosesSoon { .. }
@@ -296,14 +315,18 @@ impl fmt::Display for ChangeRejection {
             ChangeRejection::SameZone(shard, zone) => {
                 write!(f, "shard {} would have two replicas in zone {zone}", shard.0)
             }
+            ChangeRejection::PolicyUnsatisfiable(why) => write!(f, "the region policy cannot be satisfied: {why}"),
+            ChangeRejection::BreaksPolicy(why) => write!(f, "this would violate the region policy: {why}"),
+            ChangeRejection::VersionTooLow { current, required } => write!(
+                f,
+                "the cluster is at version {current}: first run `rushroom admin cluster upgrade --to {required}`"
+            ),
             ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is in progress", shard.0),
             ChangeRejection::NothingToCancel => f.write_str("there is nothing that can still be cancelled"),
-            ChangeRejection::NotNewer { current } => {
-                write!(
-                    f,
-                    "the cluster is at version {current} already, and cannot be downgraded"
-                )
-            }
+            ChangeRejection::NotNewer { current } => write!(
+                f,
+                "the cluster is at version {current} already, and cannot be downgraded"
+            ),
             ChangeRejection::BuildTooOld { node, newest, wanted } => write!(
                 f,
                 "node {}: its build supports up to cluster version {newest}, not {wanted}: upgrade the node first",

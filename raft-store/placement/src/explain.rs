@@ -4,7 +4,7 @@
 //! adds node liveness.
 
 use crate::{
-    ClusterMap, Node, NodeId, NodeState, Override, PlacementRules, ShardId,
+    ClusterMap, Node, NodeId, NodeState, Override, PlacementRules, ShardId, Survival,
     place::{load_bounds, target_placement},
     plan::{META_VOTERS, meta_order, meta_target},
     rank::{rank_shard, score},
@@ -17,6 +17,8 @@ pub struct Candidate {
     pub node: NodeId,
     /// Its zone.
     pub zone: String,
+    /// Its region.
+    pub region: String,
     /// Its membership state.
     pub state: NodeState,
     /// Its weight.
@@ -40,6 +42,8 @@ pub struct Candidate {
 pub struct PlacementExplanation {
     /// The shard.
     pub shard: ShardId,
+    /// Its home region, under a region policy.
+    pub home_region: Option<String>,
     /// All nodes, best first. Those that accept no shards come last.
     pub candidates: Vec<Candidate>,
     /// Its overrides, including ignored ones.
@@ -59,6 +63,7 @@ fn explain_meta(map: &ClusterMap) -> PlacementExplanation {
         Candidate {
             node: node.id,
             zone: node.zone.clone(),
+            region: node.region.clone(),
             state: map.node_state(node.id),
             weight: node.weight,
             score: None,
@@ -77,11 +82,23 @@ fn explain_meta(map: &ClusterMap) -> PlacementExplanation {
     );
     PlacementExplanation {
         shard: ShardId::META,
+        home_region: None,
         candidates,
         overrides: Vec::new(),
-        notes: vec![note],
+        notes: std::iter::once(note).chain(policy_note(map, ShardId::META)).collect(),
         target: map.rebalance.target.get(&ShardId::META).cloned(),
     }
+}
+
+/// What the region policy requires of a shard.
+fn policy_note(map: &ClusterMap, shard: ShardId) -> Option<String> {
+    let rule = match (map.region_policy.as_ref()?.survival, map.home_region(shard)) {
+        (Survival::Zone, None) => return None,
+        (Survival::Zone, Some(home)) => format!("all replicas are in distinct zones of its home region, {home}"),
+        (Survival::Region, None) => "voters are replaced or removed until every region holds less than half".into(),
+        (Survival::Region, Some(home)) => format!("one replica per region, with the leader in its home region, {home}"),
+    };
+    Some(format!("region policy: {rule}"))
 }
 
 /// Explains a shard's placement.
@@ -100,6 +117,7 @@ pub fn explain(map: &ClusterMap, shard: ShardId, rules: PlacementRules, now_ms: 
         Candidate {
             node,
             zone: known.map_or(String::new(), |known| known.zone.clone()),
+            region: map.region_of(node).to_owned(),
             state: map.node_state(node),
             weight: known.map_or(0, |known| known.weight),
             score: (share > 0).then(|| score(shard, node, share)),
@@ -115,6 +133,7 @@ pub fn explain(map: &ClusterMap, shard: ShardId, rules: PlacementRules, now_ms: 
     let is_about_shard = |text: &String| text.starts_with(&format!("shard {}:", shard.0));
     PlacementExplanation {
         shard,
+        home_region: map.home_region(shard).map(str::to_owned),
         candidates,
         overrides: map
             .rebalance
@@ -123,7 +142,11 @@ pub fn explain(map: &ClusterMap, shard: ShardId, rules: PlacementRules, now_ms: 
             .filter(|o| o.shard == shard)
             .cloned()
             .collect(),
-        notes: notes.into_iter().filter(is_about_shard).collect(),
+        notes: notes
+            .into_iter()
+            .filter(is_about_shard)
+            .chain(policy_note(map, shard))
+            .collect(),
         target: map.rebalance.target.get(&shard).cloned(),
     }
 }

@@ -23,6 +23,7 @@ pub mod rank;
 pub mod reconciler;
 mod restart;
 pub mod roster;
+pub mod rtt;
 
 pub use change::{ChangeRejection, MapChange, TEXT_MAX, WEIGHT_MAX};
 pub use explain::{Candidate, PlacementExplanation, explain};
@@ -31,8 +32,9 @@ pub use map::overrides::{Constraint, Override};
 pub use map::rebalance_state::{
     AuditEntry, FinishedMove, MoveStep, NodeState, RebalanceState, RecoveryFence, RecoverySource, ReplicaMove,
 };
+pub use map::region_policy::{LeaderRegions, RegionPolicy, Survival};
 pub use map::{ClusterMap, Node, Placement};
-pub use place::{PlacementRules, place};
+pub use place::{PlacementRules, place, regions::region_warnings};
 pub use plan::{Plan, PlannedMove, plan};
 pub use rank::{MAX_SHARDS, rank, shard_of};
 pub use reconciler::{GroupOp, ObservedCluster, ObservedGroup, ReconcileOutput, reconcile_once};

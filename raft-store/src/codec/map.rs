@@ -2,7 +2,9 @@
 
 use super::{DecodeError, ProtoCodec, required};
 use crate::types::MetaCommand;
-use placement::{ClusterMap, Node, NodeId, Placement, RebalanceState, ReplicaId, ShardId};
+use placement::{
+    ClusterMap, LeaderRegions, Node, NodeId, Placement, RebalanceState, RegionPolicy, ReplicaId, ShardId, Survival,
+};
 use proto::log::v1::{self as pb, meta_command::Command as Pb};
 
 impl ProtoCodec for Node {
@@ -33,6 +35,40 @@ impl ProtoCodec for Node {
     }
 }
 
+impl ProtoCodec for RegionPolicy {
+    type Proto = pb::RegionPolicy;
+
+    fn to_proto(&self) -> pb::RegionPolicy {
+        let (leader_region, markets) = match &self.leaders {
+            LeaderRegions::One(region) => (Some(region.clone()), Vec::new()),
+            LeaderRegions::Markets(markets) => (None, markets.iter().cloned().collect()),
+        };
+        let survival = match self.survival {
+            Survival::Zone => pb::Survival::Zone,
+            Survival::Region => pb::Survival::Region,
+        };
+        pb::RegionPolicy {
+            leader_region,
+            markets,
+            survival: survival.into(),
+        }
+    }
+
+    fn from_proto(proto: pb::RegionPolicy) -> Result<RegionPolicy, DecodeError> {
+        let leaders = match proto.leader_region {
+            None => LeaderRegions::Markets(proto.markets.into_iter().collect()),
+            Some(region) if proto.markets.is_empty() => LeaderRegions::One(region),
+            Some(_) => return Err(DecodeError::Invalid("region_policy.markets")),
+        };
+        let survival = match pb::Survival::try_from(proto.survival) {
+            Ok(pb::Survival::Zone) => Survival::Zone,
+            Ok(pb::Survival::Region) => Survival::Region,
+            Ok(pb::Survival::Unspecified) | Err(_) => return Err(DecodeError::Invalid("region_policy.survival")),
+        };
+        Ok(RegionPolicy { leaders, survival })
+    }
+}
+
 impl ProtoCodec for ClusterMap {
     type Proto = pb::ClusterMap;
 
@@ -48,6 +84,10 @@ impl ProtoCodec for ClusterMap {
                 })
                 .collect(),
         });
+        let market_shards = self.market_shards.iter().map(|(region, shards)| pb::MarketShards {
+            region: region.clone(),
+            shards: shards.iter().map(|shard| shard.0).collect(),
+        });
         pb::ClusterMap {
             epoch: self.epoch,
             shards: self.shards,
@@ -56,6 +96,8 @@ impl ProtoCodec for ClusterMap {
             replica_ids: self.last_replica_id,
             steering: Some(self.rebalance.to_proto()),
             cluster_id: self.cluster_id,
+            region_policy: self.region_policy.as_ref().map(ProtoCodec::to_proto),
+            market_shards: market_shards.collect(),
         }
     }
 
@@ -72,6 +114,10 @@ impl ProtoCodec for ClusterMap {
                 .collect();
             (ShardId(p.shard), Placement { replicas })
         });
+        let market_shards = proto
+            .market_shards
+            .into_iter()
+            .map(|market| (market.region, market.shards.into_iter().map(ShardId).collect()));
         Ok(ClusterMap {
             epoch: proto.epoch,
             shards: proto.shards,
@@ -84,6 +130,8 @@ impl ProtoCodec for ClusterMap {
                 .transpose()?
                 .unwrap_or_default(),
             cluster_id: proto.cluster_id,
+            region_policy: proto.region_policy.map(RegionPolicy::from_proto).transpose()?,
+            market_shards: market_shards.collect(),
         })
     }
 }

@@ -20,7 +20,7 @@ use crate::{
 };
 use placement::{
     AuditEntry, ChangeRejection, ClusterMap, GroupOp, MapChange, NodeId, NodeState, ObservedCluster, Plan, ShardId,
-    TEXT_MAX, check_safe_to_stop, check_safe_to_transfer, plan,
+    TEXT_MAX, check_safe_to_stop, check_safe_to_transfer, plan, rtt::RoundTrip,
 };
 use proto::cluster::v1::moves_server::MovesServer;
 use std::{
@@ -193,7 +193,9 @@ impl Host {
     async fn check_stop(&self, map: &ClusterMap, request: &ChangeRequest) -> Result<(), ChangeRejection> {
         match (&request.change, &request.force) {
             (MapChange::Restart(node), None) => {
-                check_safe_to_stop(map, &self.collect_facts(map).await, &self.inner.options.moves, *node)
+                let farthest_ms = self.round_trips().into_values().map(RoundTrip::allowance_ms).max();
+                let limits = self.inner.options.moves.at_distance(farthest_ms.unwrap_or(0));
+                check_safe_to_stop(map, &self.collect_facts(map).await, &limits, *node)
             }
             _ => Ok(()),
         }

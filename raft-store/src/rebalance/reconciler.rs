@@ -93,6 +93,7 @@ pub(crate) async fn run(
                 Err(_) => return,
             }
         };
+        let limits = limits.at_distance(meta.peer_allowance_ms());
         let acted = reconcile(&meta, &client, &limits, latest.term, &map, &mut timers, &blockers).await;
         let busy = acted || !map.rebalance.moves.is_empty() || !map.rebalance.target.is_empty();
         tokio::select! {

@@ -2,10 +2,12 @@
 
 pub(crate) mod overrides;
 pub(crate) mod rebalance_state;
+pub(crate) mod region_policy;
 
 use crate::{NodeId, ReplicaId, ShardId, rank::shard_of};
 use rebalance_state::{NodeState, RebalanceState};
-use std::collections::BTreeMap;
+use region_policy::RegionPolicy;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A node's entry in the cluster map.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,7 +16,7 @@ pub struct Node {
     pub id: NodeId,
     /// The failure domain. A shard's replicas go in distinct zones if there are enough.
     pub zone: String,
-    /// Media region: one relay copy per region.
+    /// Its region. A stream is relayed into each region once, and a region policy places shards by it.
     pub region: String,
     /// Its relative share of shards. With 0 it gets none.
     pub weight: u32,
@@ -36,7 +38,7 @@ pub struct Placement {
 /// The cluster map, as stored in shard 0.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClusterMap {
-    /// Increases whenever the nodes or the placement change.
+    /// Increases whenever the nodes, the placement or the region policy change.
     pub epoch: u64,
     /// The number of auction shards (1..=n), fixed at bootstrap.
     pub shards: u32,
@@ -50,6 +52,10 @@ pub struct ClusterMap {
     pub rebalance: RebalanceState,
     /// Names the cluster in a backup store. 0 until continuous backup first runs.
     pub cluster_id: u64,
+    /// Without a policy, placement ignores regions.
+    pub region_policy: Option<RegionPolicy>,
+    /// The shards whose home is each market. Empty unless the policy has markets.
+    pub market_shards: BTreeMap<String, BTreeSet<ShardId>>,
 }
 
 impl ClusterMap {

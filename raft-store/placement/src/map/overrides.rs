@@ -72,7 +72,7 @@ pub(crate) fn active_constraints(
     now_ms: u64,
 ) -> (ActiveConstraints, Vec<String>) {
     let (mut active, mut ignored) = (ActiveConstraints::default(), Vec::new());
-    let zone = |node: NodeId| map.nodes.get(&node).map(|known| known.zone.as_str());
+    let zone = |node: NodeId| map.failure_domain(node);
     let accepting: Vec<NodeId> = map
         .nodes
         .keys()

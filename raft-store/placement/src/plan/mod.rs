@@ -12,10 +12,15 @@
 //! step is safe.
 
 mod recovery;
+mod regions;
 
 use crate::{
     ChangeRejection, ClusterMap, Constraint, MapChange, MoveStep, Node, NodeId, NodeState, Override, PlacementRules,
-    ReplicaId, ShardId, TEXT_MAX, WEIGHT_MAX, map::overrides::OVERRIDES_MAX, place::target_placement, rank::rank,
+    ReplicaId, ShardId, TEXT_MAX, WEIGHT_MAX,
+    map::overrides::OVERRIDES_MAX,
+    place::regions::{meets_policy, region_warnings, spread_meta_voters},
+    place::target_placement,
+    rank::rank,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +77,7 @@ pub fn plan(
     let mut warnings = Vec::new();
     next.rebalance.version += 1;
     next.rebalance.overrides.retain(|o| o.until_ms > now_ms);
-    let scope = apply_change(&mut next, change, rules, now_ms).or_else(|rejection| match force {
+    let scope = apply_change(map, &mut next, change, rules, now_ms).or_else(|rejection| match force {
         Some(reason) if rejection.0.may_be_forced() => {
             warnings.push(format!("{}; forced: {reason}", rejection.0));
             Ok(rejection.1)
@@ -86,8 +91,12 @@ pub fn plan(
         next.rebalance.reason = change.to_string();
         next.rebalance.forced = force.map(str::to_owned);
         warnings.extend(set_targets(&mut next, rules, now_ms, scope));
+        warnings.extend(regions::consequences(map, &next));
+        warnings.extend(region_warnings(&next, rules));
     }
-    next.epoch += u64::from(next.placement != map.placement || next.nodes != map.nodes);
+    let affects_edges =
+        next.placement != map.placement || next.nodes != map.nodes || next.region_policy != map.region_policy;
+    next.epoch += u64::from(affects_edges);
     let leaders = (1..=next.shards).map(ShardId).filter_map(|shard| {
         let target = next
             .rebalance
@@ -116,9 +125,10 @@ enum Scope {
     Nothing,
 }
 
-/// Applies the change to `next`. After a rejection that can be forced, the edit is complete and the error has its
-/// scope.
+/// Applies the change to `next`, a copy of `map`. After a rejection that can be forced, the edit is complete and the
+/// error has its scope.
 fn apply_change(
+    map: &ClusterMap,
     next: &mut ClusterMap,
     change: &MapChange,
     rules: PlacementRules,
@@ -138,17 +148,14 @@ fn apply_change(
             }
         }
         MapChange::Weight(node, weight) => {
-            existing_node_state(next, *node).map_err(unforceable)?;
-            check_weight(*weight).map_err(unforceable)?;
-            if let Some(known) = next.nodes.get_mut(node) {
-                known.weight = *weight;
-            }
-            check_an_active_node_remains(next, *node).map_err(unforceable)?;
+            set_weight(next, *node, *weight).map_err(unforceable)?;
+            regions::check_removal(map, next, rules)?;
             check_enough_nodes_remain(next, rules, Scope::All)?
         }
         MapChange::Drain(node) => set_node_state(next, *node, NodeState::Draining).map_err(unforceable)?,
         MapChange::Decommission(node) => {
             set_node_state(next, *node, NodeState::Decommissioned).map_err(unforceable)?;
+            regions::check_removal(map, next, rules)?;
             check_enough_nodes_remain(next, rules, Scope::All)?
         }
         MapChange::MarkLost(node) => {
@@ -160,7 +167,8 @@ fn apply_change(
             add_override(next, Override { until_ms, ..o.clone() }).map_err(unforceable)?
         }
         MapChange::ClearOverride(shard, node) => clear_override(next, *shard, *node).map_err(unforceable)?,
-        MapChange::Move { shard, from, to, owner } => return move_replica(next, (*shard, *from, *to), owner, now_ms),
+        MapChange::Move { shard, from, to, owner } => move_replica(next, (*shard, *from, *to), owner, rules, now_ms)?,
+        MapChange::Regions(policy) => regions::set_policy(next, policy.as_ref(), rules).map_err(unforceable)?,
         MapChange::Rebalance => Scope::All,
         MapChange::Cancel(shard) => cancel(next, *shard).map_err(unforceable)?,
         MapChange::PauseRebalance | MapChange::ResumeRebalance => {
@@ -194,6 +202,15 @@ fn existing_node_state(map: &ClusterMap, node: NodeId) -> Result<NodeState, Chan
         NodeState::Decommissioned => Err(ChangeRejection::Decommissioned(node)),
         state => Ok(state),
     }
+}
+
+fn set_weight(next: &mut ClusterMap, node: NodeId, weight: u32) -> Result<(), ChangeRejection> {
+    existing_node_state(next, node)?;
+    check_weight(weight)?;
+    if let Some(known) = next.nodes.get_mut(&node) {
+        known.weight = weight;
+    }
+    check_an_active_node_remains(next, node)
 }
 
 fn check_weight(weight: u32) -> Result<(), ChangeRejection> {
@@ -353,6 +370,7 @@ fn move_replica(
     next: &mut ClusterMap,
     (shard, from, to): (ShardId, NodeId, NodeId),
     owner: &str,
+    rules: PlacementRules,
     now_ms: u64,
 ) -> Result<Scope, (ChangeRejection, Scope)> {
     let unforceable = |rejection| (rejection, Scope::Nothing);
@@ -368,17 +386,13 @@ fn move_replica(
     if next.is_fenced(shard) {
         return Err(unforceable(ChangeRejection::Recovering(shard)));
     }
-    let zone = |node: NodeId| next.nodes.get(&node).map_or(String::new(), |known| known.zone.clone());
-    let others: Vec<NodeId> = next
-        .replicas_of(shard)
-        .iter()
-        .map(|r| r.0)
-        .filter(|n| *n != from)
-        .collect();
+    let zone = |node: NodeId| next.failure_domain(node);
+    let current: Vec<NodeId> = next.replicas_of(shard).iter().map(|r| r.0).collect();
+    let others: Vec<NodeId> = current.iter().copied().filter(|n| *n != from).collect();
     let clash = others
         .iter()
         .find(|other| zone(**other) == zone(to))
-        .map(|other| zone(*other));
+        .map(|other| zone(*other).1.to_owned());
     let same_before = others.iter().any(|other| zone(*other) == zone(from));
     for constraint in [Constraint::Exclude(from), Constraint::Pin(to)] {
         let (owner, until_ms) = (owner.to_owned(), now_ms + MANUAL_MOVE_PIN_MS);
@@ -393,14 +407,16 @@ fn move_replica(
         )
         .map_err(unforceable)?;
     }
-    let nodes = next
-        .replicas_of(shard)
-        .iter()
-        .map(|r| if r.0 == from { to } else { r.0 });
-    let nodes = nodes.collect();
+    let nodes: Vec<NodeId> = current.iter().map(|n| if *n == from { to } else { *n }).collect();
+    let breaks_policy = meets_policy(next, shard, &current, rules) && !meets_policy(next, shard, &nodes, rules);
     next.rebalance.target.insert(shard, nodes);
     match clash {
         Some(zone) if !same_before => Err((ChangeRejection::SameZone(shard, zone), Scope::Set)),
+        _ if breaks_policy => {
+            let (old, new) = (next.region_of(from), next.region_of(to));
+            let why = format!("shard {} would move a replica from region `{old}` to `{new}`", shard.0);
+            Err((ChangeRejection::BreaksPolicy(why), Scope::Set))
+        }
         _ => Ok(Scope::Set),
     }
 }
@@ -432,8 +448,17 @@ fn set_targets(next: &mut ClusterMap, rules: PlacementRules, now_ms: u64, scope:
         Scope::Set | Scope::Nothing => targets.clear(),
     }
     for (shard, nodes) in targets {
-        if !next.is_fenced(shard) {
-            set_target(next, shard, nodes);
+        if next.is_fenced(shard) {
+            continue;
+        }
+        // Such a shard keeps its target even if no replica moves, until the reconciler has transferred its leadership.
+        let is_away = |node: &NodeId| next.is_away_from_home(shard, *node);
+        let was_away = next.preferred_leader(shard).as_ref().is_some_and(is_away);
+        let is_pending = next.home_region(shard).is_some() && next.rebalance.target.contains_key(&shard);
+        let comes_home = (was_away || is_pending) && !nodes.first().is_some_and(is_away);
+        set_target(next, shard, nodes.clone());
+        if comes_home {
+            next.rebalance.target.insert(shard, nodes);
         }
     }
     warnings
@@ -497,7 +522,7 @@ pub(crate) fn meta_target(map: &ClusterMap) -> Vec<NodeId> {
         .filter(|node| is(node, NodeState::Active))
         .collect();
     let odd = (active.len().min(META_VOTERS).div_ceil(2) * 2).saturating_sub(1);
-    let zone = |node: &NodeId| map.nodes.get(node).map(|known| known.zone.clone());
+    let zone = |node: &NodeId| map.failure_domain(*node);
     let mut order = meta_order(map);
     order.retain(|node| map.rebalance.meta_learners.contains_key(node));
     for distinct in [true, false] {
@@ -511,7 +536,7 @@ pub(crate) fn meta_target(map: &ClusterMap) -> Vec<NodeId> {
     let draining = voters.iter().filter(|node| is(node, NodeState::Draining));
     let missing = voters.len().min(3).saturating_sub(keep.len());
     keep.extend(draining.take(missing));
-    keep
+    spread_meta_voters(map, keep, &order)
 }
 
 /// The moves still needed to reach the targets, by shard.
@@ -542,7 +567,10 @@ pub(crate) fn move_pairs(map: &ClusterMap, shard: ShardId) -> Vec<(Option<NodeId
     let adds = target.iter().copied().filter(|node| !has.contains_key(node));
     let mut removes: Vec<NodeId> = has.keys().copied().filter(|node| !target.contains(node)).collect();
     removes.sort_by_key(|node| std::cmp::Reverse(has.get(node).copied()));
-    let adds: Vec<NodeId> = adds.collect();
+    let mut adds: Vec<NodeId> = adds.collect();
+    if map.region_policy.is_some() {
+        regions::pair_by_region(map, &removes, &mut adds);
+    }
     (0..adds.len().max(removes.len()))
         .map(|i| (removes.get(i).copied(), adds.get(i).copied()))
         .collect()

@@ -316,14 +316,14 @@ fn swap_replica(map: &mut ClusterMap, shard: ShardId, current: &ReplicaMove) {
     map.epoch += 1;
 }
 
-/// Clears the shard's target if it has been reached.
+/// Clears the shard's target if it has been reached. A shard with a home region keeps it until its leader is there.
 fn clear_reached_target(map: &mut ClusterMap, shard: ShardId) {
     let Some(target) = map.rebalance.target.get(&shard) else {
         return;
     };
     let target: BTreeSet<NodeId> = target.iter().copied().collect();
     let has: BTreeSet<NodeId> = map.replicas_of(shard).iter().map(|replica| replica.0).collect();
-    if target == has {
+    if target == has && map.home_region(shard).is_none() {
         map.rebalance.target.remove(&shard);
     }
 }

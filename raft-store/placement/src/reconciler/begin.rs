@@ -24,6 +24,12 @@ impl ReconcilePass<'_> {
     }
 
     fn reorder(&mut self, shard: ShardId) {
+        let preferred = self.map.rebalance.target.get(&shard).and_then(|nodes| nodes.first());
+        if let Some(&preferred) = preferred
+            && !self.transfer_leadership_home(shard, preferred)
+        {
+            return;
+        }
         let Some(target) = self.map.rebalance.target.remove(&shard) else {
             return;
         };

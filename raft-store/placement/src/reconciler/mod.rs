@@ -22,6 +22,7 @@
 
 mod advance;
 mod begin;
+mod home;
 mod quiet;
 mod rejoin;
 #[cfg(test)]
@@ -61,6 +62,18 @@ impl Default for MoveLimits {
             lag_max: 64,
             dead_after_ms: 300_000,
             rules: PlacementRules::default(),
+        }
+    }
+}
+
+impl MoveLimits {
+    /// These limits for nodes that are `round_trip_ms` apart. A distant replica of a busy shard always lags by the
+    /// entries in flight, which are assumed to be at most one per millisecond.
+    #[must_use]
+    pub fn at_distance(self, round_trip_ms: u64) -> MoveLimits {
+        MoveLimits {
+            lag_max: self.lag_max.saturating_add(round_trip_ms),
+            ..self
         }
     }
 }
@@ -194,6 +207,7 @@ pub fn reconcile_once(map: &ClusterMap, observed: &ObservedCluster, limits: &Mov
         pass.replace_lost_meta_voter(map);
         pass.replace_corrupt_replicas(map);
         pass.begin_moves();
+        pass.restore_preferred_leaders();
     }
     pass.remove_decommissioned_learners();
     pass.repair_memberships(map);

@@ -14,8 +14,8 @@ use auction::{
 };
 use bytes::Bytes;
 use placement::{
-    AuditEntry, ClusterMap, Constraint, FinishedMove, MoveStep, Node, NodeId, NodeState, Override, Placement,
-    RebalanceState, ReplicaId, ReplicaMove, ShardId,
+    AuditEntry, ClusterMap, Constraint, FinishedMove, LeaderRegions, MoveStep, Node, NodeId, NodeState, Override,
+    Placement, RebalanceState, RegionPolicy, ReplicaId, ReplicaMove, ShardId, Survival,
 };
 use proptest::{option, prelude::*, sample::select};
 use prost::Message;
@@ -320,6 +320,23 @@ proptest! {
         let refused = matches!(RebalanceState::from_proto(newer.to_proto()), Err(DecodeError::Newer { .. }));
         prop_assert!(refused);
         round_trip(&MetaCommand::UpdateMap { expected, map });
+    }
+
+    #[test]
+    fn region_policies_round_trip_and_unknown_ones_are_refused(
+        map in maps(),
+        markets in prop::collection::btree_set(".{0,8}", 1..4),
+        survival in select(vec![Survival::Zone, Survival::Region]),
+    ) {
+        let mut map = ClusterMap { shards: 16, ..map };
+        for leaders in [LeaderRegions::One(markets.first().unwrap().clone()), LeaderRegions::Markets(markets)] {
+            map.set_region_policy(Some(RegionPolicy { leaders, survival }));
+            round_trip(&map);
+        }
+        let valid = map.region_policy.unwrap().to_proto();
+        let (mut ambiguous, mut newer) = (valid.clone(), valid);
+        (ambiguous.leader_region, newer.survival) = (Some("eu".into()), 3);
+        prop_assert!(RegionPolicy::from_proto(ambiguous).is_err() && RegionPolicy::from_proto(newer).is_err());
     }
 
     #[test]

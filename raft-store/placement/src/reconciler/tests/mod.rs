@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod busy;
+mod regions;
 mod rejoin;
 mod tables;
 
@@ -90,7 +91,10 @@ impl SimCluster {
             last_replica_id: 3,
             ..ClusterMap::default()
         };
-        let map = place(&bare, PlacementRules::default());
+        SimCluster::with_map(seed, place(&bare, PlacementRules::default()))
+    }
+
+    fn with_map(seed: u64, map: ClusterMap) -> SimCluster {
         let mut cluster = SimCluster {
             rng: Rng::new(seed),
             hosts: map.nodes.keys().map(|id| (*id, SimNode::new())).collect(),

@@ -11,7 +11,11 @@
 //!
 //! Each shard's preferred leader is then the replica whose node leads the fewest shards so far, relative to its weight.
 //!
+//! Under a region policy, `regions` chooses the nodes instead, and the preferred leader is in the shard's home region.
+//!
 //! This module only computes the target placement. `reconciler` reaches it one step at a time.
+
+pub(crate) mod regions;
 
 use crate::{
     ClusterMap, NodeId, NodeState, Placement, ShardId,
@@ -80,7 +84,11 @@ pub(crate) fn target_placement(
             (shard, active)
         })
         .collect();
-    (spread_leaders(map, choose_nodes(map, rules, &held), &held), warnings)
+    let chosen = match map.region_policy {
+        Some(_) => regions::choose_nodes(map, rules, &held, &mut warnings),
+        None => choose_nodes(map, rules, &held),
+    };
+    (spread_leaders(map, chosen, &held), warnings)
 }
 
 /// The nodes of each shard, in rendezvous order.
@@ -125,6 +133,9 @@ fn choose_nodes(
 
 /// The maximum replica count of each node: its weighted share times the bound, rounded up.
 pub(crate) fn load_bounds(map: &ClusterMap, rules: PlacementRules) -> BTreeMap<NodeId, u64> {
+    if map.region_policy.is_some() {
+        return regions::load_bounds(map, rules);
+    }
     let share = |node: &NodeId| u128::from(map.effective_weight(*node));
     let accepting: Vec<NodeId> = map.nodes.keys().copied().filter(|node| share(node) > 0).collect();
     let weights: u128 = accepting.iter().map(share).sum();
@@ -148,7 +159,8 @@ fn spread_leaders(
         let load = |node: &NodeId| {
             let share = u128::from(map.effective_weight(*node));
             let leads = u128::from(leads.get(node).copied().unwrap_or(0));
-            (share == 0, (leads + 1) * 1_000_000 / share.max(1))
+            let is_away = map.is_away_from_home(shard, *node);
+            (share == 0, is_away, (leads + 1) * 1_000_000 / share.max(1))
         };
         let constraint = constraints.get(&shard).and_then(|constraint| constraint.leader);
         let preferred = nodes.iter().position(|node| Some(*node) == constraint);
