@@ -46,7 +46,8 @@ pub use money::{Currency, Money};
 pub use mutant::enable_mutant;
 pub use protocol::body_hash::{BodyHash, body_hash};
 pub use protocol::command::{
-    Action, Actor, ClockStall, Command, IdempotencyKey, Rights, ShardEntry, TimedCommand, WallTime,
+    Action, Actor, ClockStall, Command, FIRST_SENT_BACKDATE_MS, IdempotencyKey, Rights, SHOW_COMMAND_PREFIX,
+    ShardEntry, TimedCommand, WallTime,
 };
 pub use protocol::reply::{FeedItem, FeedPosition, Reply, Verdict};
 pub use protocol::reply_to::{ReplySink, ReplyTo};

@@ -16,7 +16,7 @@ use crate::{
     },
     webhooks::Webhooks,
 };
-use auction::{Action, AuctionId, Command, Id, Money, ShardTime, Verdict, rules::RULES_V3};
+use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict, rules::RULES_V3};
 use marketplace::account;
 use placement::ShardId;
 use std::{sync::Arc, time::Instant};
@@ -25,6 +25,9 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 /// The first cluster version in which every node supports buy-now and bidder approval.
 const BIDDERS_SINCE: u32 = 4;
+/// The first cluster version in which every edge backdates `first_sent`. Edges that disagreed could reject a retry as
+/// expired and then accept the next one.
+const BACKDATING_SINCE: u32 = 6;
 
 /// Builds a maximum (proxy) bid. The random salt keeps its published commitment from revealing the amount.
 pub(crate) fn max_bid(maximum: Money) -> Action {
@@ -167,13 +170,21 @@ impl CommandSubmitter {
 
     /// Checks that the cluster supports a command, and completes it for sending.
     pub(super) fn prepare(&self, shard: ShardId, command: &mut Command) -> Result<(), Problem> {
+        let version = self.routes.map().cluster_version();
         // Older nodes would ignore the new fields or halt on the entry.
-        if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE {
+        if command.action.min_rules_version() >= RULES_V3 && version < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
             return Err(problem.with_detail("this feature needs cluster version 4"));
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
-        command.first_sent = self.first_sent(shard, command);
+        let backdate_ms = if version >= BACKDATING_SINCE {
+            FIRST_SENT_BACKDATE_MS
+        } else {
+            0
+        };
+        command.first_sent = self
+            .first_sent(shard, command)
+            .map(|sent| ShardTime(sent.0.saturating_sub(backdate_ms)));
         Ok(())
     }
 

@@ -23,6 +23,13 @@ pub struct Command {
     pub action: Action,
 }
 
+/// What an edge subtracts from a clock reading before it becomes a `Command::first_sent`. A new leader's clock starts
+/// from committed time, which the reading may have led by the old leader's whole lead and the edge's extrapolation.
+pub const FIRST_SENT_BACKDATE_MS: u64 = 3_000;
+
+/// How the ids of a show's commands begin. The id in an auction's first event thus tells whether a show started it.
+pub const SHOW_COMMAND_PREFIX: &str = "show-";
+
 /// The full idempotency key under which a verdict is stored.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct IdempotencyKey {

@@ -114,6 +114,8 @@ pub struct Shard {
     pub(crate) index: PrehashedTable<usize>,
     /// Every pending timer: (due, slot).
     pub(crate) timers: BTreeSet<(ShardTime, usize)>,
+    /// How many of `timers` belong to lots of shows.
+    pub(crate) show_timers: usize,
     /// Every auction with logged rejections: (expiry of the oldest, slot).
     expiries: BTreeSet<(ShardTime, usize)>,
     /// Scheduled starts: (wall time, slot).
@@ -505,10 +507,20 @@ impl Shard {
         removed
     }
 
+    fn move_timer(&mut self, slot: usize, due: Option<ShardTime>) {
+        let auction = &mut self.auctions[slot];
+        match (auction.timer_key, due) {
+            (None, Some(_)) if auction.is_show_lot() => self.show_timers += 1,
+            (Some(_), None) if auction.is_show_lot() => self.show_timers -= 1,
+            _ => {}
+        }
+        move_key(&mut self.timers, &mut auction.timer_key, due, slot);
+    }
+
     /// Removes a slot from the timer, expiry and start indexes.
     fn unindex(&mut self, slot: usize) {
+        self.move_timer(slot, None);
         let auction = &mut self.auctions[slot];
-        move_key(&mut self.timers, &mut auction.timer_key, None, slot);
         move_key(&mut self.expiries, &mut auction.expiry_key, None, slot);
         move_key(&mut self.starts, &mut auction.start_key, None, slot);
     }
@@ -517,9 +529,8 @@ impl Shard {
     /// fires timers and expires rejections at the same entries as the others.
     pub(crate) fn reindex(&mut self, slot: usize) {
         let retention_ms = self.rejection_retention_ms();
+        self.move_timer(slot, self.auctions[slot].next_timer());
         let auction = &mut self.auctions[slot];
-        let due = auction.next_timer();
-        move_key(&mut self.timers, &mut auction.timer_key, due, slot);
         let expiry = auction.idempotency.next_expiry(retention_ms);
         move_key(&mut self.expiries, &mut auction.expiry_key, expiry, slot);
         // An auction cancelled before its start keeps `start_wall_ms` for display only.

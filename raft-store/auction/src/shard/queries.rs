@@ -75,6 +75,12 @@ impl Shard {
         !self.timers.is_empty()
     }
 
+    /// Whether a lot of a show has a pending timer.
+    #[must_use]
+    pub fn has_show_timers(&self) -> bool {
+        self.show_timers > 0
+    }
+
     /// An auction's next timer.
     #[must_use]
     pub fn next_timer(&self, auction: &AuctionId) -> Option<ShardTime> {

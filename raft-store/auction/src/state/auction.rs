@@ -156,6 +156,12 @@ impl Auction {
         matches!(self.phase, Phase::Live | Phase::Paused)
     }
 
+    /// Whether a show opened it as a lot. A seller can imitate that, which only makes the shard tick more often.
+    pub(crate) fn is_show_lot(&self) -> bool {
+        let opened_by = self.events.first().and_then(|open| open.id.as_ref());
+        opened_by.is_some_and(|id| id.as_str().starts_with(crate::SHOW_COMMAND_PREFIX))
+    }
+
     /// When its next timer is due.
     pub(crate) fn next_timer(&self) -> Option<ShardTime> {
         match self.phase {

@@ -303,3 +303,31 @@ fn queries_report_timers_counts_and_events() {
     let view = fixture.view();
     assert_eq!((view.left_ms, view.ends_at), (Some(59_999), Some(ShardTime(60_000))));
 }
+
+#[test]
+fn the_timers_of_a_shows_lots_are_tracked_through_pauses_snapshots_and_closes() {
+    let mut fixture = TestShard::live_with_rules(2, rush_terms());
+    assert!(!fixture.shard.has_show_timers());
+    let mut terms = rush_terms();
+    terms.duration_ms = 86_400_000;
+    for (key, action, has_show_timers) in [
+        ("create", Action::Create(Box::new(definition(terms))), false),
+        ("show-1", Action::Start { schedule_version: None }, true),
+        ("pause", Action::Pause { for_ms: None }, false),
+        ("resume", Action::Resume, true),
+    ] {
+        let verdict = fixture.execute(0, command("lot", "seller", Some(key), action));
+        assert_eq!(
+            (verdict.outcome, fixture.shard.has_show_timers()),
+            (Ok(()), has_show_timers),
+            "{key}"
+        );
+    }
+    // The other auction closes, and the lot moves into its slot.
+    fixture.tick(80_000_000);
+    assert!(fixture.shard.has_show_timers());
+    let restored = Shard::from_snapshot(RejectionLimits::default(), fixture.shard.snapshot());
+    assert!(restored.is_ok_and(|shard| shard.has_show_timers()));
+    fixture.tick(86_400_000);
+    assert!(!fixture.shard.has_show_timers());
+}

@@ -187,18 +187,19 @@ async fn first_sent_is_the_same_in_every_retry() {
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     // The clock starts at 1,000 and advances with each attempt.
+    kit.fake.advance(auction::FIRST_SENT_BACKDATE_MS);
     let now = || kit.fake.now();
     for http in [true, false] {
-        // case | client's `sent` | clock stalled | expected `first_sent`
+        // case | client's `sent` | clock stalled | expected `first_sent`, before backdating
         let table = [
-            ("as the client says", Some(500), false, Some(500)),
+            ("as the client says", Some(3_500), false, Some(3_500)),
             ("who says nothing sends it now", None, false, None),
             ("a future time is capped", Some(u64::MAX), false, None),
-            ("as the client says, whatever the time", Some(700), true, Some(700)),
+            ("as the client says, whatever the time", Some(3_700), true, Some(3_700)),
         ];
         for (n, (name, sent, held, expected)) in table.into_iter().enumerate() {
             kit.fake.stall_clock(held);
-            let expected = Some(expected.unwrap_or(now()));
+            let expected = Some(expected.unwrap_or(now()) - auction::FIRST_SENT_BACKDATE_MS);
             let id = format!("k{n}-{http}");
             let attempts = first_sent_values(&kit, &bidder, http, &id, sent).await;
             assert!(attempts.iter().all(|sent| *sent == expected), "{name}: {attempts:?}");
@@ -212,6 +213,18 @@ async fn first_sent_is_the_same_in_every_retry() {
         );
         kit.fake.stall_clock(false);
     }
+}
+
+#[tokio::test]
+async fn first_sent_is_not_backdated_beside_older_edges() {
+    let kit = TestEdge::over(crate::fake::Fake::at_version_5(), crate::harness::options(), |ports| {
+        ports
+    })
+    .await;
+    let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
+    kit.live(&seller, "tea").await;
+    let attempts = first_sent_values(&kit, &bidder, true, "k", Some(500)).await;
+    assert!(attempts.iter().all(|sent| *sent == Some(500)), "{attempts:?}");
 }
 
 #[tokio::test]
