@@ -43,6 +43,9 @@
 //! milliseconds on every read, each below the threshold (`ClockMutant::StallsNotSummed`). It counts only while a timer
 //! is pending or a command is in flight, as reported by the caller.
 //!
+//! **The bounds may change between reads.** `ClockOptions::at_distance` widens them for a distant quorum. A lead that
+//! shrinks below the reading stalls the clock until `top` has caught up.
+//!
 //! The remaining assumption is that one machine's monotonic clock is roughly right over the tens of milliseconds
 //! between entries. `skew` checks that.
 //!
@@ -74,6 +77,40 @@ pub struct ClockOptions {
     pub stall_window_ms: u64,
     /// Stall ratio above which leadership should move to another replica.
     pub max_stall_percent: u64,
+    /// Whether the lead may exceed `max_lead_ms`, for a distant quorum or for sparse ticks.
+    pub adapt_lead: bool,
+    /// Whether the grace period grows with the round trip to the quorum.
+    pub adapt_grace: bool,
+    /// Whether a shard ticks less often while all its timers are far away. Requires `adapt_lead`.
+    pub sparse_ticks: bool,
+}
+
+/// The lead of a shard without timers or commands. Its next command needs what distance adds, in order not to stall.
+const IDLE_LEAD_MS: u64 = 200;
+/// The most that distance adds to the lead.
+const MAX_DISTANCE_LEAD_MS: u64 = 1_000;
+
+impl ClockOptions {
+    /// The options in effect while a quorum is `allowance_ms` away and back. 0 means a LAN, and changes nothing.
+    #[must_use]
+    pub fn at_distance(mut self, allowance_ms: u64) -> Self {
+        if allowance_ms == 0 {
+            return self;
+        }
+        if self.adapt_lead {
+            // With the default lead, this covers a tick interval and a commit whose request and response are both
+            // retransmitted. At the cap it covers one retransmission. The other follower then hides a second one.
+            self.max_lead_ms += (3 * allowance_ms + 300).min(MAX_DISTANCE_LEAD_MS);
+            self.slow_commit_ms += allowance_ms;
+        }
+        if self.adapt_grace {
+            // An edge must learn of the new leader and resend, and may be farther away than the quorum.
+            self.grace_ms += 2 * allowance_ms;
+        }
+        // A leadership transfer itself stalls the clock for about four round trips, so it must save more than that.
+        self.max_stall_percent += 4 * allowance_ms * 100 / self.stall_window_ms.max(1);
+        self
+    }
 }
 
 impl Default for ClockOptions {
@@ -89,6 +126,9 @@ impl Default for ClockOptions {
             stall_threshold_ms: 50,
             stall_window_ms: 10_000,
             max_stall_percent: 5,
+            adapt_lead: true,
+            adapt_grace: true,
+            sparse_ticks: true,
         }
     }
 }
@@ -191,6 +231,11 @@ impl LeaderClock {
         }
     }
 
+    /// Replaces the bounds for later reads. The grace period keeps its length.
+    pub fn set_options(&mut self, options: ClockOptions) {
+        self.options = options;
+    }
+
     /// Advances the clock by one bounded step and returns it. `top` is the latest applied timestamp. `stall_matters` is
     /// whether a stall matters now, because a timer is pending or a command is in flight.
     pub fn read(&mut self, mono: u64, top: ShardTime, stall_matters: bool) -> ShardTime {
@@ -208,7 +253,12 @@ impl LeaderClock {
             self.reading = self.reading.max(unbounded.min(top.plus(self.options.max_lead_ms)));
             return self.reading;
         }
-        let headroom = top.plus(self.options.max_lead_ms).since(self.reading);
+        let lead_ms = if stall_matters || !self.options.adapt_lead {
+            self.options.max_lead_ms
+        } else {
+            self.options.max_lead_ms.min(IDLE_LEAD_MS)
+        };
+        let headroom = top.plus(lead_ms).since(self.reading);
         #[cfg(feature = "sim")]
         let (headroom, step_ms) = match crate::testing::is_enabled(crate::testing::Mutant::ClockRunsWithoutQuorum) {
             true => (u64::MAX, u64::MAX),
@@ -315,6 +365,12 @@ impl LeaderClock {
         self.last_read_at == mono || self.in_grace(mono)
     }
 
+    /// Whether a stall waits for the next entry.
+    #[must_use]
+    pub fn has_stalls(&self) -> bool {
+        !self.stalls.is_empty()
+    }
+
     /// Takes the stalls to log in the next entry.
     pub fn take_stalls(&mut self) -> Vec<ClockStall> {
         std::mem::take(&mut self.stalls)
@@ -351,6 +407,9 @@ mod tests {
         stall_threshold_ms: 50,
         stall_window_ms: 10_000,
         max_stall_percent: 5,
+        adapt_lead: true,
+        adapt_grace: true,
+        sparse_ticks: true,
     };
 
     /// Each row is one read: `(mono, top, expected reading)`.
@@ -467,6 +526,46 @@ mod tests {
         assert!(!run_reads(2_000, 5), "ten seconds without a stall");
         assert!(run_reads(200, 60), "10 of each 60 ms lost");
         assert!(!run_reads(4_000, 5));
+    }
+
+    #[test]
+    fn a_shrinking_lead_never_moves_the_clock_back() {
+        let mut clock = LeaderClock::start(O, ShardTime(0), 0, None);
+        clock.set_options(O.at_distance(100));
+        for mono in (150..=1_500).step_by(50) {
+            clock.read(mono, ShardTime(0), true);
+        }
+        assert_eq!(clock.last_reading(), ShardTime(800));
+        clock.set_options(O);
+        assert_eq!(clock.read(1_510, ShardTime(100), true), ShardTime(800));
+        assert_eq!(clock.read(1_520, ShardTime(800), true), ShardTime(810));
+    }
+
+    #[test]
+    fn distance_changes_neither_a_lan_nor_what_the_operator_set() {
+        assert_eq!(O.at_distance(0), O);
+        let fixed = ClockOptions {
+            adapt_lead: false,
+            adapt_grace: false,
+            ..O
+        };
+        let distant = fixed.at_distance(250);
+        assert_eq!((distant.max_lead_ms, distant.grace_ms), (O.max_lead_ms, O.grace_ms));
+    }
+
+    #[test]
+    fn a_distant_leader_tolerates_the_stall_that_a_transfer_would_cost() {
+        let stalls_too_often = |allowance_ms: u64, stall_ms: u64| {
+            let mut clock = LeaderClock::start(O, ShardTime(0), 0, None);
+            clock.set_options(O.at_distance(allowance_ms));
+            for mono in (200 + stall_ms..11_000).step_by(50) {
+                clock.read(mono, clock.last_reading(), true);
+            }
+            clock.stalls_too_often()
+        };
+        assert!(stalls_too_often(0, 1_000));
+        assert!(!stalls_too_often(250, 1_000));
+        assert!(stalls_too_often(250, 2_000));
     }
 
     /// Generates reads as (elapsed real time, percentage by which `top` catches up, whether at admission).

@@ -4,6 +4,8 @@
 //! and only committed entries advance it. `leader_clock` estimates it between entries, `proposer` timestamps commands
 //! with it, and `Shard::apply` in `auction` applies those timestamps. The `node` crate interpolates it on edges.
 //!
+//! `bounds` states the resulting guarantees as functions of the round trip to a quorum.
+//!
 //! `source` provides a node's own clocks. `skew` compares them with the peers', and `cluster_time` derives the median
 //! wall time and reports a faulty clock to `health`. `hybrid` orders the entries of different shards for backups.
 //!
@@ -26,6 +28,9 @@
 //! | Leadership moves if the clock stalls for more than 5 % of 10 s | `liveness/ticker.rs` | `high_stall_ratio_is_reported_until_it_recovers`, `leader_with_frequent_clock_stalls_transfers_the_shard` |
 //! | While a timer is pending the leader proposes tick entries, and one at once when a timer is due | `proposer/leader_state/ticks.rs` | `live_auction_ticks_ten_times_a_second`, `bid_gets_a_verdict_and_auction_closes_on_its_timer` |
 //! | Ticks are twice as frequent while commits take over 60 ms, and bypass a full window | `proposer/leader_state/ticks.rs` | `slow_commits_shorten_the_tick_interval`, `tick_entries_bypass_a_full_window` |
+//! | The lead and the grace period grow with the quorum's round trip, and a lead that shrinks only stalls the clock | `clock/leader_clock.rs` | `a_distant_quorum_with_packet_loss_causes_no_stall`, `a_shrinking_lead_never_moves_the_clock_back` |
+//! | At a distance, a command costs one round trip, and the window and credit grow | `proposer/leader_state/pipeline.rs` | `a_bid_costs_one_round_trip_at_a_distance`, `a_distant_shard_sheds_nothing_at_a_high_rate` |
+//! | Ticks are sparse only while every timer is far, no show's lot has one, and no command is pending | `proposer/leader_state/ticks.rs` | `far_deadlines_need_at_most_a_fifth_of_the_entries`, `near_deadlines_and_lots_of_shows_keep_frequent_ticks`, `a_pending_command_ends_the_sparse_lead` |
 //! | A shard without timers or commands commits nothing | `proposer/leader_state.rs` | `a_shard_without_timers_and_work_proposes_nothing` |
 //! | Queues with a due timer go first, earliest deadline first, then round robin | `proposer/fair_queue.rs` | `due_queues_go_first_then_round_robin` |
 //! | A queue's capacity is the unused part of what the shard commits in 40 ms | `proposer/fair_queue.rs` | `hot_queues_share_the_budget_and_leave_capacity_for_a_new_one`, `hot_auction_is_shed_and_a_quiet_one_is_not` |
@@ -38,6 +43,7 @@
 //! | A leadership transfer pauses admission, which resumes if the transfer fails | `proposer/mod.rs` | `leadership_transfer_pauses_admission_and_resumes_on_failure` |
 //! | The code and the reference model produce the same history | `auction/src/shard/mod.rs` | `simulated_model_clusters_match`, `generated_logs_match_the_model`, `each_model_mutant_is_detected` |
 
+pub mod bounds;
 pub(crate) mod cluster_time;
 mod hybrid;
 mod leader_clock;

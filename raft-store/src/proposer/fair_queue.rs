@@ -33,13 +33,32 @@ pub struct QueueOptions {
     pub max_in_flight: usize,
     /// Maximum commands per entry.
     pub max_batch: usize,
-    /// Entries in flight above which only full batches are proposed. This improves batching under load. Use 1 if CPU
-    /// is the limit (an entry costs three nodes more than ten bids in it do), and more on high-latency links.
+    /// Entries in flight above which only full batches are proposed. This improves batching under load. An entry costs
+    /// three nodes more than ten bids in it do.
     pub pipeline_depth: usize,
     /// Hard limit on queued commands per shard. Bounds memory when every command is for a different auction.
     pub max_queued: usize,
     /// Maximum retries that may wait on the same pending command.
     pub joiners_max: usize,
+    /// Whether partial batches may exceed `pipeline_depth` while the quorum is distant.
+    pub adapt_pipeline: bool,
+    /// Whether `max_in_flight` grows with the round trip to the quorum.
+    pub adapt_window: bool,
+}
+
+/// Each such part of the round trip adds one `max_in_flight`, so that throughput does not fall with distance.
+const WINDOW_SPAN_MS: usize = 40;
+
+impl QueueOptions {
+    /// The options in effect while a quorum is `allowance_ms` away and back. 0 means a LAN, and changes nothing.
+    #[must_use]
+    pub fn at_distance(mut self, allowance_ms: u64) -> Self {
+        if self.adapt_window {
+            let extra = self.max_in_flight.saturating_mul(allowance_ms as usize) / WINDOW_SPAN_MS;
+            self.max_in_flight = self.max_in_flight.saturating_add(extra);
+        }
+        self
+    }
 }
 
 impl Default for QueueOptions {
@@ -51,6 +70,8 @@ impl Default for QueueOptions {
             pipeline_depth: 1,
             max_queued: 16_384,
             joiners_max: 32,
+            adapt_pipeline: true,
+            adapt_window: true,
         }
     }
 }
@@ -98,6 +119,11 @@ impl FairQueue {
         }
     }
 
+    /// Replaces the bounds. Queued commands stay, even if they exceed the new ones.
+    pub fn set_options(&mut self, options: QueueOptions) {
+        self.options = options;
+    }
+
     /// Total number of queued commands.
     #[must_use]
     pub fn queued(&self) -> usize {
@@ -116,8 +142,8 @@ impl FairQueue {
         self.queues.get(auction).map_or(ShardTime(0), |queue| queue.newest)
     }
 
-    /// How many commands the shard commits in `queue_ms` at this commit latency. This is both the budget of all
-    /// queues together and the flow-control credit of all edges together.
+    /// How many commands the shard commits in `queue_ms` at this commit latency. This is the budget of all queues
+    /// together, and on a LAN also the flow-control credit of all edges together.
     #[must_use]
     pub fn credit(&self, commit_latency_ms: u64) -> usize {
         let credit = self.options.max_in_flight as u64 * self.options.queue_ms / commit_latency_ms.max(1);

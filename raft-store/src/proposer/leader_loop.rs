@@ -149,11 +149,19 @@ async fn start_epoch(
         return Err(EpochEnd::Failed);
     }
     let top_age_ms = u64::try_from(shared.log.top_received_at().elapsed().as_millis()).unwrap_or(u64::MAX);
+    let allowance_ms = shared.log.quorum_allowance_ms();
     let state = shared.log.state().read();
     if state.shard.epoch() != id || state.shard.next_entry_seq() != 1 {
         return Err(EpochEnd::Failed);
     }
-    let mut leader = LeaderState::start(shared.options, id, shared.mono(), &state.shard, top_age_ms);
+    let mut leader = LeaderState::start(
+        shared.options,
+        allowance_ms,
+        id,
+        shared.mono(),
+        &state.shard,
+        top_age_ms,
+    );
     let (stalled_at, counted) = *shared.counted_stall.lock();
     if stalled_at == state.shard.time() {
         leader.discount_stall(counted);
@@ -236,7 +244,7 @@ impl<'a> LeaderLoop<'a> {
     /// One tick: builds and proposes all ready batches. Returns the time of the next tick.
     fn tick(&mut self) -> Option<Instant> {
         let Self { shared, .. } = *self;
-        let wall = (shared.wall)();
+        let (wall, allowance_ms) = ((shared.wall)(), shared.log.quorum_allowance_ms());
         let (now, mono_us) = (Instant::now(), shared.time.mono_us());
         let mono = mono_us / 1_000;
         let mut ready = Vec::new();
@@ -245,6 +253,7 @@ impl<'a> LeaderLoop<'a> {
             let mut leader = shared.leader.lock();
             let leader = leader.as_mut()?;
             leader.set_admission_level(shared.admission_level());
+            leader.set_allowance(allowance_ms);
             let queued_in = shared.queued_in_round.load(Ordering::Relaxed);
             let linger_until = leader
                 .may_linger(mono)

@@ -41,6 +41,7 @@ use auction::{
 };
 use std::collections::{HashMap, VecDeque};
 
+mod pipeline;
 #[cfg(test)]
 mod sim;
 #[cfg(test)]
@@ -54,6 +55,15 @@ pub struct LeaderOptions {
     pub clock: clock::ClockOptions,
     /// The queues' limits.
     pub queue: fair_queue::QueueOptions,
+}
+
+impl LeaderOptions {
+    fn at_distance(self, allowance_ms: u64) -> Self {
+        Self {
+            clock: self.clock.at_distance(allowance_ms),
+            queue: self.queue.at_distance(allowance_ms),
+        }
+    }
 }
 
 /// An entry in flight.
@@ -105,13 +115,17 @@ pub struct LeaderLoad {
     pub in_flight: usize,
     /// Smoothed commit latency.
     pub commit_latency_ms: u64,
-    /// Commands that the shard can commit in `queue_ms` at that latency.
+    /// Commands that all edges together may have outstanding.
     pub credit: usize,
 }
 
 /// The leader's state for one epoch. `W` is the handle used to reply to a sender.
 #[derive(Debug)]
 pub struct LeaderState<W> {
+    configured: LeaderOptions,
+    /// The round trip to a quorum, or 0 on a LAN.
+    allowance_ms: u64,
+    /// `configured` at that distance.
     options: LeaderOptions,
     id: auction::LeaderEpoch,
     n: u64,
@@ -131,6 +145,7 @@ pub struct LeaderState<W> {
     last_entry: u64,
     /// Whether a timer was pending at the latest entry, so that the next is due within the tick interval.
     tick_expected: bool,
+    sparse: ticks::SparseProgress,
     /// Scheduled starts that are queued or in flight, with their schedule version.
     started: HashMap<AuctionId, u32>,
     /// Admission is paused until this monotonic time, for a leadership transfer.
@@ -149,11 +164,21 @@ pub struct LeaderState<W> {
 
 impl<W> LeaderState<W> {
     /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `top_age_ms` is the time
-    /// since this replica received the entry that set the shard's `time`.
+    /// since this replica received the entry that set the shard's `time`. For `allowance_ms`, see `set_allowance`.
     #[must_use]
-    pub fn start(options: LeaderOptions, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
+    pub fn start(
+        configured: LeaderOptions,
+        allowance_ms: u64,
+        id: auction::LeaderEpoch,
+        mono: u64,
+        shard: &Shard,
+        top_age_ms: u64,
+    ) -> Self {
         let has_timers = shard.has_timers();
+        let options = configured.at_distance(allowance_ms);
         Self {
+            configured,
+            allowance_ms,
             options,
             id,
             n: 0,
@@ -163,10 +188,11 @@ impl<W> LeaderState<W> {
             in_flight_entries: VecDeque::new(),
             is_lingering: false,
             in_flight: 0,
-            commit_latency_x8: 8 * 25,
+            commit_latency_x8: 8 * (25 + allowance_ms),
             covered: None,
             last_entry: mono,
             tick_expected: false,
+            sparse: ticks::SparseProgress::default(),
             started: HashMap::new(),
             paused_until: 0,
             in_grace_period: true,
@@ -177,6 +203,15 @@ impl<W> LeaderState<W> {
             decoding: Vec::new(),
             #[cfg(test)]
             seen: shard.time(),
+        }
+    }
+
+    /// Sets the upper estimate of the round trip to a quorum, or 0 on a LAN. The lead and the pipeline follow it.
+    pub fn set_allowance(&mut self, allowance_ms: u64) {
+        if allowance_ms != self.allowance_ms {
+            (self.allowance_ms, self.options) = (allowance_ms, self.configured.at_distance(allowance_ms));
+            self.clock.set_options(self.options.clock);
+            self.queue.set_options(self.options.queue);
         }
     }
 
@@ -204,14 +239,14 @@ impl<W> LeaderState<W> {
             queued: self.queue.queued(),
             in_flight: self.in_flight,
             commit_latency_ms: self.commit_latency_ms(),
-            credit: self.queue.credit(self.commit_latency_ms()),
+            credit: self.credit(),
         }
     }
 
     /// Whether nothing is queued or in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.queue.queued() == 0 && self.in_flight_entries.is_empty()
+        self.queue.queued() == 0 && self.in_flight_entries.is_empty() && !self.sparse.needs_commit
     }
 
     /// Whether the epoch is still in its grace period.
@@ -222,13 +257,16 @@ impl<W> LeaderState<W> {
 
     /// Advances and reads the clock.
     pub fn read(&mut self, mono: u64, shard: &Shard) -> ShardTime {
-        let stall_matters = self.stall_matters(shard);
-        self.clock.read(mono, shard.time(), stall_matters)
+        self.read_with(mono, shard, LeaderClock::read)
     }
 
     /// A stall counts only while a timer is pending, or a command is queued or in flight.
     fn stall_matters(&self, shard: &Shard) -> bool {
-        shard.has_timers() || self.in_flight > 0 || self.queue.queued() > 0
+        shard.has_timers() || self.has_commands()
+    }
+
+    fn has_commands(&self) -> bool {
+        self.in_flight > 0 || self.queue.queued() > 0
     }
 
     fn commit_latency_ms(&self) -> u64 {
@@ -239,6 +277,7 @@ impl<W> LeaderState<W> {
     /// itself, so a failed leadership transfer cannot block the shard.
     pub fn pause_admission(&mut self, mono: u64, ms: u64) {
         self.paused_until = mono.saturating_add(ms);
+        self.commit_sparse_progress();
     }
 
     /// Whether admission is paused.
@@ -320,8 +359,7 @@ impl<W> LeaderState<W> {
     }
 
     fn read_for_admission(&mut self, mono: u64, shard: &Shard) -> ShardTime {
-        let stall_matters = self.stall_matters(shard);
-        self.clock.read_for_admission(mono, shard.time(), stall_matters)
+        self.read_with(mono, shard, LeaderClock::read_for_admission)
     }
 
     fn has_capacity(&self, auction: &AuctionId, now: ShardTime) -> bool {
@@ -360,7 +398,7 @@ impl<W> LeaderState<W> {
         self.end_grace(mono);
         self.enqueue_scheduled_starts(at, wall.ms, shard);
         let needs_tick = self.is_tick_due(mono, at, shard);
-        let capacity = self.batch_capacity(needs_tick);
+        let capacity = self.batch_capacity(mono, needs_tick);
         let due = if capacity > 0 {
             self.due_auctions(at, shard)
         } else {
@@ -380,48 +418,10 @@ impl<W> LeaderState<W> {
         }
     }
 
-    /// Whether to wait for a fuller batch. A few entries in flight keep the log busy, and many small ones cost more.
-    fn should_wait_for_fuller_batch(&self) -> bool {
-        let LeaderOptions { queue, .. } = self.options;
-        self.in_flight_entries.len() >= queue.pipeline_depth && self.queue.queued() < queue.max_batch
-    }
-
     /// The number of queued commands.
     #[must_use]
     pub fn queued(&self) -> usize {
         self.queue.queued()
-    }
-
-    /// Whether the command that was just queued calls for a poll: it is the first, or it completes a batch. The others
-    /// go with the first, after a completed proposal or in the next round.
-    #[must_use]
-    pub fn wants_poll(&self) -> bool {
-        let (queue, queued) = (self.options.queue, self.queue.queued());
-        (queued == 1 || queued >= queue.max_batch)
-            && !self.should_wait_for_fuller_batch()
-            && self.in_flight < queue.max_in_flight
-    }
-
-    /// Whether there are commands that may wait for a round. They do not during a leader change.
-    #[must_use]
-    pub fn may_linger(&self, mono: u64) -> bool {
-        self.queue.queued() > 0 && !self.in_grace_period && !self.is_paused(mono)
-    }
-
-    /// Sets whether `next_entry` holds back a partial batch.
-    pub fn set_lingering(&mut self, is_lingering: bool) {
-        self.is_lingering = is_lingering;
-    }
-
-    /// How many commands the next entry may carry.
-    fn batch_capacity(&self, needs_tick: bool) -> usize {
-        let LeaderOptions { queue, .. } = self.options;
-        let lingers = self.is_lingering && self.queue.queued() < queue.max_batch;
-        if (lingers || self.should_wait_for_fuller_batch()) && !needs_tick {
-            0
-        } else {
-            queue.max_batch.min(queue.max_in_flight.saturating_sub(self.in_flight))
-        }
     }
 
     /// Queues scheduled starts. They follow wall time, and are proposed *as long as* they are due and not applied.
@@ -485,6 +485,7 @@ impl<W> LeaderState<W> {
         self.n += 1;
         let late_ms = self.tick_lateness(mono, shard);
         self.last_entry = mono;
+        self.sparse.needs_commit = false;
         if !self.in_grace_period {
             self.covered = Some(at);
         }

@@ -59,10 +59,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::Span;
 
-/// Maximum admission pause for a leadership transfer.
+/// Maximum admission pause for a leadership transfer on a LAN.
 pub const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Maximum wait at admission while there is no leader to redirect to. An election normally finishes by then.
+/// Maximum wait at admission while there is no leader to redirect to. An election on a LAN normally finishes by then.
 const ADMISSION_WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// Wall time: the median of what the nodes report, with its error.
@@ -79,7 +79,7 @@ pub struct LeaderReading {
     pub top: ShardTime,
     /// Whether any timer is pending. If not, nothing depends on this clock.
     pub has_timers: bool,
-    /// Flow-control credit: how many commands the shard commits in `queue_ms`. Edges queue any excess.
+    /// Flow-control credit: how many commands all edges together may have outstanding. Edges queue any excess.
     pub credit: u32,
 }
 
@@ -271,10 +271,12 @@ impl ProposerHandle {
     }
 
     /// Pauses admission and waits for the queues to drain, so that a leadership transfer finds an up-to-date follower.
-    /// Returns whether they drained. Admission resumes after `PAUSE_MAX` in any case, so a failed transfer cannot block
-    /// the shard.
+    /// Returns whether they drained. Admission resumes in any case, so a failed transfer cannot block the shard: after
+    /// `PAUSE_MAX`, plus a round trip to the quorum for the drain and one to the farthest follower for its catch-up.
     pub async fn pause_and_drain(&self) -> bool {
-        let pause_ms = u64::try_from(PAUSE_MAX.as_millis()).unwrap_or(u64::MAX);
+        let log = &self.shared.log;
+        let drain_timeout = PAUSE_MAX + Duration::from_millis(log.quorum_allowance_ms());
+        let pause_ms = u64::try_from(drain_timeout.as_millis()).unwrap_or(u64::MAX) + log.peer_allowance_ms();
         match self.shared.leader.lock().as_mut() {
             Some(leader) => leader.pause_admission(self.shared.mono(), pause_ms),
             None => return true,
@@ -290,7 +292,7 @@ impl ProposerHandle {
                 changed.await;
             }
         };
-        tokio::time::timeout(PAUSE_MAX, drained).await.is_ok()
+        tokio::time::timeout(drain_timeout, drained).await.is_ok()
     }
 
     /// Resumes admission immediately.
@@ -345,7 +347,8 @@ impl ProposerShared {
 
     /// Admits a command or replies to it, after waiting for a leader change to finish.
     async fn admit(&self, mut command: Command, mut waiter: Waiter) {
-        let until = Instant::now() + ADMISSION_WAIT_MAX;
+        // The votes and the epoch's marker take a round trip each.
+        let until = Instant::now() + ADMISSION_WAIT_MAX + Duration::from_millis(2 * self.log.quorum_allowance_ms());
         loop {
             // Register before checking, so that no change is missed.
             let changed = self.admission_changed.notified();

@@ -70,6 +70,16 @@ pub trait ReplicatedLog: Send + Sync + 'static {
     /// When this replica received the entry that set the current `top`, the latest applied timestamp.
     fn top_received_at(&self) -> Instant;
 
+    /// The upper estimate of the round trip from this replica to a majority of the voters. 0 on a LAN.
+    fn quorum_allowance_ms(&self) -> u64 {
+        0
+    }
+
+    /// The same for the farthest peer.
+    fn peer_allowance_ms(&self) -> u64 {
+        0
+    }
+
     /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
     /// hold the state lock.
     fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {

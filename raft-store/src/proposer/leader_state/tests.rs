@@ -8,6 +8,8 @@ use auction::Reason;
 use proptest::prelude::*;
 use std::collections::HashMap;
 
+mod timing;
+
 impl<W> LeaderState<W> {
     /// Runs after each poll, to complete the injected bugs `DecodeGap` and `QueuesScannedFirst`.
     pub(super) fn after_poll(&mut self, at: ShardTime) {
@@ -49,7 +51,7 @@ impl Fixture {
             ..fair_queue::QueueOptions::default()
         };
         let clock = clock::ClockOptions::default();
-        let mut leader = LeaderState::start(LeaderOptions { clock, queue }, id, 0, &shard, 0);
+        let mut leader = LeaderState::start(LeaderOptions { clock, queue }, 0, id, 0, &shard, 0);
         leader.mutant = mutant;
         Fixture {
             leader,

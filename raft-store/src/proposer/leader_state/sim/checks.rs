@@ -2,7 +2,7 @@
 
 use super::{
     ApplyResult, AuctionId, Command, DedupResult, EventKind, LATENCY, Rng, ScheduleKind, Shard, ShardEntry, ShardTime,
-    Simulation, body_hash, closes_together, initial_shard,
+    Simulation, body_hash,
 };
 use crate::proposer::pending::key_of;
 use auction::{ClockStall, Event, Outcome, Phase, TimedCommand};
@@ -61,13 +61,13 @@ impl Simulation {
         let Some(outage) = self.outages.iter().rev().find(|outage| Some(outage.epoch) == before) else {
             return;
         };
-        let clock = self.options.clock;
+        let (max_loss_ms, grace_ms) = (self.max_outage_loss_ms(&self.nodes[self.leader].shard), self.grace_ms());
         let (length, consumed) = (self.t - outage.since, base.0.saturating_sub(outage.reading));
-        let given = (length + clock.grace_ms + outage.reading).saturating_sub(base.0);
-        if consumed > clock.max_lead_ms {
+        let given = (length + grace_ms + outage.reading).saturating_sub(base.0);
+        if consumed > max_loss_ms {
             self.violation("eaten", format!("a new epoch consumed {consumed}"));
         }
-        if given > length + clock.max_lead_ms + clock.grace_ms {
+        if given > length + max_loss_ms + grace_ms {
             self.violation("given", format!("an outage of {length} gave back {given}"));
         }
     }
@@ -128,7 +128,7 @@ impl Simulation {
     }
 
     fn check_ends(&mut self, shard: &Shard) {
-        for view in shard.views() {
+        for view in shard.views().filter(|view| view.id.as_str() != "listing") {
             if !matches!(view.phase, Phase::Closed(_)) {
                 self.violation(
                     "hang",
@@ -154,7 +154,7 @@ impl Simulation {
         for (auction, (t, due)) in std::mem::take(&mut self.closes) {
             let cancelled = matches!(shard.view(&auction).unwrap().phase, Phase::Closed(Outcome::Cancelled));
             let late = when(clock, due.0).map_or(0, |reached| t.saturating_sub(reached));
-            if late > 100 && !cancelled {
+            if late > self.max_close_delay_ms() && !cancelled {
                 self.violation("late", format!("{auction}: {late} ms after {due:?}"));
             }
         }
@@ -162,7 +162,9 @@ impl Simulation {
 
     /// Checks that each auction's logged stalls match real time minus shard time over its lifetime.
     fn check_declared(&mut self, shard: &Shard, clock: &[(u64, u64)]) {
-        let options = self.options.clock;
+        let options = self.options.clock.at_distance(self.allowance_ms());
+        // A new leader counts from when it received the last entry, not from when that was sent.
+        let one_way_ms = self.conditions.round_trip_ms / 2;
         for auction in &self.auctions.clone() {
             let events = shard.events(auction, 0, usize::MAX).unwrap();
             let (Some(first), Some(last)) = (events.first(), events.last()) else {
@@ -187,7 +189,7 @@ impl Simulation {
             let slack = options.stall_threshold_ms
                 + options.poll_ms
                 + LATENCY.1
-                + changes * (options.stall_threshold_ms + 2 * LATENCY.1 + options.poll_ms);
+                + changes * (options.stall_threshold_ms + 2 * LATENCY.1 + options.poll_ms + one_way_ms);
             if declared.abs_diff(stalled) > slack {
                 self.violation(
                     "declared",
@@ -229,7 +231,7 @@ impl Simulation {
     }
 
     fn repacked(&self, top: ShardTime, rng: &mut Rng) -> Shard {
-        let (mut probe, _) = initial_shard(self.auctions.len(), self.seed, closes_together(self.kind, self.seed));
+        let mut probe = self.initial.clone();
         let mut queues: BTreeMap<AuctionId, VecDeque<TimedCommand>> = BTreeMap::new();
         let mut stalls: Vec<ClockStall> = Vec::new();
         for entry in &self.log {
@@ -243,7 +245,7 @@ impl Simulation {
                 }
             }
         }
-        let (mut out, _) = initial_shard(self.auctions.len(), self.seed, closes_together(self.kind, self.seed));
+        let mut out = self.initial.clone();
         let epoch = auction::LeaderEpoch { term: 1, sub_epoch: 0 };
         out.apply(&ShardEntry {
             epoch,

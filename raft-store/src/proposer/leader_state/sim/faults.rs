@@ -146,7 +146,7 @@ impl Simulation {
             let bound = if fault == Fault::Freeze {
                 self.options.clock.max_step_ms
             } else {
-                self.options.clock.max_lead_ms
+                self.max_outage_loss_ms(&self.nodes[node].shard)
             };
             if consumed > bound {
                 self.violation(

@@ -14,6 +14,8 @@
 //! (`clock_model.py` in the tests of `auction`): `agree`, `repack`, `monotone`, `fast`, `in_time`, `interregnum`,
 //! `eaten`, `given`, `late`, `once`, `hang` and `declared`.
 //!
+//! `distance` repeats the schedules with a distant quorum and with sparse ticks.
+//!
 //! The checks are mutation-tested. `LeaderMutant` injects each of the model's leader bugs, and a test shows that each
 //! is caught. The `auction` crate's tests inject the bugs in `apply`.
 //!
@@ -22,6 +24,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod checks;
+mod distance;
 mod edges;
 mod faults;
 mod replicas;
@@ -281,12 +284,15 @@ struct Simulation {
     seed: u64,
     mutant: Option<LeaderMutant>,
     kind: ScheduleKind,
+    conditions: distance::Conditions,
     rng: Rng,
     t: u64,
     k: u64,
     tasks: BinaryHeap<Reverse<Task>>,
     auctions: Vec<AuctionId>,
     nodes: Vec<Node>,
+    /// The shard before the first entry of `log`.
+    initial: Shard,
     options: LeaderOptions,
     // The log.
     log: Vec<Arc<ShardEntry>>,
@@ -351,12 +357,14 @@ impl Simulation {
             seed,
             mutant,
             kind,
+            conditions: distance::Conditions::default(),
             rng,
             t: 0,
             k: 0,
             tasks: BinaryHeap::new(),
             auctions,
             nodes: (0..3).map(|_| node()).collect(),
+            initial: shard,
             options: options(max_in_flight),
             log: Vec::new(),
             logged_at: Vec::new(),
@@ -401,7 +409,7 @@ impl Simulation {
     }
 
     fn latency(&mut self) -> u64 {
-        self.rng.range(LATENCY.0, LATENCY.1 + 1) * self.slow
+        self.rng.range(LATENCY.0, LATENCY.1 + 1) * self.slow + self.network_delay()
     }
 
     /// A node's monotonic clock. Each node has its own origin.
@@ -461,7 +469,7 @@ impl Simulation {
         self.open == 0
             && self.t > self.faults_end + 300
             && idle
-            && leader.shard.count().1 == 0
+            && leader.shard.count().1 == usize::from(self.conditions.has_listing)
             && leader.shard.scheduled().next().is_none()
     }
 

@@ -19,7 +19,7 @@ impl Simulation {
     }
 
     pub(super) fn poll(&mut self, i: usize, epoch_index: usize) {
-        let (t, mono) = (self.t, self.mono(i));
+        let (t, mono, wall_ms) = (self.t, self.mono(i), self.wall_ms());
         let node = &mut self.nodes[i];
         if node.epoch_index != epoch_index || node.wake != Some(t) {
             return;
@@ -38,13 +38,20 @@ impl Simulation {
             return;
         };
         let mut batch = Vec::new();
-        while let Some(next) = state.next_entry(mono, WallTime { ms: t, error_ms: 0 }, shard) {
+        while let Some(next) = state.next_entry(
+            mono,
+            WallTime {
+                ms: wall_ms,
+                error_ms: 0,
+            },
+            shard,
+        ) {
             batch.push(next);
         }
         for auction in state.started.keys() {
             self.began.entry((epoch_index, auction.clone())).or_insert(t);
         }
-        let next = state.next_poll(mono, t, shard);
+        let next = state.next_poll(mono, wall_ms, shard);
         self.sample(i);
         for batch in batch {
             self.propose(i, epoch_index, batch);
@@ -167,14 +174,14 @@ impl Simulation {
 
     pub(super) fn start_epoch(&mut self, i: usize, id: auction::LeaderEpoch) {
         self.end_epoch(i);
-        let (t, mono) = (self.t, self.mono(i));
+        let (t, mono, allowance_ms) = (self.t, self.mono(i), self.allowance_ms());
         let node = &mut self.nodes[i];
         let top_age = if self.epochs.is_empty() {
             0
         } else {
             t - node.top_received_at.min(t)
         };
-        let mut state = LeaderState::start(self.options, id, mono, &node.shard, top_age);
+        let mut state = LeaderState::start(self.options, allowance_ms, id, mono, &node.shard, top_age);
         state.mutant = self.mutant;
         if let Some(LeaderMutant::Clock(mutant)) = self.mutant {
             state.clock.mutant = Some(mutant);
@@ -225,7 +232,7 @@ impl Simulation {
                 },
             );
         }
-        let received = self.t + self.rng.range(LATENCY.0, LATENCY.1 + 1);
+        let received = self.t + self.rng.range(LATENCY.0, LATENCY.1 + 1) + self.conditions.round_trip_ms / 2;
         self.received.insert((entry.epoch, entry.seq), received);
         let sent = self.quorum();
         self.enqueue(entry, sent);

@@ -70,6 +70,39 @@ pub(in crate::proposer::leader_state) fn initial_shard(
     (shard, auctions)
 }
 
+/// Opens the auction `listing` at shard time 0, with a start command whose id is `start_id`.
+pub(in crate::proposer::leader_state) fn open_listing(shard: &mut Shard, start_id: &str, duration_ms: u64) {
+    let definition = Definition {
+        seller: id("sel"),
+        title: "listing".into(),
+        description: String::new(),
+        relist_of: None,
+        terms: Terms::new(Currency::parse("KRW").unwrap(), 1, duration_ms),
+    };
+    let start = Action::Start { schedule_version: None };
+    let commands =
+        [("create", Action::Create(Box::new(definition))), (start_id, start)].map(|(key, action)| TimedCommand {
+            arrived: ShardTime(0),
+            command: Command {
+                auction: id("listing"),
+                actor: Actor {
+                    id: id("system"),
+                    rights: Rights::SYSTEM,
+                },
+                id: Some(id(key)),
+                first_sent: None,
+                action,
+            },
+        });
+    shard.apply(&ShardEntry {
+        epoch: shard.epoch(),
+        seq: shard.next_entry_seq(),
+        commands: commands.into(),
+        ..ShardEntry::default()
+    });
+    assert_eq!(shard.next_timer(&id("listing")), Some(ShardTime(duration_ms)));
+}
+
 /// Random short auction terms. With `together`, all auctions get the same fixed duration.
 fn terms(rng: &mut Rng, together: bool) -> Terms {
     let rush = Rush {
