@@ -110,6 +110,9 @@ pub(crate) enum ServerFrame<'a> {
         s: f64,
         err_ms: u32,
         held: bool,
+        /// One-way delay from this edge to the shard's leader. Absent if the leader is on the same network.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        delay_ms: Option<u32>,
     },
     Verdict {
         a: &'a str,

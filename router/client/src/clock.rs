@@ -8,6 +8,8 @@
 //! recent sample with the lowest RTT is used, and half that RTT is the error. The time left is `ends_at - (now +
 //! (edge_time(t) - s))`, and never negative.
 //!
+//! The time left *to bid* is shorter by a bid's travel time to the leader (`docs/api/websocket.md`).
+//!
 //! This module reads no clock. Local time is an argument in fractional milliseconds, so tests can simulate any
 //! duration.
 
@@ -15,6 +17,10 @@ pub use crate::compat::clock::*;
 
 /// Size of the sample window, so that a route change or one lucky sample ages out.
 const SAMPLES_MAX: usize = 16;
+/// The most that [`Countdown::time_to_bid`] subtracts for a bid's travel time.
+pub const ALLOWANCE_MAX_MS: f64 = 500.0;
+/// The edge reports its typical delay to the leader. This factor allows for jitter on that leg.
+const JITTER_FACTOR: f64 = 1.25;
 
 /// The edge's monotonic time, estimated from pings.
 #[derive(Clone, Debug, Default)]
@@ -46,8 +52,23 @@ impl EdgeClock {
     /// The edge's time at local time `t`, and its error bound, both in ms. `None` before the first pong.
     #[must_use]
     pub fn edge_time(&self, t: f64) -> Option<(f64, f64)> {
-        let best = self.samples.iter().min_by(|x, y| x.0.total_cmp(&y.0))?;
-        Some((t + best.1, best.0 / 2.0))
+        let (round_trip, offset) = self.best()?;
+        Some((t + offset, round_trip / 2.0))
+    }
+
+    fn best(&self) -> Option<(f64, f64)> {
+        self.samples.iter().copied().min_by(|x, y| x.0.total_cmp(&y.0))
+    }
+
+    /// How long the slowest recent ping took to reach the edge, by the clock of [`EdgeClock::edge_time`]. It is limited
+    /// to the best round trip, so that one retransmission or a busy machine does not count as distance.
+    fn uplink_ms(&self) -> Option<f64> {
+        let (best_round_trip, best_offset) = self.best()?;
+        let uplinks = self
+            .samples
+            .iter()
+            .map(|(rtt, offset)| rtt / 2.0 + offset - best_offset);
+        Some(uplinks.fold(0.0, f64::max).min(best_round_trip))
     }
 
     /// Discards all samples, for when the socket connects to another edge.
@@ -88,14 +109,26 @@ pub enum CountdownDisplay {
 }
 
 impl Countdown {
-    /// What to display at local time `t`. `None` without a deadline or before the first pong.
+    /// The time left on the leader's clock at local time `t`. `None` without a deadline or before the first pong.
     #[must_use]
     pub fn shown(&self, edge: &EdgeClock, t: f64) -> Option<CountdownDisplay> {
+        self.display(edge, t, 0.0)
+    }
+
+    /// The time left at local time `t` to send a bid that reaches the leader before the deadline. `delay_ms` is that
+    /// field of the `clock` message, or 0. A bid sent during [`CountdownDisplay::Closing`] may still count.
+    #[must_use]
+    pub fn time_to_bid(&self, edge: &EdgeClock, delay_ms: u32, t: f64) -> Option<CountdownDisplay> {
+        let allowance_ms = edge.uplink_ms()? + JITTER_FACTOR * f64::from(delay_ms);
+        self.display(edge, t, allowance_ms.min(ALLOWANCE_MAX_MS))
+    }
+
+    fn display(&self, edge: &EdgeClock, t: f64, allowance_ms: f64) -> Option<CountdownDisplay> {
         let ends_at = self.ends_at?;
         let (edge_now, err) = edge.edge_time(t)?;
         // Shard time counts ms since the shard was created, so it is far below 2^53 and exact in f64.
         let elapsed = if self.held { 0.0 } else { (edge_now - self.s).max(0.0) };
-        let left = ends_at as f64 - (self.now as f64 + elapsed);
+        let left = ends_at as f64 - (self.now as f64 + elapsed + allowance_ms);
         if left <= 0.0 {
             return Some(CountdownDisplay::Closing);
         }
@@ -110,6 +143,88 @@ impl Countdown {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::SeededRng;
+
+    /// Ends at 60 000. The shard clock equals the edge's.
+    const RUNNING: Countdown = Countdown {
+        ends_at: Some(60_000),
+        now: 0,
+        s: 0.0,
+        err_ms: 0.0,
+        held: false,
+    };
+
+    fn left_ms(display: Option<CountdownDisplay>) -> u64 {
+        match display {
+            Some(CountdownDisplay::Left { left_ms, .. }) => left_ms,
+            other => panic!("no time is left: {other:?}"),
+        }
+    }
+
+    /// The edge's clock, which equals the local one, after pings with these delays to the edge and back.
+    fn pinged(delays: impl IntoIterator<Item = (f64, f64)>) -> EdgeClock {
+        let mut edge = EdgeClock::new();
+        for (up, down) in delays {
+            edge.pong(0.0, up, up + down);
+        }
+        edge
+    }
+
+    #[test]
+    fn time_to_bid_allows_for_both_legs_up_to_the_cap() {
+        for (name, pings, delay_ms, allowance_ms) in [
+            ("symmetric", vec![(40.0, 40.0)], 120, 190),
+            ("slow uplink", vec![(70.0, 10.0)], 0, 70),
+            ("slow downlink", vec![(10.0, 70.0)], 0, 10),
+            ("uplink jitter", vec![(40.0, 40.0), (65.0, 40.0)], 0, 65),
+            ("downlink jitter", vec![(40.0, 40.0), (40.0, 300.0)], 0, 40),
+            ("a retransmission", vec![(40.0, 40.0), (900.0, 40.0)], 0, 80),
+            ("a busy machine on a LAN", vec![(0.5, 0.5), (50.0, 9.0)], 0, 1),
+            ("an absurd delay", vec![(40.0, 40.0)], u32::MAX, 500),
+        ] {
+            let left = left_ms(RUNNING.time_to_bid(&pinged(pings), delay_ms, 50_000.0));
+            assert_eq!(left, 10_000 - allowance_ms, "{name}");
+        }
+    }
+
+    #[test]
+    fn time_to_bid_ends_before_the_deadline_and_freezes_in_a_stall() {
+        let edge = pinged([(40.0, 40.0)]);
+        let closing = RUNNING.time_to_bid(&edge, 120, 59_810.0);
+        assert_eq!(closing, Some(CountdownDisplay::Closing));
+        assert_eq!(left_ms(RUNNING.shown(&edge, 59_810.0)), 190);
+        let stalled = Countdown { held: true, ..RUNNING };
+        assert_eq!(left_ms(stalled.time_to_bid(&edge, 120, 70_000.0)), 59_810);
+        assert_eq!(RUNNING.time_to_bid(&EdgeClock::new(), 120, 0.0), None);
+    }
+
+    /// Each leg has up to 40 ms of jitter, and the edge's reading is up to 25 ms behind, which it does not correct.
+    #[test]
+    fn bids_sent_with_50_ms_on_the_display_arrive_in_time() {
+        let mut rng = SeededRng::new(56);
+        let mut jitter = |max_ms: u64| rng.between(0, max_ms) as f64;
+        for (up, down, delay_ms) in [
+            (20.0, 20.0, 65),
+            (100.0, 30.0, 90),
+            (30.0, 100.0, 120),
+            (120.0, 120.0, 150),
+        ] {
+            let (mut in_time, mut in_time_uncorrected) = (0, 0);
+            for _ in 0..1_000 {
+                let edge = pinged((0..8).map(|_| (up + jitter(40), down + jitter(40))));
+                let countdown = Countdown {
+                    s: jitter(25),
+                    ..RUNNING
+                };
+                let travel_ms = up + jitter(40) + f64::from(delay_ms) + jitter(40);
+                let counts = |display| u32::from(1_000.0 + left_ms(display) as f64 - 50.0 + travel_ms < 60_000.0);
+                in_time += counts(countdown.time_to_bid(&edge, delay_ms, 1_000.0));
+                in_time_uncorrected += counts(countdown.shown(&edge, 1_000.0));
+            }
+            assert!(in_time >= 990, "{in_time} bids with {up}, {down} and {delay_ms} ms");
+            assert_eq!(in_time_uncorrected, 0);
+        }
+    }
 
     #[test]
     fn the_smallest_round_trip_wins() {

@@ -22,7 +22,7 @@ mod task;
 
 pub use crate::compat::socket::*;
 use crate::{
-    clock::{Countdown, EdgeClock},
+    clock::{Countdown, CountdownDisplay, EdgeClock},
     wire::{Auction, ChatMessage, Event, Problem, Verdict},
 };
 use api::Show;
@@ -265,13 +265,28 @@ enum Request {
     Reconnect,
 }
 
+/// An auction's latest `clock` frame.
+struct RoomClock {
+    countdown: Countdown,
+    /// The one-way delay from the edge to the leader. `None` if the frame came from an earlier connection.
+    delay_ms: Option<u32>,
+}
+
 /// State that the task updates and the handles read.
 #[derive(Default)]
 struct Shared {
     edge: EdgeClock,
-    countdowns: BTreeMap<String, Countdown>,
+    countdowns: BTreeMap<String, RoomClock>,
     shows: BTreeMap<String, watch::Sender<Option<Show>>>,
     node: Option<u64>,
+}
+
+impl Shared {
+    /// Discards the measurements of the previous connection, whose edge had its own clock and distance.
+    fn forget_edge(&mut self) {
+        self.edge.clear();
+        self.countdowns.values_mut().for_each(|clock| clock.delay_ms = None);
+    }
 }
 
 /// A handle to a socket. Cheap to clone. The socket closes when the last handle is dropped.
@@ -376,7 +391,16 @@ impl Socket {
         shared
             .countdowns
             .get(auction)
-            .map(|countdown| (*countdown, shared.edge.clone()))
+            .map(|clock| (clock.countdown, shared.edge.clone()))
+    }
+
+    /// The time left to send a bid that reaches the leader before the deadline, which is what the web app displays.
+    /// `None` without a deadline, and until this connection has received a pong and the auction's clock.
+    #[must_use]
+    pub fn time_to_bid(&self, auction: &str) -> Option<CountdownDisplay> {
+        let shared = self.shared.lock();
+        let clock = shared.countdowns.get(auction)?;
+        clock.countdown.time_to_bid(&shared.edge, clock.delay_ms?, self.time())
     }
 
     /// Local time in ms on this socket's scale, which is the `t` for [`Countdown::shown`].

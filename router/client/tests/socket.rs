@@ -4,7 +4,7 @@
 //! for a frame or a notice.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use client::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions};
+use client::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions, clock::CountdownDisplay};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -385,4 +385,33 @@ async fn state_mode_skips_bids_without_a_gap_and_survives_a_reconnect() {
         join,
         json!({"t": "join", "a": "lot", "mode": "state", "epoch": 7, "offset": 9})
     );
+}
+
+#[tokio::test]
+async fn time_to_bid_uses_the_delay_that_the_current_edge_reported() {
+    let (edge, url) = Edge::start().await;
+    let (socket, mut notices) = Socket::open(SocketOptions {
+        nodes: vec![url],
+        ping_every: Duration::from_secs(3_600),
+        silence_max: Duration::from_secs(3_600),
+        ..SocketOptions::default()
+    });
+    // A stalled clock, and a delay beyond the cap, make the result independent of real time.
+    let mut distant = clock(8_000_000, true);
+    distant["delay_ms"] = json!(1_000);
+    for frame in [distant.clone(), json!({"t": "batch", "a": "lot", "frames": [distant]})] {
+        let mut conn = edge.accept().await;
+        let ping = conn.expect("ping").await;
+        conn.send_frame(json!({"t": "pong", "c": ping["c"], "s": 5.0})).await;
+        conn.send_frame(json!({"t": "counts", "a": "lot", "viewers": 1})).await;
+        notice(&mut notices, |n| matches!(n, SocketEvent::Counts { .. })).await;
+        assert_eq!(socket.time_to_bid("lot"), None);
+        conn.send_frame(frame).await;
+        notice(&mut notices, |n| matches!(n, SocketEvent::Clock { .. })).await;
+        let shown = socket.time_to_bid("lot");
+        assert!(
+            matches!(shown, Some(CountdownDisplay::Left { left_ms: 999_500, .. })),
+            "{shown:?}"
+        );
+    }
 }

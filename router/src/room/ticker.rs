@@ -28,6 +28,11 @@ fn is_stalled(estimate: Option<ClockEstimate>) -> bool {
     estimate.is_none_or(|c| c.stalled)
 }
 
+/// The shard time at which a bid that leaves this edge now reaches the leader. Viewers count down by it.
+fn arrival_ms(estimate: ClockEstimate) -> u64 {
+    estimate.now.0 + u64::from(estimate.delay_ms)
+}
+
 /// Publishes the current clock frame.
 pub(super) fn publish_clock(room: &Room) {
     let estimate = room.registry.routes.clocks.clock(room.shard);
@@ -47,6 +52,7 @@ pub(super) fn publish_clock(room: &Room) {
         s: room.registry.uptime.fractional_ms(),
         err_ms: estimate.map_or(0, |c| c.err_ms),
         held: is_stalled(estimate),
+        delay_ms: estimate.map(|c| c.delay_ms).filter(|ms| *ms > 0),
     });
     // Still under the view's lock, so that a frame with an older deadline cannot replace this one.
     let mut buffers = room.buffers.lock();
@@ -58,7 +64,7 @@ pub(super) fn publish_clock(room: &Room) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ClockUpdate {
     Heartbeat,
-    /// The clock has stalled, resumed or drifted.
+    /// The clock has stalled, resumed or drifted, or the delay to the leader has changed.
     Correction,
 }
 
@@ -110,8 +116,10 @@ impl ClockSchedule {
         let may_correct = elapsed >= min_interval;
         self.is_change_pending &= !may_correct;
         let has_drifted = sent.zip(estimate).is_some_and(|(sent, c)| {
-            let predicted = sent.now.0 + elapsed.as_millis() as u64;
-            !c.stalled && c.now.0.abs_diff(predicted) > MAX_DRIFT_MS + u64::from(c.err_ms)
+            let predicted = arrival_ms(sent) + elapsed.as_millis() as u64;
+            // An asymmetric path makes `now` and `delay_ms` wrong by opposite amounts, so their sum lacks that error.
+            let err_ms = c.err_ms.saturating_sub(c.delay_ms);
+            !c.stalled && arrival_ms(c).abs_diff(predicted) > MAX_DRIFT_MS + u64::from(err_ms)
         });
         if is_stalled(sent) != is_stalled(estimate) || (may_correct && has_drifted) {
             Some(ClockUpdate::Correction)
@@ -247,13 +255,24 @@ mod tests {
 
     /// The times of the updates over `ms`, for a clock given as `(shard time, stalled)` by real time.
     fn updates(mode: Mode, ms: u64, clock: impl Fn(u64) -> (u64, bool)) -> Vec<(u64, ClockUpdate)> {
+        updates_at_distance(mode, ms, clock, |_| 0)
+    }
+
+    /// The same, with the one-way delay to the leader by real time.
+    fn updates_at_distance(
+        mode: Mode,
+        ms: u64,
+        clock: impl Fn(u64) -> (u64, bool),
+        delay_ms: impl Fn(u64) -> u32,
+    ) -> Vec<(u64, ClockUpdate)> {
         let interval = Duration::from_millis(Options::default().clock_interval_ms);
         let (mut schedule, began) = (ClockSchedule::new(mode, interval), Instant::now());
         let poll = |at: u64| {
             let (now, stalled) = clock(at);
             let estimate = ClockEstimate {
                 now: ShardTime(now),
-                err_ms: 0,
+                err_ms: delay_ms(at),
+                delay_ms: delay_ms(at),
                 stalled,
                 stalls_in_ms: None,
             };
@@ -290,6 +309,23 @@ mod tests {
     fn drift_that_accumulates_between_rare_heartbeats_is_corrected() {
         let slow = |at: u64| (at - at / 200, false);
         assert_eq!(updates(Mode::State, 6_000, slow), [(5_200, ClockUpdate::Correction)]);
+    }
+
+    #[test]
+    fn a_leader_that_moves_away_is_a_correction_and_jitter_is_not() {
+        let steady = |at: u64| (at, false);
+        let moving = |at: u64| if at < 3_000 { 0 } else { 120 };
+        let moved = updates_at_distance(Mode::State, 6_000, steady, moving);
+        assert_eq!(moved, [(3_000, ClockUpdate::Correction)]);
+        let jittery = |at: u64| 120 + (at % 23) as u32;
+        assert!(updates_at_distance(Mode::State, 6_000, steady, jittery).is_empty());
+    }
+
+    #[test]
+    fn distance_does_not_hide_drift() {
+        let fast = |at: u64| (at + at / 200, false);
+        let corrections = updates_at_distance(Mode::State, 6_000, fast, |_| 150);
+        assert_eq!(corrections, [(5_200, ClockUpdate::Correction)]);
     }
 
     #[test]

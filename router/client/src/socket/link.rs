@@ -26,13 +26,17 @@ pub(super) struct JoinFrame<'a> {
     pub(super) lot: Option<String>,
 }
 
-/// A frame inside a `batch`, and its events if it is a `state` frame.
+/// A frame inside a `batch`, with the fields that the public [`ServerFrame`] cannot gain without breaking its users.
 #[derive(Deserialize)]
 pub(super) struct BatchItem {
     #[serde(flatten)]
     pub(super) frame: ServerFrame,
+    /// The events of a `state` frame.
     #[serde(default)]
     pub(super) events: Vec<Event>,
+    /// In a `clock` frame, the one-way delay from the edge to the leader.
+    #[serde(default)]
+    pub(super) delay_ms: u32,
 }
 
 /// The message types that [`ServerFrame`] does not have.
@@ -56,6 +60,7 @@ fn parse(text: &str) -> Result<Incoming, serde_json::Error> {
             NewerFrame::Show { show } => Incoming::Show(show),
             NewerFrame::Other => Incoming::Ignored,
         },
+        ServerFrame::Clock { .. } => Incoming::Batch(vec![serde_json::from_str(text)?]),
         frame => Incoming::Frame(Box::new(frame)),
     })
 }
@@ -64,7 +69,7 @@ fn parse(text: &str) -> Result<Incoming, serde_json::Error> {
 pub(super) enum Incoming {
     /// A protocol message.
     Frame(Box<ServerFrame>),
-    /// One round of a room in state mode.
+    /// One round of a room in state mode, or a single `clock` frame.
     Batch(Vec<BatchItem>),
     /// A new version of a show.
     Show(Box<Show>),

@@ -189,7 +189,7 @@ impl Task {
 
     /// Runs one connection until it ends.
     async fn serve(&mut self, mut link: Link) -> Disconnect {
-        self.shared.lock().edge.clear();
+        self.shared.lock().forget_edge();
         self.pinged = None;
         if !self.restore_session(&mut link).await {
             return Disconnect::Lost(None);

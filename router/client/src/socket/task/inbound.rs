@@ -4,7 +4,7 @@ use super::Task;
 use crate::{
     clock::Countdown,
     socket::{
-        BidError, Position, SocketEvent,
+        BidError, Position, RoomClock, SocketEvent,
         link::{BatchItem, Link},
         ms,
     },
@@ -71,13 +71,13 @@ impl Task {
                 self.set_position(&a, position);
                 self.notify(SocketEvent::Resumed { a, position, at }).await;
             }
-            other => self.forward(other, at).await,
+            other => self.forward(other, 0, at).await,
         }
         true
     }
 
-    /// Forwards the messages that do not move the feed position.
-    async fn forward(&mut self, frame: ServerFrame, at: Instant) {
+    /// Forwards the messages that do not move the feed position. `delay_ms` is that field of a `clock` frame.
+    async fn forward(&mut self, frame: ServerFrame, delay_ms: u32, at: Instant) {
         match frame {
             ServerFrame::Changed { a, auction } => self.notify(SocketEvent::Changed { a, auction }).await,
             ServerFrame::State {
@@ -109,7 +109,9 @@ impl Task {
                 if let Some(room) = self.rooms.get_mut(&a).filter(|_| !held) {
                     room.clock_reading = Some((now, at));
                 }
-                self.shared.lock().countdowns.insert(a.clone(), countdown);
+                let delay_ms = Some(delay_ms);
+                let clock = RoomClock { countdown, delay_ms };
+                self.shared.lock().countdowns.insert(a.clone(), clock);
                 self.notify(SocketEvent::Clock { a, countdown, at }).await;
             }
             _ => {}
@@ -118,7 +120,12 @@ impl Task {
 
     /// Handles the frames of a batch. The events of a `state` frame may skip bids, which is not a gap.
     pub(super) async fn on_batch(&mut self, items: Vec<BatchItem>, at: Instant) {
-        for BatchItem { frame, events } in items {
+        for BatchItem {
+            frame,
+            events,
+            delay_ms,
+        } in items
+        {
             if let ServerFrame::State { a, seq, .. } = &frame {
                 for event in events {
                     self.move_deadline(a, &event);
@@ -129,14 +136,14 @@ impl Task {
                     position.offset = position.offset.max(*seq);
                 }
             }
-            self.forward(frame, at).await;
+            self.forward(frame, delay_ms, at).await;
         }
     }
 
     fn move_deadline(&self, a: &str, event: &Event) {
         let counting = !matches!(event.ty.as_str(), "pause" | "close");
-        if let Some(countdown) = self.shared.lock().countdowns.get_mut(a) {
-            countdown.ends_at = counting.then_some(event.ends_at);
+        if let Some(clock) = self.shared.lock().countdowns.get_mut(a) {
+            clock.countdown.ends_at = counting.then_some(event.ends_at);
         }
     }
 
