@@ -4,6 +4,7 @@
 //! removes the files that it writes. A failure stops the node or one of its configured features, and a warning is a risk.
 
 mod certificates;
+mod distance;
 mod durability;
 mod machine;
 mod payments;

@@ -1,8 +1,8 @@
 //! Contacts the other nodes as this node would: gRPC with its certificate, and UDP to their trunk ports. It also compares
 //! their secrets and wall clocks with this node's.
 
-use super::Finding;
-use crate::admin::convert::decode_overview;
+use super::{Finding, distance};
+use crate::admin::convert::{ClusterOverview, decode_overview};
 use crate::config::{Config, secrets, split_list};
 use crate::tasks::settings_monitor::has_other_secret;
 use crate::tls::{self, Tls};
@@ -67,7 +67,15 @@ pub(super) async fn check(config: &Config) -> PeerFindings {
             .is_ok_and(|reply| reply.node == config.node_id),
         Err(_) => tls.is_some() && presents_own_certificate(config).await,
     };
-    let peers = discover(config, tls).await;
+    let configured = configured_peers(config);
+    let (peers, distances) = match find_overview(tls, &configured).await {
+        Some(overview) => {
+            let members = active_members(&overview);
+            let distances = distance::check(config, &members, overview.map.region_policy.is_some());
+            (members.iter().map(Peer::of).collect(), distances)
+        }
+        None => (configured, Vec::new()),
+    };
     let others = peers.iter().filter(|(_, peer)| peer.id != Some(config.node_id));
     let checks: Vec<_> = others
         .map(|(address, peer)| check_peer(config, tls, address, peer))
@@ -75,7 +83,7 @@ pub(super) async fn check(config: &Config) -> PeerFindings {
     let findings: Vec<Vec<Finding>> = stream::iter(checks).buffered(CONCURRENT_PEERS).collect().await;
     PeerFindings {
         is_node_running,
-        findings: findings.into_iter().flatten().collect(),
+        findings: findings.into_iter().flatten().chain(distances).collect(),
     }
 }
 
@@ -85,31 +93,39 @@ async fn presents_own_certificate(config: &Config) -> bool {
     claimed == Ok(Some(config.node_id))
 }
 
-/// The nodes by gRPC address: those of the running cluster if a configured node responds, or else the configured ones.
-async fn discover(config: &Config, tls: Option<&Tls>) -> BTreeMap<String, Peer> {
+/// The initial members and `cluster.join` addresses, by gRPC address.
+fn configured_peers(config: &Config) -> BTreeMap<String, Peer> {
     let members = config
         .cluster_initial_members
         .0
         .iter()
         .map(|node| Peer::of(&Member::from(node)));
     let seeds = split_list(&config.cluster_join).map(|seed| (seed.to_owned(), Peer::default()));
-    let configured: BTreeMap<String, Peer> = members.chain(seeds).collect();
-    for address in configured.keys() {
-        if let Ok(current) = current_members(tls, address).await
-            && !current.is_empty()
-        {
-            return current;
-        }
-    }
-    configured
+    members.chain(seeds).collect()
 }
 
-async fn current_members(tls: Option<&Tls>, address: &str) -> Result<BTreeMap<String, Peer>> {
+/// The running cluster, from the first of the `configured` nodes that knows its members.
+async fn find_overview(tls: Option<&Tls>, configured: &BTreeMap<String, Peer>) -> Option<ClusterOverview> {
+    for address in configured.keys() {
+        if let Ok(overview) = fetch_overview(tls, address).await
+            && !active_members(&overview).is_empty()
+        {
+            return Some(overview);
+        }
+    }
+    None
+}
+
+async fn fetch_overview(tls: Option<&Tls>, address: &str) -> Result<ClusterOverview> {
     let mut client = AdminClient::new(connect(tls, address).await?).max_decoding_message_size(OVERVIEW_BYTES_MAX);
-    let overview = decode_overview(client.overview(pb::OverviewRequest { own: false }).await?.into_inner())?;
+    let reply = client.overview(pb::OverviewRequest { own: false }).await?;
+    Ok(decode_overview(reply.into_inner())?)
+}
+
+fn active_members(overview: &ClusterOverview) -> Vec<Member> {
     let members = overview.roster.members.values();
     let active = members.filter(|member| overview.map.node_state(member.id) != NodeState::Decommissioned);
-    Ok(active.map(Peer::of).collect())
+    active.cloned().collect()
 }
 
 async fn connect(tls: Option<&Tls>, address: &str) -> Result<Channel> {
@@ -176,9 +192,9 @@ async fn inspect(config: &Config, tls: Option<&Tls>, address: &str, peer: &Peer,
             skew_ms = clock.map(|clock| middle_ms as i64 - clock.wall_ms as i64 - clock.wall_off_ms);
         }
     }
-    let is_slow = config.node_roles.shard && round_trip > Duration::from_millis(config.raft_election_min_ms);
-    let fix = "raise raft.heartbeat_ms and raft.election_*_ms on all nodes, or use a faster link";
-    let mut findings = vec![Finding::ok("peer", format!("{name} responds in {round_trip:.1?}")).warn_if(is_slow, fix)];
+    let is_slow = config.node_roles.shard && round_trip > Duration::from_millis(distance::ROUND_TRIP_MAX_MS.into());
+    let responds = Finding::ok("peer", format!("{name} responds in {round_trip:.1?}"));
+    let mut findings = vec![responds.warn_if(is_slow, distance::TOO_FAR_FIX)];
     findings.extend(skew_ms.map(|skew_ms| judge_skew(identity.node, skew_ms, round_trip)));
     if let Some(report) = &identity.settings
         && !config.cluster_secret.is_empty()
