@@ -25,6 +25,7 @@ pub(crate) fn encode_member(member: &Member) -> pb::Member {
         sockets: load(member.sockets),
         viewers: load(member.viewers),
         publishers: load(member.publishers),
+        round_trips_ms: member.round_trips.iter().map(|(node, ms)| (node.0, *ms)).collect(),
     }
 }
 
@@ -49,6 +50,11 @@ pub(crate) fn decode_member(member: pb::Member) -> Member {
         sockets: load(member.sockets),
         viewers: load(member.viewers),
         publishers: load(member.publishers),
+        round_trips: member
+            .round_trips_ms
+            .iter()
+            .map(|(node, ms)| (NodeId(*node), *ms))
+            .collect(),
     }
 }
 

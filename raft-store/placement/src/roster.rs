@@ -3,10 +3,14 @@
 //! Unlike the [`ClusterMap`], the roster is soft state. Each node reports its own entry, no Raft group stores it, and
 //! two nodes may briefly disagree about it. It is the only record of a *stateless* node, one without the `shard` role.
 
+use crate::rtt::RoundTrip;
 use crate::{ClusterMap, Node, NodeId, NodeState};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+
+/// Reported round trips are multiples of this.
+const ROUND_TRIP_STEP_MS: u32 = 5;
 
 /// The roles that a node runs (`node.roles`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -111,6 +115,9 @@ pub struct Member {
     pub viewers: Load,
     /// Video publishers on its SFU.
     pub publishers: Load,
+    /// The typical round trip to each distant shard node, in milliseconds. A node on the same LAN has no entry, and
+    /// neither has one that has never responded.
+    pub round_trips: BTreeMap<NodeId, u32>,
 }
 
 impl Member {
@@ -120,7 +127,35 @@ impl Member {
         [self.sockets, self.viewers, self.publishers]
     }
 
-    /// Whether the entries are equal except for how much of each capacity is in use.
+    /// The typical round trip to a shard node. 0 on a LAN.
+    #[must_use]
+    pub fn round_trip_ms(&self, node: NodeId) -> u32 {
+        self.round_trips.get(&node).copied().unwrap_or(0)
+    }
+
+    /// Whether the round trip to `node` is less than a quarter of that to `other`. On a LAN, no node is.
+    #[must_use]
+    pub fn is_much_nearer(&self, node: NodeId, other: NodeId) -> bool {
+        self.round_trip_ms(node).saturating_mul(4) < self.round_trip_ms(other)
+    }
+
+    /// Replaces `round_trips`. A value stays until the measurement differs by more than a tenth and more than one step,
+    /// because every change is sent to every node.
+    pub fn update_round_trips(&mut self, measured: impl IntoIterator<Item = (NodeId, RoundTrip)>) {
+        let report = |(node, round_trip): (NodeId, RoundTrip)| {
+            let ms = round_trip.typical_ms;
+            let is_close = |old: &u32| old.abs_diff(ms) <= (old / 10).max(ROUND_TRIP_STEP_MS);
+            let rounded = ms.saturating_add(ROUND_TRIP_STEP_MS / 2) / ROUND_TRIP_STEP_MS * ROUND_TRIP_STEP_MS;
+            (
+                node,
+                self.round_trips.get(&node).copied().filter(is_close).unwrap_or(rounded),
+            )
+        };
+        let distant = measured.into_iter().filter(|(_, round_trip)| !round_trip.is_lan());
+        self.round_trips = distant.map(report).collect();
+    }
+
+    /// Whether the entries are equal except for their measurements: the use of each capacity, and the round trips.
     #[must_use]
     pub fn eq_ignoring_load(&self, other: &Member) -> bool {
         let fixed = |m: &Member| (m.id, m.roles, m.draining, m.loads().map(|load| load.capacity));
@@ -173,6 +208,7 @@ impl Roster {
                     sockets: member.sockets,
                     viewers: member.viewers,
                     publishers: member.publishers,
+                    round_trips: member.round_trips,
                     ..Member::from(node)
                 };
             }
@@ -214,6 +250,24 @@ mod tests {
     }
 
     #[test]
+    fn round_trips_are_rounded_and_change_only_with_the_distance() {
+        let mut member = Member::default();
+        for (typical_ms, reported) in [
+            (0, None),
+            (1, None),
+            (178, Some(180)),
+            (163, Some(180)),
+            (197, Some(180)),
+            (241, Some(240)),
+            (1, None),
+        ] {
+            let upper_ms = typical_ms;
+            member.update_round_trips([(NodeId(2), RoundTrip { typical_ms, upper_ms })]);
+            assert_eq!(member.round_trips.get(&NodeId(2)).copied(), reported, "{typical_ms} ms");
+        }
+    }
+
+    #[test]
     fn the_map_decides_which_nodes_hold_shards() {
         let mut map = ClusterMap::default();
         for id in [1, 2, 3].map(NodeId) {
@@ -226,6 +280,7 @@ mod tests {
         let report = |id, roles: &str| Member {
             id: NodeId(id),
             roles: roles.parse().unwrap(),
+            round_trips: [(NodeId(3), 130)].into(),
             ..Member::default()
         };
         let reports = [
@@ -235,6 +290,7 @@ mod tests {
             report(5, "shard"),
         ];
         let roster = Roster::new(&map, reports);
+        assert_eq!(roster.members[&NodeId(1)].round_trip_ms(NodeId(3)), 130);
         let row = |member: &Member| format!("{} {} {}", member.id.0, member.roles, member.draining);
         assert_eq!(
             roster.members.values().map(row).collect::<Vec<_>>(),

@@ -25,7 +25,9 @@ pub struct ClockEstimate {
     pub now: ShardTime,
     /// Error bound: half the round-trip time of the underlying sample.
     pub err_ms: u32,
-    /// The clock is stalled: no sample arrived for `max_lead_ms`, so countdowns must freeze.
+    /// The one-way delay from this node to the leader. 0 if the leader is this node or on the same LAN.
+    pub delay_ms: u32,
+    /// The clock has stopped, or its leader has gone silent, so countdowns must freeze.
     pub stalled: bool,
     /// Time until the clock counts as stalled unless a sample arrives. `None` if it already does.
     pub stalls_in_ms: Option<u32>,
@@ -99,7 +101,8 @@ pub trait Auctions: Send + Sync + 'static {
     fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict>;
 
     /// The leader's latest admission credit: the number of commands it can process within `proposer.queue_ms`. All
-    /// edges together keep at most this many in flight. `None` if the leader has reported nothing.
+    /// edges together keep at most this many in flight. For a distant leader, it is raised by the number that the
+    /// leader processes in one round trip. `None` if the leader has reported nothing.
     fn admission_credit(&self, shard: ShardId) -> Option<u32>;
 
     /// The number of edges that share the admission credit, if the leader reports it.
@@ -282,6 +285,11 @@ pub trait ShardClocks: Send + Sync + 'static {
 
     /// The shard's leader, as far as this node knows.
     fn leader(&self, shard: ShardId) -> Option<NodeId>;
+
+    /// Whether a shard node has recently responded to this node.
+    fn is_reachable(&self, _node: NodeId) -> bool {
+        true
+    }
 }
 
 /// A subscription to the cluster map.

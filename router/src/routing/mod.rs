@@ -16,6 +16,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod changes;
+mod distance;
 mod edges;
 mod retry;
 
@@ -37,7 +38,7 @@ use std::{
 };
 use tokio::{sync::watch, time};
 
-/// How long to wait for a node while another one is the known leader.
+/// How long to wait for a node while another one is the known leader, beyond the time that the request travels.
 const STALE_LEADER_GRACE: Duration = Duration::from_millis(250);
 
 /// How long an attempt waits before it first checks whether to give up, and between checks.
@@ -146,11 +147,15 @@ impl ShardRouter {
         }
     }
 
-    /// The shard's replicas in order of preference: this node, the leader, then the rest.
+    /// The shard's replicas in order of preference: this node, a near replica if the leader is distant, the leader, then
+    /// the rest.
     pub(crate) fn replicas_by_preference(&self, shard: ShardId) -> Vec<NodeId> {
         let leader = self.leader(shard);
         let mut nodes = replicas(&self.map.borrow(), shard);
-        nodes.sort_by_key(|n| (*n != self.me, Some(*n) != leader));
+        let roster = self.roster.borrow().clone();
+        distance::sort_replicas(&mut nodes, &roster, self.me, leader, |node| {
+            self.clocks.is_reachable(node)
+        });
         nodes
     }
 
@@ -407,10 +412,12 @@ impl ShardRouter {
     /// Whether to stop waiting for `node`. `before` is the leader that was reported when the attempt began.
     fn should_give_up(&self, shard: ShardId, node: NodeId, before: Option<NodeId>, waited: Duration) -> bool {
         let now = self.clocks.leader(shard);
+        let travel = distance::travel_time(&self.roster.borrow(), self.me, node);
         // Give up at once on a leader change. If another leader was known all along, allow a grace period.
         let other = now.is_some_and(|l| l != node);
-        let moved = other && (now != before || waited >= STALE_LEADER_GRACE);
-        moved || waited >= self.request_timeout
+        let moved = other && (now != before || waited >= STALE_LEADER_GRACE + travel);
+        // A commerce operation also reads other shards before it commits.
+        moved || waited >= self.request_timeout + travel * 2
     }
 
     /// Sleeps before a retry. Returns early with the new leader if leadership changes.

@@ -378,6 +378,7 @@ impl ShardClocks for Fake {
         Some(ClockEstimate {
             now: inner.now,
             err_ms: 3,
+            delay_ms: 0,
             stalled: inner.clock_stalled,
             stalls_in_ms: None,
         })
