@@ -329,4 +329,8 @@ impl ShardClocks for ShardAdapter {
             (own, remote) => own.or(remote).map(|(node, _)| node),
         }
     }
+
+    fn is_reachable(&self, node: NodeId) -> bool {
+        self.peers.is_alive(node)
+    }
 }

@@ -8,6 +8,10 @@ use crate::tasks::join;
 use crate::tls::Tls;
 use anyhow::{Context as _, Result};
 use raft_store::{Connector, Host, OpenError};
+use std::time::Duration;
+
+/// The TCP handshake takes one round trip. Starting over is quicker than waiting for the kernel to resend a SYN.
+const TCP_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A shard node first joins the cluster if necessary. Also returns the connector for reaching peers.
 pub(super) async fn open_membership(
@@ -16,10 +20,9 @@ pub(super) async fn open_membership(
     tls: Option<&Tls>,
 ) -> Result<(Membership, Connector)> {
     let departed = DepartedNodes::default();
-    let dial = departed.dial(tls.cloned());
     let membership = if config.node_roles.shard {
         let joined = join::ensure_joined(config, tls).await?;
-        let host = Host::open(host_options(config, joined, dial.clone())).await;
+        let host = Host::open(host_options(config, joined, departed.dial(tls.cloned(), None))).await;
         let host = host.map_err(|error| with_remedy(error, config));
         let host = host.context("opening node.dir")?;
         Membership::Shard(host.clone(), RosterHub::new(host))
@@ -28,7 +31,7 @@ pub(super) async fn open_membership(
         Membership::Stateless(Attachment::new(own.clone(), seeds, tls.cloned()))
     };
     departed.follow(membership.map());
-    Ok((membership, dial))
+    Ok((membership, departed.dial(tls.cloned(), Some(TCP_CONNECT_TIMEOUT))))
 }
 
 /// Adds the remedy to an error that means that the node's own Raft data is unusable.

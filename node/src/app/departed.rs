@@ -4,6 +4,7 @@ use crate::tls::{self, Tls};
 use placement::{ClusterMap, NodeId, NodeState};
 use raft_store::Connector;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The nodes that have left. It is empty until `follow`, because the map is available only once the host is open.
@@ -16,12 +17,12 @@ impl DepartedNodes {
     }
 
     /// Dials all other nodes. Open connections stay, so a departed node that still runs receives the last map changes.
-    pub(crate) fn dial(&self, tls: Option<Tls>) -> Connector {
+    pub(crate) fn dial(&self, tls: Option<Tls>, tcp_timeout: Option<Duration>) -> Connector {
         let map = self.0.clone();
         Connector::new(move |node, endpoint| {
             let map = map.clone();
             let is_member = move || !map.get().is_some_and(|map| has_left(&map.borrow(), node));
-            tls::member_channel(tls.as_ref(), node.0, endpoint, is_member)
+            tls::member_channel(tls.as_ref(), node.0, endpoint, tcp_timeout, is_member)
         })
     }
 }

@@ -15,8 +15,8 @@ use crate::adapters::{
 use crate::admin::{ActivityMonitor, Forwarder, NodeAdmin, StatelessAdmin};
 use crate::config::Config;
 use crate::grpc::{
-    AdminBackend, ClockEstimates, CommerceService, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool,
-    SfuBackend, ShardBackend,
+    AdminBackend, ClockEstimates, CommerceService, EstimateOptions, PING_INTERVAL, PeerDirectory, PeerMediaService,
+    PeerPool, SfuBackend, ShardBackend,
 };
 use crate::observability::backup::BackupMonitor;
 use crate::roster::{Attachment, LocalMember, Membership, RosterHub};
@@ -115,7 +115,8 @@ pub(super) async fn build(config: &Config, grpc: TcpListener, certificates: Cert
     let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
     tasks.spawn(parts.activity.clone().run(edge.clone()));
     let public_edge = config.node_roles.edge.then(|| edge.clone());
-    tasks.spawn(load_report::run(parts.own.clone(), public_edge, parts.media.clone()));
+    let (own, peers) = (parts.own.clone(), parts.shards.peers.clone());
+    tasks.spawn(load_report::run(own, peers, public_edge, parts.media.clone()));
     Ok(RunningNode {
         membership,
         own: parts.own,
@@ -186,7 +187,7 @@ impl Parts<'_> {
     }
 
     fn start_stateless(&self, attachment: &Arc<Attachment>, tasks: &mut JoinSet<()>) -> AdminPorts {
-        tasks.spawn(attachment.clone().run());
+        tasks.spawn(attachment.clone().run(self.shards.peers.clone()));
         let leaders = self.shards.leaders.clone();
         tasks.spawn(leaders.follow(attachment.leaders(), self.on_leader_change()));
         let admin = Arc::new(StatelessAdmin {
@@ -251,7 +252,11 @@ fn shard_adapter(config: &Config, membership: &Membership, dial: Connector) -> S
         map: membership.map(),
         roster: membership.roster(),
     };
-    let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
+    let clocks = Arc::new(ClockEstimates::new(EstimateOptions {
+        stale_after: limits.clock_stale_after,
+        adapt_staleness: !config.is_set("clock.max_lead_ms"),
+        credit_window_ms: config.proposer_queue_ms,
+    }));
     let hybrid_clock = membership.host().map(Host::hybrid_clock).unwrap_or_default();
     ShardAdapter {
         me,

@@ -1,10 +1,10 @@
-//! The gRPC client for one other node, with a lazily connected channel and a ping loop.
+//! The gRPC client for one other node, with a lazily connected channel and a clock stream.
 
+use super::clock::{ClockClient, PeerHealth};
 use super::command_stream::CommandStream;
 use super::propagation::clock::Clocked;
 use super::subscriptions::Multiplexer;
-use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
-use crate::metrics;
+use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, convert};
 use archive::{Cursor, ListEntry, Record};
 use auction::{AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, Reply, Standing};
 use bytes::Bytes;
@@ -31,15 +31,14 @@ use router::{
     presence::{PresenceReport, RemotePresence},
 };
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-/// Connect timeout, generous for loopback or a data centre.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// HTTP/2 keepalive interval and timeout.
+/// Timeout for TCP, TLS and the server's first frame: three round trips of 300 ms, and one retransmission.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// HTTP/2 keepalive interval and timeout. The timeout covers a round trip of 300 ms and one retransmission.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// HTTP/2 stream window. The connection window is larger, so that a lagging feed cannot block commands.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -57,9 +56,7 @@ pub(crate) struct PeerClient {
     pub(super) commands: CommandStream,
     pub(super) subscriptions: Multiplexer,
     limits: GrpcLimits,
-    /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it. It is 0 until
-    /// the first ping has succeeded or failed.
-    alive_until: Arc<AtomicU64>,
+    pub(super) health: Arc<PeerHealth>,
 }
 
 impl PeerClient {
@@ -91,7 +88,7 @@ impl PeerClient {
             clocked,
             commands: link,
             limits,
-            alive_until: Arc::default(),
+            health: Arc::default(),
         })
     }
 
@@ -514,71 +511,13 @@ impl PeerClient {
         Ok(())
     }
 
-    /// Pings for clock readings until the stream breaks. The pongs also serve as liveness heartbeats.
-    async fn ping(&self, clocks: &ClockEstimates, interval: Duration) -> Result<(), Status> {
-        let (out, pings) = tokio::sync::mpsc::channel(1);
-        out.try_send(pb::Ping { n: 0 }).map_err(|_| Status::internal("full"))?;
-        let mut sent = clocks.local_us();
-        let mut client = self.shards();
-        let opening = tokio::time::timeout(self.limits.deadline, client.readings(ReceiverStream::new(pings)));
-        let mut pongs = opening
-            .await
-            .map_err(|_| Status::deadline_exceeded("opening"))??
-            .into_inner();
-        let mut n = 0;
-        loop {
-            let response = tokio::time::timeout(self.limits.deadline, pongs.message());
-            let pong = response.await.map_err(|_| Status::deadline_exceeded("pong"))??;
-            let Some(pong) = pong else { return Ok(()) };
-            let received = clocks.local_us();
-            if pong.n == n {
-                let readings: Vec<_> = pong.readings.iter().map(convert::decode_reading).collect();
-                clocks.record(self.node, &readings, sent, received);
-                // A quiesced peer responds less often, so it gets a longer liveness timeout.
-                let next = if readings.is_empty() {
-                    QUIESCED_PONG_DELAY
-                } else {
-                    interval
-                };
-                let timeout_us = (CONNECT_TIMEOUT + interval + next).as_micros() as u64;
-                self.alive_until.store(received + timeout_us, Ordering::Relaxed);
-                if !readings.is_empty() {
-                    metrics::clock_round_trip(received - sent);
-                }
-            }
-            // A quiesced peer delays its pong. Ping again at once, to get the first reading as soon as it wakes.
-            if Duration::from_micros(received - sent) < interval {
-                tokio::time::sleep(clocks.until_next_sample(received, interval)).await;
-            }
-            n += 1;
-            sent = clocks.local_us();
-            if out.send(pb::Ping { n }).await.is_err() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Pings every `interval`, and reconnects after a failure. Never returns.
-    pub(super) async fn ping_forever(self, clocks: Arc<ClockEstimates>, interval: Duration) {
-        loop {
-            if let Err(error) = self.ping(&clocks, interval).await {
-                tracing::debug!(node = self.node.0, %error, "the ping stream to a peer failed");
-            }
-            // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
-            let soon = clocks.local_us() + CONNECT_TIMEOUT.as_micros() as u64;
-            let until = self.alive_until.load(Ordering::Relaxed);
-            self.alive_until.store(until.clamp(1, soon), Ordering::Relaxed);
-            tokio::time::sleep(PING_INTERVAL).await;
-        }
-    }
-
-    /// Whether the latest pong still counts at the local time `now_us`.
-    pub(super) fn is_alive_at(&self, now_us: u64) -> bool {
-        now_us < self.alive_until.load(Ordering::Relaxed)
-    }
-
-    /// Whether the first ping has succeeded or failed.
-    pub(super) fn is_probed(&self) -> bool {
-        self.alive_until.load(Ordering::Relaxed) > 0
+    /// Follows the peer's clocks, which also shows its liveness and distance. Never returns.
+    pub(super) async fn follow_clocks(self, clocks: Arc<ClockEstimates>, interval: Duration) {
+        let client = ClockClient::new(self.node, clocks, self.health.clone(), interval, self.limits.deadline);
+        let open = move |pings| {
+            let mut shards = self.shards();
+            async move { Ok(shards.readings(ReceiverStream::new(pings)).await?.into_inner()) }
+        };
+        client.run(open).await;
     }
 }

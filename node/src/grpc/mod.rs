@@ -5,7 +5,7 @@
 //!   PeerPool -> PeerClient ==CommandStream====>  server -> ShardBackend     one stream per node pair, pipelined
 //!                          ==subscriptions====>  server -> ShardBackend, ChatBackend    one stream per node pair
 //!                          --reads------------>  server -> ShardBackend
-//!                          --pings------------>  server -> clock_readings   A estimates B's clocks
+//!                          ==clock============>  server -> clock_readings   A estimates B's clocks
 //! ```
 //!
 //! The edge's `routing` picks the node and retries, because it knows which responses are final. A transport failure
@@ -15,6 +15,7 @@
 
 mod backend;
 mod client;
+mod clock;
 mod command_server;
 mod command_stream;
 mod commerce_server;
@@ -24,7 +25,6 @@ mod metered;
 mod peer_media;
 mod pool;
 mod propagation;
-mod remote_clock;
 mod server;
 mod subscriptions;
 #[cfg(test)]
@@ -32,13 +32,13 @@ mod tests;
 
 pub(crate) use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
 pub(crate) use client::PeerClient;
+pub(crate) use clock::{ClockEstimates, EstimateOptions};
 pub(crate) use commerce_server::CommerceService;
 pub(crate) use edge_census::EdgeCensus;
 pub(crate) use metered::Metered;
 pub(crate) use peer_media::{PeerMediaService, READ_BYTES_MAX, SfuBackend};
 pub(crate) use pool::{PeerDirectory, PeerPool};
 pub(crate) use propagation::clock::Clocked;
-pub(crate) use remote_clock::ClockEstimates;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};
 pub(crate) use subscriptions::follow_head;
 
@@ -57,10 +57,11 @@ pub(crate) struct GrpcLimits {
     pub(crate) clock_stale_after: Duration,
 }
 
-/// Interval of clock pings. It must be well below `clock.max_lead_ms`, or a local pause would look like a clock stall.
+/// Interval of clock readings. It must be well below `clock.max_lead_ms`, or a local pause would look like a stall.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a quiesced node delays its pong (a long poll). The delay is also capped at half of `GrpcLimits::deadline`.
+/// Interval of a quiesced node's pongs. A peer that asks for no pushes pings again at once, so its pong is delayed (a
+/// long poll) by this, or by half of `GrpcLimits::deadline` if that is less.
 pub(crate) const QUIESCED_PONG_DELAY: Duration = Duration::from_secs(1);
 
 /// The metadata key of the leader hint in a "not the leader" error.

@@ -1,16 +1,17 @@
 //! The pool of clients for all other nodes.
 //!
-//! Each node of the cluster map has a client with a ping loop, for its shards' clocks and its liveness. A stateless node
-//! has no clock to read and is alive while the roster lists it, so it gets a client only on demand and is never pinged.
+//! Each node of the cluster map has a client with a clock stream, which also shows its liveness and its distance. A
+//! stateless node has no clock to read and is alive while the roster lists it, so it gets a client only on demand and is
+//! never pinged.
 
 use super::{ClockEstimates, GrpcLimits, PeerClient};
 use auction::{Reply, ReplyTo};
 use bytes::Bytes;
 use parking_lot::RwLock;
-use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
+use placement::{ClusterMap, NodeId, ShardId, roster::Roster, rtt::RoundTrip};
 use raft_store::{Connector, HybridClock};
 use router::ports::PortError;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -107,7 +108,7 @@ impl PeerPool {
                 && let Some(address) = address(node)
                 && let Some(client) = PeerClient::new(node, address, self.limits, &self.dial, self.hybrid_clock.clone())
             {
-                let ping = || tokio::spawn(client.clone().ping_forever(self.clocks.clone(), self.ping_interval));
+                let ping = || tokio::spawn(client.clone().follow_clocks(self.clocks.clone(), self.ping_interval));
                 let pinger = needs_pings(node).then(|| ping().abort_handle());
                 peers.insert(node, Peer { client, pinger });
             }
@@ -153,18 +154,34 @@ impl PeerPool {
         holders.map(|member| member.id).collect()
     }
 
-    /// Whether a shard node responded to a recent ping, or a stateless node is in the roster. This node is always alive.
+    /// Whether a shard node has recently sent a heartbeat, or a stateless node is in the roster. This node is always alive.
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         if !self.is_in_map(node) {
             return node == self.me || self.is_in_roster(node);
         }
         let (now_us, peers) = (self.clocks.local_us(), self.peers.read());
-        node == self.me || peers.get(&node).is_some_and(|peer| peer.client.is_alive_at(now_us))
+        node == self.me
+            || peers
+                .get(&node)
+                .is_some_and(|peer| peer.client.health.is_alive_at(now_us))
+    }
+
+    /// The measured round trips to the shard nodes.
+    pub(crate) fn round_trips(&self) -> BTreeMap<NodeId, RoundTrip> {
+        let peers = self.peers.read();
+        let measured = peers
+            .iter()
+            .filter_map(|(node, peer)| Some((*node, peer.client.health.round_trip()?)));
+        measured.collect()
     }
 
     /// Whether a node is known not to be alive. A shard node is neither alive nor down while its first ping is in flight.
     pub(crate) fn is_down(&self, node: NodeId) -> bool {
-        let is_probed = self.peers.read().get(&node).is_some_and(|peer| peer.client.is_probed());
+        let is_probed = self
+            .peers
+            .read()
+            .get(&node)
+            .is_some_and(|peer| peer.client.health.is_probed());
         (is_probed || !self.is_in_map(node)) && !self.is_alive(node)
     }
 }

@@ -3,10 +3,10 @@
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
 use super::propagation::clock::clock_of;
 use super::subscriptions::{self, Sources};
-use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, command_server, convert};
+use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, clock, command_server, convert};
 use async_trait::async_trait;
 use auction::{AuctionId, FeedPosition, Id};
-use futures_util::stream::{BoxStream, Stream, StreamExt as _};
+use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{account, item_media, order, record::RecordRequest};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
@@ -16,8 +16,7 @@ use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
 use raft_store::codec::ProtoCodec as _;
 use router::ports::{Freshness, PortError};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -31,13 +30,19 @@ pub(crate) struct ShardsService {
     local: Arc<dyn ShardBackend>,
     chats: Option<Arc<dyn ChatBackend>>,
     limits: GrpcLimits,
+    /// The origin of the timestamps on clock streams.
+    started: Instant,
 }
 
 impl ShardsService {
     /// Creates the service on top of `local`.
     pub(crate) fn new(local: Arc<dyn ShardBackend>, limits: GrpcLimits) -> ShardsService {
-        let chats = None;
-        ShardsService { local, chats, limits }
+        ShardsService {
+            local,
+            chats: None,
+            limits,
+            started: Instant::now(),
+        }
     }
 
     /// Also serves chats and viewer counts on the subscription stream.
@@ -256,38 +261,9 @@ impl Shards for ShardsService {
 
     async fn readings(&self, request: Request<Streaming<pb::Ping>>) -> Result<Response<Self::ReadingsStream>, Status> {
         let delay = QUIESCED_PONG_DELAY.min(self.limits.deadline / 2);
-        let pongs = answer_pings(self.local.clone(), request.into_inner(), delay);
+        let pongs = clock::serve(self.local.clone(), request.into_inner().boxed(), delay, self.started);
         Ok(Response::new(pongs))
     }
-}
-
-/// Answers each ping with this node's clock readings. A quiesced node long-polls: it answers when it wakes, or after
-/// `delay`, and sends no readings, because the long RTT would make them imprecise.
-///
-/// A pong is delayed only after one without readings, which tells the peer to extend its liveness timeout.
-pub(super) fn answer_pings(
-    local: Arc<dyn ShardBackend>,
-    pings: impl Stream<Item = Result<pb::Ping, Status>> + Send + 'static,
-    delay: Duration,
-) -> BoxStream<'static, Result<pb::Pong, Status>> {
-    let mut peer_expects_delay = false;
-    let pongs = pings.then(move |ping| {
-        let woken = local.quiesced();
-        let readings: Vec<_> = match woken {
-            None => local.clock_readings().iter().map(convert::encode_reading).collect(),
-            Some(_) => Vec::new(),
-        };
-        let long_poll = woken.filter(|_| peer_expects_delay);
-        peer_expects_delay = readings.is_empty();
-        async move {
-            let n = ping?.n;
-            if let Some(mut woken) = long_poll {
-                let _ = tokio::time::timeout(delay, woken.changed()).await;
-            }
-            Ok(pb::Pong { n, readings })
-        }
-    });
-    pongs.boxed()
 }
 
 /// Implements `shard.v1.Chats` for the auctions that this node leads.

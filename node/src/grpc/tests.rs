@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::backend::{ClockReading, ShardBackend};
-use super::{ClockEstimates, Clocked, GrpcLimits, PeerPool, ShardsService};
+use super::{ClockEstimates, Clocked, EstimateOptions, GrpcLimits, PeerPool, ShardsService};
 use async_trait::async_trait;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
@@ -270,7 +270,7 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
         ..ClusterMap::default()
     };
     let (sender, map) = watch::channel(Arc::new(map));
-    let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
+    let clocks = Arc::new(ClockEstimates::new(EstimateOptions::DEFAULT));
     let (dial, roster) = (raft_store::Connector::default(), watch::channel(Arc::default()).1);
     let directory = super::PeerDirectory { map, roster };
     let (hybrid, interval) = (HybridClock::default(), super::PING_INTERVAL);
@@ -438,7 +438,7 @@ async fn pings_deliver_clock_readings() {
     assert!(pair.peers.is_alive(OTHER) && pair.peers.is_alive(NodeId(1)) && !pair.peers.is_alive(NodeId(9)));
 }
 
-/// A quiesced node delays its pongs. It reports no clocks, but still counts as alive.
+/// A quiesced node reports no clocks, but still counts as alive.
 #[tokio::test]
 async fn a_quiesced_node_reports_clocks_again_when_it_wakes() {
     let pair = pair(64).await;
@@ -462,12 +462,12 @@ async fn a_quiesced_node_reports_clocks_again_when_it_wakes() {
     }
 }
 
-/// A delay that the peer does not expect outlasts its liveness timeout, and it takes the node for dead.
+/// A delay that an older peer does not expect outlasts its liveness timeout, and it takes the node for dead.
 #[tokio::test(start_paused = true)]
 async fn a_node_announces_quiescence_before_it_delays_a_pong() {
     let (node, delay) = (scripted_backend(), super::QUIESCED_PONG_DELAY);
-    let pings = futures_util::stream::iter(0..).map(|n| Ok(Ping { n }));
-    let mut pongs = super::server::answer_pings(node.clone(), pings, delay);
+    let pings = futures_util::stream::iter(0..).map(|n| Ok(Ping { n, interest: None }));
+    let mut pongs = super::clock::serve(node.clone(), pings.boxed(), delay, tokio::time::Instant::now());
     for (is_quiesced, delays) in [(true, 0), (true, 1), (false, 0), (true, 0), (true, 1), (true, 1)] {
         node.is_quiesced.store(is_quiesced, Ordering::SeqCst);
         let sent = tokio::time::Instant::now();

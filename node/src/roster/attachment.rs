@@ -1,4 +1,4 @@
-//! A stateless node's side of the roster: one stream to any shard node, replaced when it fails.
+//! A stateless node's side of the roster: one stream to a near shard node, replaced when it fails.
 //!
 //! The last view stays in use meanwhile. It is only a hint, because shards refuse a command that is routed by an old map.
 //!
@@ -6,9 +6,11 @@
 //! the lease is replaced early enough that the failure of one shard node does not let it expire.
 
 use super::convert::{decode_leaders, decode_member, encode_report};
+use super::distance::ShardNodes;
 use super::hub::ensure_serves_roster;
 use super::table::Report;
 use super::{Leaders, LocalMember, REPORT_INTERVAL, REPORT_TTL, VIEW_TIMEOUT, publish};
+use crate::grpc::PeerPool;
 use crate::tls::{self, Tls};
 use parking_lot::Mutex;
 use placement::roster::{Member, Roster};
@@ -22,10 +24,13 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for TCP, TLS and the server's first frame: three round trips of 300 ms, and one retransmission.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// A stream lasts at least this long before it moves to a nearer node, which may turn out to have no quorum.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// Pause after every known address has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for another process's entry to expire, in case this one replaces a crashed node.
@@ -49,6 +54,13 @@ struct Contact {
     lease_until: Option<Instant>,
     /// Why the latest attempt failed, unless a view has renewed the lease since.
     problem: Option<String>,
+}
+
+/// Why a stream ended without an error.
+enum StreamEnd {
+    Closed,
+    /// A much nearer shard node is alive.
+    NearerNode,
 }
 
 /// The views of one stream, applied in order.
@@ -125,8 +137,8 @@ impl Attachment {
     }
 
     /// Keeps a stream open until `leave` is called or the cluster refuses this node.
-    pub(crate) async fn run(self: Arc<Self>) {
-        let outcome = self.stay_attached().await;
+    pub(crate) async fn run(self: Arc<Self>, peers: Arc<PeerPool>) {
+        let outcome = self.stay_attached(&peers).await;
         self.outcome.send_replace(Some(outcome));
     }
 
@@ -148,19 +160,27 @@ impl Attachment {
         let _ = timeout(LEAVE_TIMEOUT, outcome.wait_for(Option::is_some)).await;
     }
 
-    async fn stay_attached(&self) -> Result<(), String> {
+    async fn stay_attached(&self, peers: &PeerPool) -> Result<(), String> {
         // When the id was first found in use, and the latest view at that time.
         let mut conflict: Option<(Instant, Option<(NodeId, Instant)>)> = None;
         let mut last_failed = None;
-        loop {
+        'rounds: loop {
             let (mut addresses, mut old_releases) = (self.addresses(), 0);
-            addresses.sort_by_key(|address| Some(address) == last_failed.as_ref());
+            self.shard_nodes(peers).sort(&mut addresses, last_failed.as_deref());
             for address in &addresses {
-                let ended = self.follow(address).await;
+                let began = Instant::now();
+                let ended = self.follow(address, peers).await;
                 if self.is_leaving.load(Ordering::Relaxed) {
                     return Ok(());
                 }
-                let status = ended.err().unwrap_or_else(|| Status::unavailable("the stream ended"));
+                let status = match ended {
+                    Ok(StreamEnd::NearerNode) => {
+                        last_failed = None;
+                        continue 'rounds;
+                    }
+                    Ok(StreamEnd::Closed) => Status::unavailable("the stream ended"),
+                    Err(status) => status,
+                };
                 let last_view = self.contact.lock().last_view;
                 conflict = conflict.filter(|(_, view)| *view == last_view);
                 let is_final = match status.code() {
@@ -176,6 +196,11 @@ impl Attachment {
                     return Err(format!("the cluster refused this node: {}", status.message()));
                 }
                 self.log_problem(address, status.message());
+                if began.elapsed() >= SETTLE_TIME {
+                    // The order is outdated: other nodes may have failed together with this one.
+                    last_failed = Some(address.clone());
+                    continue 'rounds;
+                }
             }
             if old_releases == addresses.len() && self.shard_node().is_none() {
                 return Err(format!(
@@ -199,6 +224,11 @@ impl Attachment {
         let start = rand::random::<u32>() as usize % addresses.len().max(1);
         addresses.rotate_left(start);
         addresses
+    }
+
+    fn shard_nodes(&self, peers: &PeerPool) -> ShardNodes {
+        let map = self.map.borrow().clone();
+        ShardNodes::new(&map, &self.own.get(), |node| peers.is_alive(node))
     }
 
     /// Logs a failure unless it repeats the previous one.
@@ -225,7 +255,7 @@ impl Attachment {
     }
 
     /// Runs one stream until it ends.
-    async fn follow(&self, address: &str) -> Result<(), Status> {
+    async fn follow(&self, address: &str, peers: &PeerPool) -> Result<StreamEnd, Status> {
         let (out, reports) = mpsc::channel(1);
         let send = async move {
             let mut entries = self.own.0.subscribe();
@@ -242,42 +272,57 @@ impl Attachment {
             std::future::pending::<()>().await;
         };
         let receive = async {
-            let opened = timeout(VIEW_TIMEOUT, self.open(address, reports)).await;
+            let opened = timeout(VIEW_TIMEOUT, self.open(address, peers, reports)).await;
             let views = opened.map_err(|_| Status::deadline_exceeded("the node does not respond"))??;
-            self.receive_views(views).await
+            self.receive_views(views, peers).await
         };
         tokio::select! {
             ended = receive => ended,
-            () = send => Ok(()),
+            () = send => Ok(StreamEnd::Closed),
         }
+    }
+
+    async fn connect(&self, address: &str, peers: &PeerPool) -> Result<Channel, Status> {
+        // A new connection to a distant node would use up the rest of the contact lease.
+        let distant = self.shard_nodes(peers).distant_node_at(address);
+        if let Some(peer) = distant.and_then(|node| peers.get(node).ok()) {
+            return Ok(peer.channel());
+        }
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|_| Status::unavailable("the address is not HOST:PORT"))?
+            .connect_timeout(CONNECT_TIMEOUT);
+        let channel = tls::connect(self.tls.as_ref(), &endpoint).await;
+        channel.map_err(|error| Status::unavailable(format!("{:#}", anyhow::Error::new(error))))
     }
 
     async fn open(
         &self,
         address: &str,
+        peers: &PeerPool,
         reports: mpsc::Receiver<pb::MemberReport>,
     ) -> Result<Streaming<pb::ClusterView>, Status> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|_| Status::unavailable("the address is not HOST:PORT"))?
-            .connect_timeout(CONNECT_TIMEOUT);
-        let channel = tls::connect(self.tls.as_ref(), &endpoint).await;
-        let channel = channel.map_err(|error| Status::unavailable(format!("{:#}", anyhow::Error::new(error))))?;
+        let channel = self.connect(address, peers).await?;
         ensure_serves_roster(channel.clone()).await?;
         let mut client = RosterClient::new(channel).max_decoding_message_size(VIEW_BYTES_MAX);
         Ok(client.attach(ReceiverStream::new(reports)).await?.into_inner())
     }
 
-    async fn receive_views(&self, mut views: Streaming<pb::ClusterView>) -> Result<(), Status> {
-        let (mut stream, mut current_at) = (StreamView::default(), Instant::now());
+    async fn receive_views(
+        &self,
+        mut views: Streaming<pb::ClusterView>,
+        peers: &PeerPool,
+    ) -> Result<StreamEnd, Status> {
+        let (mut stream, opened_at) = (StreamView::default(), Instant::now());
+        let mut current_at = opened_at;
         loop {
             let next = timeout(RENEWAL_TIMEOUT, views.message()).await;
             let Some(view) = next.map_err(|_| Status::deadline_exceeded("the node does not respond"))?? else {
-                return Ok(());
+                return Ok(StreamEnd::Closed);
             };
             if view.current {
                 current_at = Instant::now();
             }
-            let (is_first, lease) = (stream.map.nodes.is_empty(), offered_lease(&view));
+            let (node, is_first, lease) = (NodeId(view.node), stream.map.nodes.is_empty(), offered_lease(&view));
             self.apply(&mut stream, view, lease)?;
             // Staying for a second view limits the reconnections while no shard node has a quorum.
             if lease < RENEWAL_TIMEOUT && !is_first {
@@ -285,6 +330,9 @@ impl Attachment {
             }
             if current_at.elapsed() > VIEW_TIMEOUT {
                 return Err(Status::unavailable("the node has no contact with the meta leader"));
+            }
+            if opened_at.elapsed() >= SETTLE_TIME && self.shard_nodes(peers).has_much_nearer_than(node) {
+                return Ok(StreamEnd::NearerNode);
             }
         }
     }

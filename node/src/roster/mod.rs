@@ -15,6 +15,7 @@
 mod attachment;
 mod convert;
 mod delta;
+mod distance;
 mod hub;
 mod membership;
 mod service;

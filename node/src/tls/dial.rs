@@ -17,6 +17,7 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -28,15 +29,17 @@ use tower::{Service as _, service_fn};
 pub(crate) fn channel(tls: Option<&Tls>, node: Option<u64>, endpoint: &Endpoint) -> Channel {
     match tls {
         None => endpoint.connect_lazy(),
-        Some(tls) => endpoint.connect_with_connector_lazy(Connector { tls: tls.clone(), node }),
+        Some(tls) => endpoint.connect_with_connector_lazy(Connector::new(tls.clone(), node)),
     }
 }
 
-/// A channel to `node` that opens new connections only while `is_member` returns true.
+/// A channel to `node` that opens new connections only while `is_member` returns true. `tcp_timeout` limits the part
+/// of the endpoint's connect timeout that precedes TLS.
 pub(crate) fn member_channel(
     tls: Option<&Tls>,
     node: u64,
     endpoint: &Endpoint,
+    tcp_timeout: Option<Duration>,
     is_member: impl Fn() -> bool + Send + 'static,
 ) -> Channel {
     let check = move || match is_member() {
@@ -48,20 +51,28 @@ pub(crate) fn member_channel(
             let allowed = check();
             async move {
                 allowed?;
-                connect_tcp(&to, 80).await.map(TokioIo::new)
+                connect_tcp(&to, 80, tcp_timeout).await.map(TokioIo::new)
             }
         }));
     };
-    let mut connector = Connector { tls, node: Some(node) };
+    let mut connector = Connector {
+        tls,
+        node: Some(node),
+        tcp_timeout,
+    };
     endpoint.connect_with_connector_lazy(service_fn(move |to: Uri| {
         let connecting = check().map(|()| connector.call(to));
         async move { connecting?.await }
     }))
 }
 
-async fn connect_tcp(to: &Uri, default_port: u16) -> io::Result<TcpStream> {
+async fn connect_tcp(to: &Uri, default_port: u16, timeout: Option<Duration>) -> io::Result<TcpStream> {
     let (host, port) = (to.host().unwrap_or_default(), to.port_u16().unwrap_or(default_port));
-    let stream = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
+    let connecting = TcpStream::connect((host.trim_matches(['[', ']']), port));
+    let stream = match timeout {
+        Some(timeout) => tokio::time::timeout(timeout, connecting).await??,
+        None => connecting.await?,
+    };
     stream.set_nodelay(true)?;
     Ok(stream)
 }
@@ -70,13 +81,7 @@ async fn connect_tcp(to: &Uri, default_port: u16) -> io::Result<TcpStream> {
 pub(crate) async fn connect(tls: Option<&Tls>, endpoint: &Endpoint) -> Result<Channel, tonic::transport::Error> {
     match tls {
         None => endpoint.connect().await,
-        Some(tls) => {
-            let connector = Connector {
-                tls: tls.clone(),
-                node: None,
-            };
-            endpoint.connect_with_connector(connector).await
-        }
+        Some(tls) => endpoint.connect_with_connector(Connector::new(tls.clone(), None)).await,
     }
 }
 
@@ -94,7 +99,7 @@ where
         let plaintext = service_fn(move |_: Uri| open().map_ok(TokioIo::new));
         return endpoint.connect_with_connector(plaintext).await;
     };
-    let connector = Connector { tls, node: None };
+    let connector = Connector::new(tls, None);
     let encrypted = service_fn(move |_: Uri| {
         let (connector, opening) = (connector.clone(), open());
         async move { connector.handshake(opening.await?).await.map(TokioIo::new) }
@@ -106,6 +111,7 @@ where
 struct Connector {
     tls: Tls,
     node: Option<u64>,
+    tcp_timeout: Option<Duration>,
 }
 
 impl tower::Service<Uri> for Connector {
@@ -137,8 +143,16 @@ impl tower::Service<Uri> for Connector {
 }
 
 impl Connector {
+    fn new(tls: Tls, node: Option<u64>) -> Connector {
+        Connector {
+            tls,
+            node,
+            tcp_timeout: None,
+        }
+    }
+
     async fn dial(&self, to: &Uri) -> io::Result<ClientStream<TcpStream>> {
-        self.handshake(connect_tcp(to, 443).await?).await
+        self.handshake(connect_tcp(to, 443, self.tcp_timeout).await?).await
     }
 
     async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<ClientStream<S>> {

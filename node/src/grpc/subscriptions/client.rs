@@ -106,7 +106,8 @@ impl PeerClient {
 
     /// `None` if the peer's release does not have this kind of subscription.
     async fn subscribe(&self, request: Request) -> Result<Option<Subscription>, PortError> {
-        let why = match self.subscriptions.subscribe(request).await {
+        let round_trip = self.health.round_trip().unwrap_or_default();
+        let why = match self.subscriptions.subscribe(request, round_trip).await {
             Ok(subscription) => return Ok(Some(subscription)),
             Err(why) => why,
         };

@@ -4,6 +4,7 @@ use super::BATCH_MAX;
 use crate::grpc::propagation::clock::Clocked;
 use futures_util::Stream;
 use parking_lot::Mutex;
+use placement::rtt::RoundTrip;
 use proto::shard::v1::{self as pb, shards_client::ShardsClient, subscription_request::Request, update::Update};
 use std::{
     collections::HashMap,
@@ -18,8 +19,10 @@ use std::{
 use tokio::{sync::mpsc, task::AbortHandle};
 use tonic::{Status, transport::Channel};
 
-/// Updates that the server may send ahead of a subscriber.
+/// Updates that the server may send ahead of a subscriber on a LAN.
 const WINDOW: u32 = 256;
+/// The window grows by `WINDOW` for each such part of the round trip, so that distance does not limit a feed's rate.
+const WINDOW_RTT_MS: u64 = 40;
 /// Requests that may wait for the transport. A peer that lets more pile up is disconnected.
 const REQUESTS_MAX: usize = 1 << 17;
 /// Maximum size of a batch of updates, each of which may be a snapshot.
@@ -48,10 +51,11 @@ impl Multiplexer {
     }
 
     /// Opens a subscription and waits until the peer has accepted it.
-    pub(super) async fn subscribe(&self, request: Request) -> Result<Subscription, pb::Ended> {
+    pub(super) async fn subscribe(&self, request: Request, round_trip: RoundTrip) -> Result<Subscription, pb::Ended> {
+        let window = WINDOW * (1 + (round_trip.allowance_ms() / WINDOW_RTT_MS) as u32);
         let broken = || ended(&Status::unavailable("the subscription stream ended"));
-        let mut subscription = Subscription::register(self.connection()).ok_or_else(broken)?;
-        subscription.send(Some(request), WINDOW);
+        let mut subscription = Subscription::register(self.connection(), window).ok_or_else(broken)?;
+        subscription.send(Some(request), window);
         let first = tokio::time::timeout(self.open_timeout, subscription.updates.recv()).await;
         match first.ok().flatten().map(|update| *update) {
             Some(Update::Opened(_)) => Ok(subscription),
@@ -141,20 +145,22 @@ pub(super) struct Subscription {
     id: u64,
     connection: Arc<Connection>,
     updates: mpsc::Receiver<Box<Update>>,
+    window: u32,
     /// Updates taken since credit was last returned.
     consumed: u32,
 }
 
 impl Subscription {
-    fn register(connection: Arc<Connection>) -> Option<Subscription> {
+    fn register(connection: Arc<Connection>, window: u32) -> Option<Subscription> {
         let id = connection.next_id.fetch_add(1, Ordering::Relaxed);
         // `opened` and `ended` need no credit.
-        let (sender, updates) = mpsc::channel(WINDOW as usize + 2);
+        let (sender, updates) = mpsc::channel(window as usize + 2);
         connection.subscribers.lock().as_mut()?.insert(id, sender);
         Some(Subscription {
             id,
             connection,
             updates,
+            window,
             consumed: 0,
         })
     }
@@ -166,7 +172,7 @@ impl Subscription {
             return None;
         }
         self.consumed += 1;
-        if self.consumed == WINDOW / 2 {
+        if self.consumed == self.window / 2 {
             self.send(None, self.consumed);
             self.consumed = 0;
         }

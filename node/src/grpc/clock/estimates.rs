@@ -1,46 +1,120 @@
-//! Estimates each shard leader's clock from ping round trips (Cristian's algorithm).
+//! Estimates each shard leader's clock from its readings (Cristian's algorithm).
 //!
-//! ```text
-//!   this node:  t0 ---- ping ---->            t1
-//!   leader:               `now`  ---- pong --->      `now` was read at some time between t0 and t1
-//! ```
+//! A reading was taken at some time within a local interval that is about one round trip long. It is assigned to the
+//! midpoint, with half the interval as its error. Within one leader epoch the sample with the lowest error is used, until
+//! a newer one contradicts it. That happens after a clock stall: the clock then lags behind the prediction, and the
+//! newest sample replaces the old one.
 //!
-//! A reading is assigned to the midpoint of its round trip, with half the RTT as its error. Within one leader epoch the
-//! sample with the lowest RTT is used, until a newer one contradicts it. That happens after a clock stall: the clock
-//! then lags behind the prediction, and the newest sample replaces the old one.
-//!
-//! The estimate is extrapolated for at most `stale_after` after the last pong, and then reported as stalled. A silent
-//! leader's clock may have stalled, and viewers must not be shown less time than they have.
+//! The estimate is extrapolated for at most `stale_after` after the last reading arrived, and then reported as stalled.
+//! A silent leader's clock may have stalled, and viewers must not be shown less time than they have. A distant leader
+//! gets the time of one retransmission more.
 //!
 //! The local time is passed in as an argument, in microseconds, which keeps the logic deterministic.
 
-use super::backend::ClockReading;
+use super::delta::TOLERANCE_MS;
+use super::offset::DRIFT_DIVISOR;
+use crate::grpc::backend::ClockReading;
 use auction::{LeaderEpoch, ShardTime};
 use parking_lot::{Mutex, RwLock};
-use placement::{NodeId, ShardId};
+use placement::{NodeId, ShardId, rtt::RoundTrip};
 use router::ports::ClockEstimate;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// A clock counts as stalled if two equal readings are more than this far apart, in microseconds.
 const STALL_SPAN_US: u64 = 20_000;
 /// How long clocks are sampled at the full rate after an estimate was used, in microseconds.
 const IN_USE_US: u64 = 1_000_000;
 
-/// The estimate of one shard's remote clock. All times are in microseconds.
+/// The settings of `ClockEstimates`.
 #[derive(Clone, Copy, Debug)]
+pub(crate) struct EstimateOptions {
+    /// The silence after which a clock counts as stalled.
+    pub(crate) stale_after: Duration,
+    /// Whether a distant leader may be silent for longer.
+    pub(crate) adapt_staleness: bool,
+    /// The time in which a leader drains its admission credit (`proposer.queue_ms`).
+    pub(crate) credit_window_ms: u64,
+}
+
+#[cfg(test)]
+impl EstimateOptions {
+    pub(crate) const DEFAULT: EstimateOptions = EstimateOptions {
+        stale_after: Duration::from_millis(200),
+        adapt_staleness: true,
+        credit_window_ms: 40,
+    };
+}
+
+/// When a reading was taken, and how it travelled. All times are in microseconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    /// It was taken within the local times `earliest..=latest`.
+    pub(super) earliest: u64,
+    pub(super) latest: u64,
+    pub(super) received: u64,
+    /// The leader's monotonic time, if it sent that.
+    pub(super) remote_stamp: Option<u64>,
+    pub(super) round_trip: RoundTrip,
+    /// How much longer than on a LAN the next reading may take.
+    pub(super) max_delay: u64,
+}
+
+impl Sample {
+    /// A reading that was taken between a request and its response, on a LAN.
+    pub(super) fn between(sent: u64, received: u64) -> Sample {
+        Sample {
+            earliest: sent,
+            latest: received,
+            received,
+            remote_stamp: None,
+            round_trip: RoundTrip::default(),
+            max_delay: 0,
+        }
+    }
+
+    fn error(&self) -> u64 {
+        (self.latest - self.earliest) / 2
+    }
+
+    /// A time for measuring the gap between two readings. Arrival times understate it after a retransmission.
+    fn stamp(&self) -> u64 {
+        self.remote_stamp.unwrap_or(self.received)
+    }
+}
+
+/// The local time until which something counts as in use.
+#[derive(Debug, Default)]
+struct InUse(AtomicU64);
+
+impl InUse {
+    fn mark(&self, t: u64) {
+        // Write rarely, because every bid comes here.
+        if !self.at(t + IN_USE_US / 2) {
+            self.0.store(t + IN_USE_US, Ordering::Relaxed);
+        }
+    }
+
+    fn at(&self, t: u64) -> bool {
+        t < self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// The estimate of one shard's remote clock. All times are in microseconds.
+#[derive(Debug)]
 struct RemoteClock {
     node: NodeId,
     epoch: LeaderEpoch,
     /// The local time at the midpoint of the best sample. `sample_reading` is that sample's reading.
     sampled_at: u64,
     sample_reading: u64,
-    /// Half the best sample's RTT.
+    /// The best sample's error.
     half_rtt: u64,
-    /// The local time of the latest pong. `last_reading` is its reading.
-    last_pong_at: u64,
+    /// The latest sample. `last_reading` is its reading.
+    last: Sample,
     last_reading: u64,
     /// The clock is stalled: the latest reading equals the previous one.
     is_stalled: bool,
@@ -48,9 +122,26 @@ struct RemoteClock {
     admission_credit: u32,
     /// The number of edges that share it, or 0.
     edges: u32,
+    in_use: InUse,
 }
 
 impl RemoteClock {
+    fn new(node: NodeId, reading: &ClockReading, sample: Sample) -> RemoteClock {
+        RemoteClock {
+            node,
+            epoch: reading.epoch,
+            sampled_at: sample.earliest + sample.error(),
+            sample_reading: reading.now.0 * 1_000,
+            half_rtt: sample.error(),
+            last: sample,
+            last_reading: reading.now.0 * 1_000,
+            is_stalled: false,
+            admission_credit: reading.admission_credit,
+            edges: reading.edges,
+            in_use: InUse::default(),
+        }
+    }
+
     fn predict(&self, t: u64) -> u64 {
         if t >= self.sampled_at {
             self.sample_reading + (t - self.sampled_at)
@@ -59,39 +150,62 @@ impl RemoteClock {
         }
     }
 
-    /// Adds a reading `now` taken during `sent..=received`. Returns whether it is a discontinuity: it contradicts the
-    /// prediction, or the clock has stalled or resumed.
-    fn add_sample(&mut self, now: u64, sent: u64, received: u64) -> bool {
+    /// Adds a reading. Returns whether it is a discontinuity: it contradicts the prediction, or the clock has stalled or
+    /// resumed.
+    fn add_sample(&mut self, now: u64, sample: Sample) -> bool {
         // Readings are truncated to milliseconds, so allow one more.
         let slack = self.half_rtt + 1_000;
-        let agrees = now + slack >= self.predict(sent) && now <= self.predict(received) + slack;
-        let err = (received - sent) / 2;
+        let agrees = now + slack >= self.predict(sample.earliest) && now <= self.predict(sample.latest) + slack;
         // Age out the best sample, because clock rates drift and network paths change.
-        let age_bonus = sent.saturating_sub(self.sampled_at) / 2_000;
-        if !agrees || err <= self.half_rtt + age_bonus {
-            (self.sampled_at, self.sample_reading, self.half_rtt) = (sent + err, now, err);
+        let mut bonus = sample.earliest.saturating_sub(self.sampled_at) / DRIFT_DIVISOR;
+        if sample.remote_stamp.is_some() {
+            // These samples share one offset, so the newest is as precise as any, and includes the shortest stalls.
+            bonus += (TOLERANCE_MS + 1) * 1_000;
         }
-        let is_stalled = now == self.last_reading && received.saturating_sub(self.last_pong_at) > STALL_SPAN_US;
+        let err = sample.error();
+        if !agrees || err <= self.half_rtt + bonus {
+            (self.sampled_at, self.sample_reading, self.half_rtt) = (sample.earliest + err, now, err);
+        }
+        let is_apart = sample.stamp().abs_diff(self.last.stamp()) > STALL_SPAN_US;
+        let is_stalled = now == self.last_reading && (is_apart || self.is_stalled);
         let changed = !agrees || is_stalled != self.is_stalled;
-        self.is_stalled = is_stalled;
-        (self.last_pong_at, self.last_reading) = (received, now);
+        (self.last, self.last_reading, self.is_stalled) = (sample, now, is_stalled);
         changed
     }
 
-    fn estimate(&self, t: u64, stale_after: u64) -> ClockEstimate {
-        let stale = t.saturating_sub(self.last_pong_at) > stale_after;
-        let now = if self.is_stalled || stale {
+    /// The local time after which the leader's silence counts as a stall.
+    fn stale_at(&self, options: &EstimateOptions) -> u64 {
+        let max_delay = if options.adapt_staleness {
+            self.last.max_delay
+        } else {
+            0
+        };
+        self.last.received + options.stale_after.as_micros() as u64 + max_delay
+    }
+
+    /// The round trip to the leader, unless it is on the same LAN.
+    fn distance(&self) -> Option<RoundTrip> {
+        Some(self.last.round_trip).filter(|round_trip| !round_trip.is_lan())
+    }
+
+    fn estimate(&self, t: u64, stale_at: u64) -> ClockEstimate {
+        let stalled = self.is_stalled || t > stale_at;
+        let now = if stalled {
             self.last_reading
         } else {
             self.predict(t).max(self.last_reading)
         };
+        let err_ms = self.half_rtt.div_ceil(1_000) as u32;
         ClockEstimate {
             now: ShardTime(now / 1_000),
-            err_ms: (self.half_rtt.div_ceil(1_000)) as u32,
-            stalled: stale || self.is_stalled,
+            err_ms,
+            // Half of the interval that placed `now`, so that an asymmetric path cancels out in `now + delay_ms`.
+            delay_ms: self
+                .distance()
+                .map_or(0, |round_trip| err_ms.min(round_trip.upper_ms.div_ceil(2))),
+            stalled,
             // Rounded up to just after the time at which silence counts as a stall.
-            stalls_in_ms: (!stale && !self.is_stalled)
-                .then(|| ((self.last_pong_at + stale_after).saturating_sub(t) / 1_000) as u32 + 1),
+            stalls_in_ms: (!stalled).then(|| ((stale_at - t) / 1_000) as u32 + 1),
         }
     }
 }
@@ -99,22 +213,22 @@ impl RemoteClock {
 /// This node's estimates of all shard clocks. Every bid reads them.
 pub(crate) struct ClockEstimates {
     started: Instant,
-    stale_after: u64,
+    options: EstimateOptions,
     by_shard: RwLock<HashMap<ShardId, RemoteClock>>,
-    /// The local time until which the estimates count as in use.
-    in_use_until: AtomicU64,
+    /// Whether any estimate is in use.
+    in_use: InUse,
     /// Counts each shard's clock discontinuities.
     changes: Mutex<HashMap<ShardId, watch::Sender<u64>>>,
 }
 
 impl ClockEstimates {
-    /// Creates an empty set of estimates. One that gets no reading for `stale_after` counts as stalled.
-    pub(crate) fn new(stale_after: Duration) -> ClockEstimates {
+    /// Creates an empty set of estimates.
+    pub(crate) fn new(options: EstimateOptions) -> ClockEstimates {
         ClockEstimates {
             started: Instant::now(),
-            stale_after: stale_after.as_micros() as u64,
+            options,
             by_shard: RwLock::default(),
-            in_use_until: AtomicU64::new(0),
+            in_use: InUse::default(),
             changes: Mutex::default(),
         }
     }
@@ -141,50 +255,61 @@ impl ClockEstimates {
         self.started.elapsed().as_micros() as u64
     }
 
-    /// The time from `t` until the next sample. While no room or bid uses the estimates, they only have to stay fresh, so
-    /// `interval` is stretched. Samples fall on its multiples, so that those of all nodes share a wake-up.
+    /// The interval of samples while no room or bid uses the estimates. They then only have to stay fresh.
+    pub(super) fn idle_interval(&self, interval: Duration) -> Duration {
+        (self.options.stale_after / 2).clamp(interval, interval * 2)
+    }
+
+    /// The time from `t` until the next sample, where this node takes them. Samples fall on multiples of the interval, so
+    /// that those of all nodes share a wake-up.
     pub(crate) fn until_next_sample(&self, t: u64, interval: Duration) -> Duration {
-        let mut interval = (interval.as_micros() as u64).max(1);
-        if t >= self.in_use_until.load(Ordering::Relaxed) {
-            interval = interval.max(self.stale_after / 2);
-        }
+        let interval = if self.in_use.at(t) {
+            interval
+        } else {
+            self.idle_interval(interval)
+        };
+        let interval = (interval.as_micros() as u64).max(1);
         Duration::from_micros((interval - t % interval).max(STALL_SPAN_US + 1_000))
     }
 
-    /// Records readings that `node` took between the local times `sent` and `received`. A quiesced node has none.
+    /// The shards of `node` whose estimates were used shortly before the local time `t`.
+    pub(super) fn shards_in_use(&self, node: NodeId, t: u64) -> Vec<u32> {
+        let by_shard = self.by_shard.read();
+        let in_use = by_shard
+            .iter()
+            .filter(|(_, clock)| clock.node == node && clock.in_use.at(t));
+        in_use.map(|(shard, _)| shard.0).collect()
+    }
+
+    /// Records readings that `node` took between the local times `sent` and `received`.
     pub(crate) fn record(&self, node: NodeId, readings: &[ClockReading], sent: u64, received: u64) {
-        let mut changed = Vec::new();
+        let sample = Sample::between(sent, received);
+        self.record_samples(node, readings.iter().map(|reading| (*reading, sample)));
+    }
+
+    /// Records the readings of all shards that `node` leads. A quiesced node has none.
+    pub(super) fn record_samples(&self, node: NodeId, samples: impl Iterator<Item = (ClockReading, Sample)>) {
+        let (mut samples, mut changed) = (samples.peekable(), Vec::new());
         let mut by_shard = self.by_shard.write();
-        if readings.is_empty() {
+        if samples.peek().is_none() {
             // Reset the admission credit, because a value left by an old overload understates the node's capacity.
             let of_node = by_shard.values_mut().filter(|f| f.node == node);
             of_node.for_each(|f| f.admission_credit = 0);
         }
-        for reading in readings {
-            let (now, err) = (reading.now.0 * 1_000, (received - sent) / 2);
+        for (reading, sample) in samples {
             match by_shard.get_mut(&reading.shard) {
                 // Ignore a reading from an older epoch: it comes from a deposed leader.
                 Some(old) if old.epoch > reading.epoch => {}
                 Some(old) if old.epoch == reading.epoch => {
-                    if old.add_sample(now, sent, received) {
+                    if old.add_sample(reading.now.0 * 1_000, sample) {
                         changed.push(reading.shard);
                     }
                     (old.admission_credit, old.edges) = (reading.admission_credit, reading.edges);
                 }
-                _ => {
-                    let fresh = RemoteClock {
-                        node,
-                        epoch: reading.epoch,
-                        sampled_at: sent + err,
-                        sample_reading: now,
-                        half_rtt: err,
-                        last_pong_at: received,
-                        last_reading: now,
-                        is_stalled: false,
-                        admission_credit: reading.admission_credit,
-                        edges: reading.edges,
-                    };
-                    by_shard.insert(reading.shard, fresh);
+                old => {
+                    let in_use = old.map(|old| std::mem::take(&mut old.in_use)).unwrap_or_default();
+                    let fresh = RemoteClock::new(node, &reading, sample);
+                    by_shard.insert(reading.shard, RemoteClock { in_use, ..fresh });
                     changed.push(reading.shard);
                 }
             }
@@ -193,25 +318,26 @@ impl ClockEstimates {
         self.notify(&changed);
     }
 
-    /// Estimates a shard's clock at the local time `t`.
+    /// Estimates a shard's clock at the local time `t`. Its leader then pushes its readings for a while.
     pub(crate) fn estimate(&self, shard: ShardId, t: u64) -> Option<ClockEstimate> {
-        // Write rarely, because every bid comes here.
-        if self.in_use_until.load(Ordering::Relaxed) < t + IN_USE_US / 2 {
-            self.in_use_until.store(t + IN_USE_US, Ordering::Relaxed);
-        }
-        self.by_shard
-            .read()
-            .get(&shard)
-            .map(|f| f.estimate(t, self.stale_after))
+        self.in_use.mark(t);
+        let by_shard = self.by_shard.read();
+        let clock = by_shard.get(&shard)?;
+        clock.in_use.mark(t);
+        Some(clock.estimate(t, clock.stale_at(&self.options)))
     }
 
-    /// The shard's admission credit: how many commands its leader can drain in `proposer.queue_ms`.
+    /// The shard's admission credit: how many commands its leader can drain in `proposer.queue_ms`, and in one round trip
+    /// from here. A bid holds its permit while it travels, which takes none of the leader's queue.
     pub(crate) fn admission_credit(&self, shard: ShardId) -> Option<u32> {
         let by_shard = self.by_shard.read();
-        by_shard
-            .get(&shard)
-            .map(|f| f.admission_credit)
-            .filter(|drains| *drains > 0)
+        let clock = by_shard.get(&shard).filter(|clock| clock.admission_credit > 0)?;
+        let (credit, rtt_ms) = (
+            u64::from(clock.admission_credit),
+            clock.distance().map_or(0, |rtt| rtt.typical_ms),
+        );
+        let travelling = credit * u64::from(rtt_ms) / self.options.credit_window_ms.max(1);
+        Some(u32::try_from(credit + travelling).unwrap_or(u32::MAX))
     }
 
     /// The number of edges that share the shard's admission credit, if its leader reports that.
@@ -220,12 +346,12 @@ impl ClockEstimates {
         (edges > 0).then_some(edges)
     }
 
-    /// The leader and term of the shard's latest reading, or `None` if that is older than `stale_after`.
+    /// The leader and term of the shard's latest reading, or `None` if that is stale.
     pub(crate) fn leader(&self, shard: ShardId, t: u64) -> Option<(NodeId, u64)> {
         let by_shard = self.by_shard.read();
         by_shard
             .get(&shard)
-            .filter(|f| t.saturating_sub(f.last_pong_at) <= self.stale_after)
+            .filter(|f| t <= f.stale_at(&self.options))
             .map(|f| (f.node, f.epoch.term))
     }
 }
@@ -237,7 +363,7 @@ mod tests {
 
     /// Feeds (sent, received, reading) samples in ms, and expects (time, error, stalled) at `at_ms`.
     fn check(samples: &[(u64, u64, u64)], at_ms: u64, expect: (u64, u32, bool)) {
-        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
         for (sent, received, now) in samples {
             clocks.record(NodeId(2), &[reading(1, *now)], sent * 1_000, received * 1_000);
         }
@@ -279,7 +405,7 @@ mod tests {
 
     /// Like `check`, but expects the number of discontinuities and the time until silence counts as a stall.
     fn check_changes(samples: &[(u64, u64, u64)], at_ms: u64, expect: (u64, Option<u32>)) {
-        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
         for (sent, received, now) in samples {
             clocks.record(NodeId(2), &[reading(1, *now)], sent * 1_000, received * 1_000);
         }
@@ -312,7 +438,7 @@ mod tests {
 
     #[test]
     fn a_discontinuity_wakes_only_the_subscribers_of_its_shard() {
-        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
         let subscribers = [1, 2].map(|shard| clocks.changes(ShardId(shard)));
         clocks.record(NodeId(2), &[reading(1, 1_000)], 0, 10_000);
         assert_eq!(subscribers.map(|changes| changes.has_changed().unwrap()), [true, false]);
@@ -320,7 +446,7 @@ mod tests {
 
     #[test]
     fn clocks_are_sampled_at_half_the_rate_while_nothing_reads_them() {
-        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
         let delay_ms = |ms: u64| {
             clocks
                 .until_next_sample(ms * 1_000, Duration::from_millis(50))
@@ -335,7 +461,7 @@ mod tests {
 
     #[test]
     fn admission_credit_resets_when_the_node_quiesces() {
-        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
         clocks.record(NodeId(1), &[reading(3, 500)], 0, 2_000);
         clocks.record(NodeId(2), &[], 2_000, 4_000);
         assert_eq!(
@@ -351,7 +477,7 @@ mod tests {
 
     #[test]
     fn readings_from_an_older_epoch_are_ignored() {
-        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
         clocks.record(NodeId(1), &[reading(3, 500)], 0, 2_000);
         clocks.record(NodeId(2), &[reading(4, 400)], 10_000, 12_000);
         clocks.record(NodeId(1), &[reading(3, 900)], 20_000, 22_000);
