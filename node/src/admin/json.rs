@@ -3,7 +3,7 @@
 use super::convert::ClusterOverview;
 use crate::storage::backup::ClusterId;
 use placement::roster::{Load, Member, Roster};
-use placement::{ClusterMap, PlacementExplanation, ReplicaMove, ShardId};
+use placement::{ClusterMap, LeaderRegions, PlacementExplanation, ReplicaMove, ShardId};
 use proto::cluster::v1 as pb;
 use serde_json::{Value, json};
 
@@ -30,11 +30,13 @@ pub(crate) fn overview(overview: &ClusterOverview) -> Value {
             "grpc": node.grpc, "standing": map.node_state(node.id).as_str(), "alive": overview.alive.contains(&node.id),
             "replicas": replica_count(map, node.id), "leads": leads.count(), "moves": map.rebalance.moves_of(node.id),
             "keeps_map": map.replica_on(ShardId::META, node.id).is_some(),
+            "round_trips": overview.roster.get(node.id).map_or_else(|| json!({}), round_trips),
         })
     });
     let shards = map.placement.iter().map(|(shard, placement)| {
         json!({
             "id": shard.0, "leader": overview.leaders.get(shard).map(|node| node.0),
+            "home_region": map.home_region(*shard),
             "replicas": placement.replicas.iter().map(|replica| replica.0.0).collect::<Vec<_>>(),
             "replica_ids": placement.replicas.iter().map(|replica| replica.1.0).collect::<Vec<_>>(),
             "goal": map.rebalance.target.get(shard).map(|nodes| nodes.iter().map(|node| node.0).collect::<Vec<_>>()),
@@ -50,10 +52,31 @@ pub(crate) fn overview(overview: &ClusterOverview) -> Value {
         "may_be_old": overview.may_be_stale, "warnings": overview.warnings,
         "nodes": nodes.collect::<Vec<_>>(), "shards": shards.collect::<Vec<_>>(), "moves": moves.collect::<Vec<_>>(),
         "roster": roster(&overview.roster), "backup": backup_health(&overview.backup),
-        "sealed": fenced_shards(map),
+        "sealed": fenced_shards(map), "region_policy": region_policy(map),
         "waits": overview.blocked.iter().map(|(s, why)| json!({"shard": s.0, "why": why})).collect::<Vec<_>>(),
         "overrides": overrides(&map.rebalance.overrides), "history": history(map), "audit": audit(map),
     })
+}
+
+/// The region policy, or `null`.
+pub(crate) fn region_policy(map: &ClusterMap) -> Value {
+    let Some(policy) = &map.region_policy else {
+        return Value::Null;
+    };
+    let (leader_region, markets) = match &policy.leaders {
+        LeaderRegions::One(region) => (Some(region), Vec::new()),
+        LeaderRegions::Markets(_) => (None, policy.home_regions()),
+    };
+    json!({"leader_region": leader_region, "markets": markets, "survive": policy.survival.as_str()})
+}
+
+/// A member's typical round trip to each shard node outside its LAN, in milliseconds.
+fn round_trips(member: &Member) -> Value {
+    let by_node = member
+        .round_trips
+        .iter()
+        .map(|(node, ms)| (node.0.to_string(), json!(ms)));
+    Value::Object(by_node.collect())
 }
 
 fn backup_health(backup: &pb::BackupHealth) -> Value {
@@ -73,6 +96,7 @@ pub(crate) fn roster(roster: &Roster) -> Vec<Value> {
             "id": member.id.0, "roles": member.roles.names().collect::<Vec<_>>(), "zone": member.zone,
             "region": member.region, "http": member.http, "grpc": member.grpc, "draining": member.draining,
             "sockets": load(member.sockets), "viewers": load(member.viewers), "publishers": load(member.publishers),
+            "round_trips": round_trips(member),
         })
     };
     roster.members.values().map(one).collect()
@@ -162,11 +186,13 @@ pub(crate) fn explanation(explanation: &PlacementExplanation) -> Value {
         json!({
             "node": c.node.0, "zone": c.zone, "standing": c.state.as_str(), "weight": c.weight, "score": c.score,
             "rank": c.rank, "held": c.replica_count, "bound": c.load_bound, "has": c.has_replica, "wanted": c.in_target,
+            "region": c.region,
         })
     });
     json!({
         "shard": explanation.shard.0, "candidates": candidates.collect::<Vec<_>>(),
         "overrides": overrides(&explanation.overrides), "void": explanation.notes,
+        "home_region": explanation.home_region,
         "goal": explanation.target.as_ref().map(|nodes| nodes.iter().map(|node| node.0).collect::<Vec<_>>()),
     })
 }

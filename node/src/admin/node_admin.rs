@@ -14,7 +14,9 @@ use crate::wall_clock::wall_ms;
 use async_trait::async_trait;
 use auction::ShardTime;
 use futures_util::stream::BoxStream;
-use placement::{ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS, roster::Roster};
+use placement::{
+    ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS, roster::Roster, rtt::RoundTrip,
+};
 use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
@@ -30,7 +32,7 @@ use tokio::sync::watch;
 
 /// Delay before the kill, so that the response can be sent.
 const KILL_DELAY: Duration = Duration::from_millis(50);
-/// Timeout for a peer's status or overview.
+/// Timeout for a peer's status or overview on a LAN.
 const PEER_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Backups by the same operator within this window share one audit entry.
@@ -124,7 +126,10 @@ impl NodeAdmin {
         if let (false, Some(leader)) = (own, leader.filter(|leader| *leader != self.shards.me)) {
             let theirs = async {
                 let peer = self.peers.get(leader).ok()?;
-                let reply = tokio::time::timeout(PEER_TIMEOUT, peer.overview()).await.ok()?.ok()?;
+                let reply = tokio::time::timeout(self.peer_timeout(), peer.overview())
+                    .await
+                    .ok()?
+                    .ok()?;
                 decode_overview(reply).map_err(|error| peer.malformed(error)).ok()
             };
             match theirs.await {
@@ -146,6 +151,8 @@ impl NodeAdmin {
         let leaders = shards
             .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
             .collect();
+        let mut warnings = self.settings.cluster_warnings(&map);
+        warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
         ClusterOverview {
             may_be_stale,
             node: self.shards.me,
@@ -155,13 +162,26 @@ impl NodeAdmin {
                 .copied()
                 .filter(|node| self.peers.is_alive(*node))
                 .collect(),
-            warnings: self.settings.cluster_warnings(&map),
+            warnings,
             roster: Roster::clone(&self.roster.borrow()),
             map: (*map).clone(),
             leaders,
             blocked,
             backup: self.backup_health(),
         }
+    }
+
+    /// Allows for two round trips to the farthest node, so that a lost packet can be retransmitted.
+    fn peer_timeout(&self) -> Duration {
+        let roster = self.roster.borrow().clone();
+        let stateless = roster.members.values().filter(|member| !member.roles.shard);
+        let reported = stateless.filter_map(|member| member.round_trips.get(&self.shards.me));
+        let reported = reported.map(|&ms| RoundTrip {
+            typical_ms: ms,
+            upper_ms: ms,
+        });
+        let round_trips = self.host.round_trips().into_values().chain(reported);
+        PEER_TIMEOUT + 2 * Duration::from_millis(round_trips.map(RoundTrip::allowance_ms).max().unwrap_or(0))
     }
 
     /// One failing node stalls the whole restore window, so the overview shows a peer's error if this node has none.
@@ -349,6 +369,7 @@ impl NodeAdmin {
             "leader": self.leader_from(reports, shard).map(|n| n.0),
             "term": any.map(|r| r.term),
             "replicas": replicas,
+            "home_region": map.home_region(shard),
             "auctions_live": any.map_or(0, |r| r.auctions_live),
             "now": any.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
             "held_total_ms": any.map(|r| r.held_total_ms),
@@ -394,7 +415,7 @@ impl Admin for NodeAdmin {
         let sfus = roster.sfus().filter(|member| !member.roles.shard);
         let polled: Vec<NodeId> = map.nodes.keys().copied().chain(sfus.map(|member| member.id)).collect();
         let (others, reports) = tokio::join!(
-            self.peer_statuses(polled, PEER_TIMEOUT),
+            self.peer_statuses(polled, self.peer_timeout()),
             self.remote_reports(&map, map.placement.keys().copied()),
         );
         let shards: Vec<Value> = (0..=map.shards)
@@ -411,7 +432,7 @@ impl Admin for NodeAdmin {
         json!({
             "me": own.node, "demo": self.demo, "epoch": map.epoch,
             "nodes": nodes, "shards": shards, "streams": streams,
-            "clocks": clocks, "roster": admin_json::roster(&roster),
+            "clocks": clocks, "roster": admin_json::roster(&roster), "region_policy": admin_json::region_policy(&map),
         })
     }
 

@@ -25,7 +25,7 @@ use axum::{
     },
 };
 use futures_util::stream;
-use placement::{Constraint, MapChange, Node, NodeId, Override, ShardId};
+use placement::{Constraint, LeaderRegions, MapChange, Node, NodeId, Override, RegionPolicy, ShardId, Survival};
 use serde::Deserialize;
 use serde_json::Value;
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -95,6 +95,38 @@ enum MapChangeRequest {
         node: u64,
     },
     Join(JoinRequest),
+    /// Sets a region policy that leads all auction shards from one region.
+    LeaderRegion {
+        region: String,
+        #[serde(default)]
+        survive: SurvivalGoal,
+    },
+    /// Sets a region policy that divides the auction shards equally among several regions.
+    Markets {
+        regions: Vec<String>,
+        #[serde(default)]
+        survive: SurvivalGoal,
+    },
+    /// Removes the region policy, so that placement ignores regions.
+    ClearRegions {},
+}
+
+/// The largest failure that every shard must survive. `zone`, the default, keeps all replicas in the leader's region.
+/// `region` spreads them over three regions.
+#[derive(Deserialize, ToSchema, Debug, Default, Clone, Copy)]
+#[serde(rename_all = "snake_case")]
+enum SurvivalGoal {
+    #[default]
+    Zone,
+    Region,
+}
+
+fn set_regions(leaders: LeaderRegions, survive: SurvivalGoal) -> MapChange {
+    let survival = match survive {
+        SurvivalGoal::Zone => Survival::Zone,
+        SurvivalGoal::Region => Survival::Region,
+    };
+    MapChange::Regions(Some(RegionPolicy { leaders, survival }))
 }
 
 /// A node that is added manually. A node with `cluster.join` set adds itself.
@@ -196,6 +228,11 @@ impl MapChangeRequest {
                 http: node.http,
                 trunk: node.trunk,
             }),
+            MapChangeRequest::LeaderRegion { region, survive } => set_regions(LeaderRegions::One(region), survive),
+            MapChangeRequest::Markets { regions, survive } => {
+                set_regions(LeaderRegions::Markets(regions.into_iter().collect()), survive)
+            }
+            MapChangeRequest::ClearRegions {} => MapChange::Regions(None),
         }
     }
 }

@@ -126,6 +126,42 @@ async fn a_node_can_be_added_manually() {
 }
 
 #[tokio::test]
+async fn a_region_policy_is_a_map_change() {
+    use placement::{LeaderRegions, MapChange, RegionPolicy, Survival};
+    let kit = open().await;
+    let send = async |change: &Value| {
+        let call = call(&kit, Method::POST, "changes").bearer_auth(token(&kit, "olga", Rights::OPERATOR));
+        send_json(call.json(&json!({"change": change}))).await
+    };
+    let policy = |leaders, survival| Some(RegionPolicy { leaders, survival });
+    for (change, expected) in [
+        (
+            json!({"kind": "leader_region", "region": "eu"}),
+            policy(LeaderRegions::One("eu".into()), Survival::Zone),
+        ),
+        (
+            json!({"kind": "markets", "regions": ["us", "eu"], "survive": "region"}),
+            policy(
+                LeaderRegions::Markets(["eu".into(), "us".into()].into()),
+                Survival::Region,
+            ),
+        ),
+        (json!({"kind": "clear_regions"}), None),
+    ] {
+        let (status, response) = send(&change).await;
+        assert_eq!(status, 200, "{response}");
+        assert_eq!(response["change"], format!("{:?}", MapChange::Regions(expected)));
+    }
+    for invalid in [
+        json!({"kind": "leader_region"}),
+        json!({"kind": "leader_region", "region": "eu", "survive": "rack"}),
+        json!({"kind": "markets", "regions": ["eu"], "region": "us"}),
+    ] {
+        assert!(send(&invalid).await.0.is_client_error(), "{invalid}");
+    }
+}
+
+#[tokio::test]
 async fn a_backup_has_a_body_and_metadata() {
     let kit = open().await;
     let olga = token(&kit, "olga", Rights::OPERATOR);

@@ -1,6 +1,7 @@
 //! Command-line arguments of `rushroom admin`.
 
 use super::payments::PaymentsCommand;
+use super::regions::RegionsCommand;
 use super::token::TokenCommand;
 use crate::tls::{Tls, TlsError};
 use clap::{Args, Subcommand};
@@ -105,6 +106,9 @@ pub(crate) enum AdminCommand {
     /// Inspect shards, override their placement and transfer leadership.
     #[command(subcommand)]
     Shard(ShardCommand),
+    /// Show or set the regions that lead and replicate the shards.
+    #[command(subcommand)]
+    Regions(RegionsCommand),
     /// Show or upgrade the cluster version.
     #[command(subcommand)]
     Cluster(ClusterCommand),

@@ -12,6 +12,7 @@ mod backup;
 mod check;
 mod client;
 mod payments;
+mod regions;
 mod relay;
 mod restore;
 mod rolling_restart;

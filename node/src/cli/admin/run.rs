@@ -5,6 +5,7 @@ use super::args::{
     PlanCommand, RebalanceCommand, ShardCommand,
 };
 use super::client::{NodeClient, RequestError};
+use super::regions::{self, RegionsCommand};
 use super::{backup, check, payments, restore, rolling_restart, tables, token};
 use crate::admin::convert::{ClusterOverview, encode_change};
 use crate::admin::json;
@@ -81,6 +82,7 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
         AdminCommand::Node(command) => session.node(command).await,
         AdminCommand::Plan(command) => session.plan(command).await,
         AdminCommand::Shard(command) => session.shard(command).await,
+        AdminCommand::Regions(command) => session.regions(command).await,
         AdminCommand::Cluster(ClusterCommand::Version) => session.versions().await,
         AdminCommand::Cluster(ClusterCommand::Upgrade { to, flags }) => {
             session.change(MapChange::Upgrade(*to), flags).await
@@ -172,6 +174,19 @@ impl AdminSession<'_> {
             }
             NodeCommand::Decommission { id, flags } => self.change(MapChange::Decommission(NodeId(*id)), flags).await,
         }
+    }
+
+    async fn regions(&self, command: &RegionsCommand) -> Result<ExitCode> {
+        let (policy, flags) = match command {
+            RegionsCommand::Show => return self.show(regions::show).await,
+            RegionsCommand::Set {
+                leaders,
+                survive,
+                flags,
+            } => (Some(regions::policy(leaders, *survive)), flags),
+            RegionsCommand::Clear(flags) => (None, flags),
+        };
+        self.change(MapChange::Regions(policy), flags).await
     }
 
     async fn versions(&self) -> Result<ExitCode> {
@@ -331,13 +346,14 @@ impl AdminSession<'_> {
             tables::change(&reply, flags.dry_run)
         })?;
         if flags.wait && !flags.dry_run {
-            return self.wait(flags).await;
+            return self.wait(flags, matches!(change, MapChange::Regions(_))).await;
         }
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Waits until no moves remain and only active nodes lead shards. Prints progress to stderr.
-    async fn wait(&self, flags: &ChangeArgs) -> Result<ExitCode> {
+    /// Waits until no moves remain and only active nodes lead shards, with `for_home_leaders` from their home regions.
+    /// Prints progress to stderr.
+    async fn wait(&self, flags: &ChangeArgs, for_home_leaders: bool) -> Result<ExitCode> {
         let deadline = Instant::now() + Duration::from_secs(flags.timeout);
         let (mut peak, mut last_line) = (0, String::new());
         loop {
@@ -347,7 +363,7 @@ impl AdminSession<'_> {
                 .leaders
                 .values()
                 .any(|node| o.map.node_state(*node) != placement::NodeState::Active);
-            if left == 0 && !leads {
+            if left == 0 && !leads && (!for_home_leaders || regions::leaders_are_home(&o)) {
                 print_stderr("done: no replica moves or leadership transfers remain");
                 return Ok(ExitCode::SUCCESS);
             }

@@ -1,5 +1,6 @@
 //! Human-readable output of `rushroom admin`: aligned tables and relative times.
 
+use super::regions;
 use crate::admin::convert::ClusterOverview;
 use placement::roster::{Load, Member, Roles};
 use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
@@ -132,6 +133,10 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
     if o.roster.members.values().any(|member| member.roles != Roles::ALL) {
         out += "\n";
         out += &roster(o);
+    }
+    if regions::is_relevant(o) {
+        out += "\n";
+        out += &regions::summary(o);
     }
     if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
         out += "\n";
@@ -283,8 +288,9 @@ pub(crate) fn moves(o: &ClusterOverview) -> String {
             one.reason.clone(),
         ]
     });
-    let open = remaining_moves(&o.map)
-        .into_iter()
+    let remaining = remaining_moves(&o.map);
+    let open = remaining
+        .iter()
         .filter(|m| !o.map.rebalance.moves.contains_key(&m.shard))
         .map(|m| {
             vec![
@@ -293,15 +299,18 @@ pub(crate) fn moves(o: &ClusterOverview) -> String {
                 or_dash(m.to.map(|node| node.0)),
                 "pending".into(),
                 o.blocked.get(&m.shard).cloned().unwrap_or_default(),
-                m.reason,
+                m.reason.clone(),
             ]
         });
-    // Shards that wait without a move: their leader is draining, but may not transfer leadership yet.
+    // Shards that wait without a move: their leader is draining or away from home, but may not transfer leadership yet.
     let moves =
-        |shard: &ShardId| o.map.rebalance.moves.contains_key(shard) || o.map.rebalance.target.contains_key(shard);
+        |shard: &ShardId| o.map.rebalance.moves.contains_key(shard) || remaining.iter().any(|m| m.shard == *shard);
     let led = o.blocked.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
         let leader = o.leaders.get(shard);
-        let standing = leader.map(|node| format!("node {} is {}", node.0, o.map.node_state(*node).as_str()));
+        let standing = leader.map(|node| match o.map.is_away_from_home(*shard, *node) {
+            true => format!("node {} is outside the home region", node.0),
+            false => format!("node {} is {}", node.0, o.map.node_state(*node).as_str()),
+        });
         vec![
             shard.0.to_string(),
             or_dash(leader.map(|node| node.0)),
@@ -408,7 +417,10 @@ pub(crate) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
             vec![
                 c.rank.map_or("-".into(), |rank| rank.to_string()),
                 c.node.0.to_string(),
-                c.zone.clone(),
+                match e.home_region {
+                    Some(_) => format!("{}/{}", c.region, c.zone),
+                    None => c.zone.clone(),
+                },
                 c.state.as_str().into(),
                 c.weight.to_string(),
                 c.score.map_or("-".into(), |score| format!("{score:.3}")),

@@ -19,7 +19,7 @@ use anyhow::{Result, ensure};
 use marketplace::outbox::OUTBOX_VERSION;
 use placement::ShardId;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -40,6 +40,10 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     let prepared = PreparedRestore::new(request, &shards, &map).await?;
     if prepared.at_ms.is_none() {
         print_stderr("warning: these backups are not from one moment, so the check after the restore may make repairs");
+    }
+    let regions: BTreeSet<&String> = map.nodes.values().map(|node| &node.region).collect();
+    if regions.len() > 1 && map.region_policy.is_none() {
+        print_stderr("note: a region policy is not restored; if the cluster had one, run `rushroom admin regions set`");
     }
     let restore = Restore {
         client,
