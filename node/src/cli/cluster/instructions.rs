@@ -3,6 +3,7 @@
 use super::files::{host_dir, shell_word};
 use super::inventory::{CONFIG_DIR, Host, Https, Inventory};
 use crate::limits::Limits;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -29,6 +30,7 @@ pub(super) fn after_init(dir: &Path, inventory: &Inventory, warnings: &[String])
         "4. Open {url}. To sign in to the operator console at {url}/cluster, create a token:\n\n    \
          rushroom admin token create console --scope cluster:write,audit:read --expires-in 12h\n"
     );
+    out += &region_step(inventory);
     if inventory.https == Https::ClusterCa {
         let _ = writeln!(
             out,
@@ -47,6 +49,40 @@ pub(super) fn after_init(dir: &Path, inventory: &Inventory, warnings: &[String])
         out += "Give each host the S3 credentials as AWS_* variables, in /etc/rushroom/environment for the package.\n";
     }
     out + &warning_lines(warnings) + &warning_lines(&durability_warnings(inventory))
+}
+
+/// For hosts in several regions: a command for each survival goal that they can meet.
+fn region_step(inventory: &Inventory) -> String {
+    let mut zones: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for host in &inventory.hosts {
+        zones.entry(&host.region).or_default().insert(&host.zone);
+    }
+    if zones.len() < 2 {
+        return String::new();
+    }
+    let command = |regions: Vec<&str>, goal: &str| {
+        let flag = if regions.len() == 1 { "leader-region" } else { "markets" };
+        let regions = regions.join(",");
+        format!("    rushroom admin regions set --{flag} {regions} --survive {goal} --wait\n\n")
+    };
+    let mut choices = String::new();
+    let with_three_zones: Vec<&str> = zones
+        .keys()
+        .copied()
+        .filter(|region| zones[region].len() >= 3)
+        .collect();
+    if !with_three_zones.is_empty() {
+        choices += "   To commit bids inside one region, and survive the loss of a zone:\n\n";
+        choices += &command(with_three_zones, "zone");
+    }
+    if zones.len() >= 3 {
+        choices += "   To survive the loss of a region, at the cost of a round trip to another one for each bid:\n\n";
+        choices += &command(zones.keys().copied().collect(), "region");
+    }
+    if choices.is_empty() {
+        choices += "   No region policy fits these hosts: it needs three zones in one region, or three regions.\n\n";
+    }
+    format!("5. Placement ignores regions until you set a region policy.\n{choices}")
 }
 
 /// Warns about data that would have a single copy, and about an unencrypted backup.

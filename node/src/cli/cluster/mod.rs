@@ -62,9 +62,12 @@ pub(super) struct InitArgs {
     /// The failure domain of each host, comma-separated. By default each host is its own.
     #[arg(long, value_name = "ZONES", value_delimiter = ',')]
     zones: Vec<String>,
-    /// The media region of these hosts.
+    /// The region of all these hosts.
     #[arg(long, value_name = "NAME", default_value = "local")]
     region: String,
+    /// The region of each host, comma-separated, for a cluster that spans regions.
+    #[arg(long, value_name = "REGIONS", value_delimiter = ',', conflicts_with = "region")]
+    regions: Vec<String>,
     /// The number of auction shards, which cannot change later. Each live shard costs CPU, and a node needs a few.
     #[arg(long, value_name = "N", default_value_t = 16)]
     shards: u32,
@@ -121,7 +124,7 @@ pub(super) struct AddHostArgs {
     /// Its failure domain. By default it is its own.
     #[arg(long, value_name = "NAME")]
     zone: Option<String>,
-    /// Its media region. The default is that of the first host.
+    /// Its region. The default is that of the first host.
     #[arg(long, value_name = "NAME")]
     region: Option<String>,
     /// What it runs, comma-separated. Without `shard` it is stateless.
@@ -152,12 +155,13 @@ pub(super) fn run(command: SetupCommand) -> Result<String> {
 
 fn init(args: &InitArgs) -> Result<String> {
     let dir = &args.dir.dir;
-    ensure!(
-        args.zones.is_empty() || args.zones.len() == args.hosts.len(),
-        "--zones lists {} zones for {} hosts; give one for each host",
-        args.zones.len(),
-        args.hosts.len()
-    );
+    for (name, count) in [("zones", args.zones.len()), ("regions", args.regions.len())] {
+        ensure!(
+            count == 0 || count == args.hosts.len(),
+            "--{name} lists {count} {name} for {} hosts; give one for each host",
+            args.hosts.len()
+        );
+    }
     let own_certificate = args.https_cert.as_deref().zip(args.https_key.as_deref());
     if let Some((cert, key)) = own_certificate {
         let opened = HttpsCertificate::open(PairFiles::new(cert, key)).and_then(|pair| pair.check_expiry());
@@ -165,7 +169,8 @@ fn init(args: &InitArgs) -> Result<String> {
     }
     let mut hosts = Vec::new();
     for (index, spec) in args.hosts.iter().enumerate() {
-        hosts.push(spec.resolve(index as u64 + 1, args.zones.get(index).cloned(), &args.region)?);
+        let region = args.regions.get(index).unwrap_or(&args.region);
+        hosts.push(spec.resolve(index as u64 + 1, args.zones.get(index).cloned(), region)?);
     }
     // Loopback hosts are a trial on this machine, which should need neither root nor copying.
     let is_local = hosts.iter().all(|host| host.ip.is_loopback());
@@ -249,4 +254,66 @@ fn reissue_files(dir: &Path) -> Result<String> {
     }
     files::issue_operator_certificate(dir, &inventory)?;
     Ok(instructions::after_renew(dir, &inventory))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: InitArgs,
+    }
+
+    /// Runs `cluster init` for `count` hosts. Returns its output and the last host's configuration.
+    fn init_hosts(count: u8, flags: &str) -> Result<(String, String)> {
+        let dir = tempfile::tempdir()?;
+        let hosts: Vec<String> = (1..=count).map(|host| format!("192.0.2.{host}")).collect();
+        let line = format!("init --hosts {} {flags}", hosts.join(","));
+        let mut args = Cli::try_parse_from(line.split(' '))?.args;
+        args.dir.dir = dir.path().to_owned();
+        let output = init(&args)?;
+        let config = dir.path().join(format!("hosts/192.0.2.{count}/rushroom.toml"));
+        Ok((output, std::fs::read_to_string(config)?))
+    }
+
+    #[test]
+    fn init_takes_a_region_per_host_and_prints_the_policies_that_fit() {
+        let (output, config) = init_hosts(5, "--regions eu,eu,eu,us,ap").unwrap();
+        assert!(
+            config.contains("id=4 zone=z4 region=us") && config.contains("region = \"ap\""),
+            "{config}"
+        );
+        for flags in [
+            "--leader-region eu --survive zone",
+            "--markets ap,eu,us --survive region",
+        ] {
+            assert!(
+                output.contains(&format!("admin regions set {flags} --wait")),
+                "{output}"
+            );
+        }
+        let (output, _) = init_hosts(3, "--regions eu,eu,us").unwrap();
+        assert!(output.contains("No region policy fits"), "{output}");
+        let (output, config) = init_hosts(3, "--region eu").unwrap();
+        assert!(
+            !output.contains("policy") && config.contains("region = \"eu\""),
+            "{output}"
+        );
+    }
+
+    #[test]
+    fn init_refuses_regions_that_do_not_match_the_hosts() {
+        for (flags, cause) in [
+            ("--regions eu,us", "--regions lists 2 regions for 3 hosts"),
+            ("--regions eu,,us", "is not a zone or region"),
+            ("--regions eu,us,ap --region eu", "cannot be used with"),
+        ] {
+            let error = init_hosts(3, flags).unwrap_err().to_string();
+            assert!(error.contains(cause), "{flags}: {error}");
+        }
+    }
 }
