@@ -1,8 +1,8 @@
 //! The pool of clients for all other nodes.
 //!
 //! Each node of the cluster map has a client with a clock stream, which also shows its liveness and its distance. A
-//! stateless node has no clock to read and is alive while the roster lists it, so it gets a client only on demand and is
-//! never pinged.
+//! stateless node has no clock to read and is alive while the roster lists it, so it gets a client only on demand and
+//! is never pinged.
 
 use super::{ClockEstimates, GrpcLimits, PeerClient};
 use auction::{Reply, ReplyTo};
@@ -154,7 +154,8 @@ impl PeerPool {
         holders.map(|member| member.id).collect()
     }
 
-    /// Whether a shard node has recently sent a heartbeat, or a stateless node is in the roster. This node is always alive.
+    /// Whether a shard node has recently sent a heartbeat, or a stateless node is in the roster. This node is always
+    /// alive.
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         if !self.is_in_map(node) {
             return node == self.me || self.is_in_roster(node);
@@ -175,7 +176,8 @@ impl PeerPool {
         measured.collect()
     }
 
-    /// Whether a node is known not to be alive. A shard node is neither alive nor down while its first ping is in flight.
+    /// Whether a node is known not to be alive. A shard node is neither alive nor down while its first ping is in
+    /// flight.
     pub(crate) fn is_down(&self, node: NodeId) -> bool {
         let is_probed = self
             .peers

@@ -147,8 +147,8 @@ impl ShardRouter {
         }
     }
 
-    /// The shard's replicas in order of preference: this node, a near replica if the leader is distant, the leader, then
-    /// the rest.
+    /// The shard's replicas in order of preference: this node, a near replica if the leader is distant, the leader,
+    /// then the rest.
     pub(crate) fn replicas_by_preference(&self, shard: ShardId) -> Vec<NodeId> {
         let leader = self.leader(shard);
         let mut nodes = replicas(&self.map.borrow(), shard);

@@ -124,7 +124,8 @@ impl ClockClient {
             if let Err(error) = self.follow(out, open(pings)).await {
                 tracing::debug!(node = self.node.0, %error, "the clock stream from a peer failed");
             }
-            // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
+            // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer
+            // timeout.
             let (until, soon) = (
                 &self.health.alive_until_us,
                 self.clocks.local_us() + self.health.grace_us(),

@@ -1,9 +1,9 @@
 //! Estimates each shard leader's clock from its readings (Cristian's algorithm).
 //!
 //! A reading was taken at some time within a local interval that is about one round trip long. It is assigned to the
-//! midpoint, with half the interval as its error. Within one leader epoch the sample with the lowest error is used, until
-//! a newer one contradicts it. That happens after a clock stall: the clock then lags behind the prediction, and the
-//! newest sample replaces the old one.
+//! midpoint, with half the interval as its error. Within one leader epoch the sample with the lowest error is used,
+//! until a newer one contradicts it. That happens after a clock stall: the clock then lags behind the prediction, and
+//! the newest sample replaces the old one.
 //!
 //! The estimate is extrapolated for at most `stale_after` after the last reading arrived, and then reported as stalled.
 //! A silent leader's clock may have stalled, and viewers must not be shown less time than they have. A distant leader
@@ -150,8 +150,8 @@ impl RemoteClock {
         }
     }
 
-    /// Adds a reading. Returns whether it is a discontinuity: it contradicts the prediction, or the clock has stalled or
-    /// resumed.
+    /// Adds a reading. Returns whether it is a discontinuity: it contradicts the prediction, or the clock has stalled
+    /// or resumed.
     fn add_sample(&mut self, now: u64, sample: Sample) -> bool {
         // Readings are truncated to milliseconds, so allow one more.
         let slack = self.half_rtt + 1_000;
@@ -260,8 +260,8 @@ impl ClockEstimates {
         (self.options.stale_after / 2).clamp(interval, interval * 2)
     }
 
-    /// The time from `t` until the next sample, where this node takes them. Samples fall on multiples of the interval, so
-    /// that those of all nodes share a wake-up.
+    /// The time from `t` until the next sample, where this node takes them. Samples fall on multiples of the interval,
+    /// so that those of all nodes share a wake-up.
     pub(crate) fn until_next_sample(&self, t: u64, interval: Duration) -> Duration {
         let interval = if self.in_use.at(t) {
             interval
@@ -327,8 +327,8 @@ impl ClockEstimates {
         Some(clock.estimate(t, clock.stale_at(&self.options)))
     }
 
-    /// The shard's admission credit: how many commands its leader can drain in `proposer.queue_ms`, and in one round trip
-    /// from here. A bid holds its permit while it travels, which takes none of the leader's queue.
+    /// The shard's admission credit: how many commands its leader can drain in `proposer.queue_ms`, and in one round
+    /// trip from here. A bid holds its permit while it travels, which takes none of the leader's queue.
     pub(crate) fn admission_credit(&self, shard: ShardId) -> Option<u32> {
         let by_shard = self.by_shard.read();
         let clock = by_shard.get(&shard).filter(|clock| clock.admission_credit > 0)?;

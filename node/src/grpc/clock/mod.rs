@@ -4,7 +4,7 @@
 //!   any node                                       shard node
 //!   `client` --ping: shards in use, every 1 s-->   `server`
 //!            <--pong: all readings--------------
-//!            <--push: every 50 or 100 ms--------   the shards in use, and any other clock that left its course (`delta`)
+//!            <--push: every 50 or 100 ms--------   the shards in use, and any clock that deviates (`delta`)
 //! ```
 //!
 //! Every message has the sender's monotonic time. Pings bound the offset between the two nodes' clocks (`offset`), so a
