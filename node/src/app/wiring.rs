@@ -114,9 +114,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener, certificates: Cert
     grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
     let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
     tasks.spawn(parts.activity.clone().run(edge.clone()));
-    let public_edge = config.node_roles.edge.then(|| edge.clone());
-    let (own, peers) = (parts.own.clone(), parts.shards.peers.clone());
-    tasks.spawn(load_report::run(own, peers, public_edge, parts.media.clone()));
+    tasks.spawn(parts.report_load(&edge));
     Ok(RunningNode {
         membership,
         own: parts.own,
@@ -198,6 +196,12 @@ impl Parts<'_> {
             activity: self.activity.clone(),
         });
         (admin.clone(), admin, None)
+    }
+
+    fn report_load(&self, edge: &Edge) -> impl Future<Output = ()> + Send + use<> {
+        let (own, peers) = (self.own.clone(), self.shards.peers.clone());
+        let public_edge = self.config.node_roles.edge.then(|| edge.clone());
+        load_report::run(own, peers, public_edge, self.media.clone())
     }
 
     /// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.
