@@ -18,7 +18,7 @@ use crate::{
     },
     ports::Freshness,
     routing::ShardRouter,
-    util::best_effort::optional,
+    util::best_effort::optional_uncached,
 };
 use auction::{AuctionId, AuctionView, Event, Id, Reason};
 use axum::{
@@ -192,7 +192,10 @@ pub(crate) async fn get(
         let lookup = async move { shows::show_of(&commerce, &auction).await };
         let show = match view.phase {
             // A closed auction must stay readable without a quorum.
-            auction::Phase::Closed(_) => optional(lookup).await.and_then(Result::ok).flatten(),
+            auction::Phase::Closed(_) => optional_uncached(&state.routes.roster(), lookup)
+                .await
+                .and_then(Result::ok)
+                .flatten(),
             _ => lookup.await?,
         };
         body.0.show = show.map(|show| String::from(&show.id));

@@ -7,7 +7,10 @@ use crate::{
     options::Options,
     room::Rooms,
     routing::ShardRouter,
-    util::{best_effort::optional, time::wall_ms},
+    util::{
+        best_effort::{optional, optional_uncached},
+        time::wall_ms,
+    },
 };
 use api::{LotStatus, ShowCard, ShowPhase};
 use auction::{AuctionId, AuctionView, Id};
@@ -169,7 +172,7 @@ impl ShowDirectory {
     pub(super) async fn read_running(&self, show: &Show) -> Option<(AuctionId, Option<AuctionView>)> {
         let (commerce, lot) = (self.commerce.clone(), show.running()?.auction.clone());
         let read = async move { shows::read_lot(&commerce, &lot).await.map(|view| (lot, view)) };
-        optional(read).await?.ok()
+        optional_uncached(&self.routes.roster(), read).await?.ok()
     }
 
     /// Looks up the seller's name, the show's cover, and the winners' names and covers of `lots`.
@@ -216,7 +219,9 @@ impl ShowDirectory {
     /// `None` if the show has ended or its shard is slow.
     async fn card(&self, id: ShowId) -> Option<ShowCard> {
         let (commerce, rooms, stage) = (self.commerce.clone(), self.rooms.clone(), id.as_id().clone());
-        let show = optional(async move { shows::get(&commerce, &id).await.map(|stored| stored.value) });
+        let roster = self.routes.roster();
+        let read = async move { shows::get(&commerce, &id).await.map(|stored| stored.value) };
+        let show = optional_uncached(&roster, read);
         let (show, viewers) = join(show, optional(async move { rooms.audience(&stage).await })).await;
         let show = show?.ok().filter(|show| show.ended_at_ms.is_none())?;
         let body = self.look_up(&show, featured(&show)).await.body(&show);
