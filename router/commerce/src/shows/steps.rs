@@ -19,13 +19,11 @@ use crate::{
 use api::{LotStatus, StreamLocation};
 use auction::{
     Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Currency, Definition, EventKind, Id, Phase, Reason,
-    Rights, Terms, Verdict,
+    Rights, SHOW_COMMAND_PREFIX, Terms, Verdict,
 };
 use futures_util::future::{join, join_all, try_join_all};
 use std::collections::BTreeSet;
 
-/// The start of the id of every command that a show sends.
-const COMMAND_PREFIX: &str = "show-";
 /// ISO 4217's code for "no currency".
 const NO_CURRENCY: Currency = Currency(*b"XXX");
 /// Bans that are copied to a lot concurrently, and shows that are ended concurrently.
@@ -57,7 +55,7 @@ pub(super) async fn submit(cx: &Context, auction: &Id, actor: Actor, purpose: &s
     let command = Command {
         auction: auction.clone(),
         actor,
-        id: Id::parse(&format!("{COMMAND_PREFIX}{:016x}", stable_hash(purpose))),
+        id: Id::parse(&format!("{SHOW_COMMAND_PREFIX}{:016x}", stable_hash(purpose))),
         first_sent: None,
         action,
     };
@@ -275,7 +273,7 @@ async fn own_pause(cx: &Context, lot: &AuctionView) -> Result<Option<u64>> {
     let pause = events
         .iter()
         .rfind(|event| matches!(event.kind, EventKind::Pause { .. }));
-    let is_own = |id: &Id| id.as_str().starts_with(COMMAND_PREFIX);
+    let is_own = |id: &Id| id.as_str().starts_with(SHOW_COMMAND_PREFIX);
     let own = pause.filter(|pause| pause.actor == Some(system_actor().id) && pause.id.as_ref().is_some_and(is_own));
     Ok(own.map(|pause| pause.seq))
 }
