@@ -8,7 +8,10 @@ use crate::{
         Json, Peer,
         problem::{EdgeCode, Problem},
     },
-    util::ids::{base32, is_guest},
+    util::{
+        home_shard::{first_in_market, guest_tails},
+        ids::{base32, is_guest},
+    },
     vetting::standing,
 };
 use auction::{Id, Reason, Rights};
@@ -71,7 +74,9 @@ pub(crate) async fn guest(
         Some(name) => display_name(name)?,
         None => random_name(),
     };
-    let id = guest_id(&name).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let candidates = guest_tails().map_while(|tail| id_with_tail(&name, &tail));
+    let id = first_in_market(&state.routes.map(), &state.options.region, candidates).or_else(|| guest_id(&name));
+    let id = id.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     token(&state, &id, &name, rights, 0)
 }
 
@@ -110,17 +115,19 @@ pub(crate) fn random_name() -> String {
 
 /// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
 /// impersonation by requesting the same name repeatedly.
-///
+fn guest_id(name: &str) -> Option<Id> {
+    id_with_tail(name, &base32(rand::random::<u64>(), 8))
+}
+
 /// Guests are not stored, so other viewers read the name from the id. A name with other characters therefore also
 /// appears as hex-encoded UTF-8 before the random part, if it fits.
-fn guest_id(name: &str) -> Option<Id> {
+fn id_with_tail(name: &str, random: &str) -> Option<Id> {
     let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
     let is_complete = plain == name;
     plain.make_ascii_lowercase();
     if plain.is_empty() {
         plain.push_str("anon");
     }
-    let random = base32(rand::random::<u64>(), 8);
     let encoded = (!is_complete).then(|| format!("guest-{plain}-{}{random}", hex::encode(name)));
     let with_full_name = encoded.and_then(|id| Id::parse(&id));
     with_full_name.or_else(|| Id::parse(&format!("guest-{plain}-{random}")))

@@ -1,7 +1,7 @@
 //! Endpoints that link additional login identities to an account and unlink them. See [`crate::auth::login::link`] for
 //! the protocol.
 
-use super::{AccountsState, profile};
+use super::{AccountsState, home, profile};
 use crate::{
     auth::{AuthUser, login::link},
     http::{
@@ -12,7 +12,7 @@ use crate::{
 };
 use auction::Id;
 use axum::extract::{Path, State};
-use marketplace::account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp};
+use marketplace::account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp, is_home_of};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -89,15 +89,11 @@ pub(crate) async fn add(
         || Problem::reason(auction::Reason::Invalid).with_detail("proof: invalid, expired or for another account");
     let verified = link::verify_proof(&state.signer, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
     let identity = verified.id().ok_or_else(stale)?;
-    if identity == user.id {
+    if identity == user.id || is_home_of(&user.id, &identity) {
         return Ok(axum::Json(profile::AccountBody::from(&*account)));
     }
     // Update the identity first: a rejection leaves nothing to undo, and its pointer alone grants no access.
-    let to = Some(user.id.clone());
-    state
-        .accounts
-        .command(&identity, AccountOp::Link(LinkOp::SetAlias { to, from: None }))
-        .await?;
+    let identity = home::link(&state, &identity, &user.id).await?;
     let add = LinkOp::Add {
         identity,
         issuer: verified.issuer,

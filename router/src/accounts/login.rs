@@ -4,7 +4,7 @@
 //! callback returns a single-use refresh token in the URL fragment, which is never sent to a server, and the page
 //! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
 
-use super::{AccountsState, guest::display_name};
+use super::{AccountsState, guest::display_name, home};
 use crate::{
     auth::{
         VerifiedToken, granted_rights,
@@ -251,11 +251,9 @@ async fn sign_in(
         code => LoginError::Provider(format!("the account's shard: {code}")),
     };
     let rotation = 0;
-    let found = state
-        .accounts
-        .command(&identity, command.clone())
-        .await
-        .map_err(failed)?;
+    let found = home::sign_in(state, &identity, command.clone()).await.map_err(failed)?;
+    // A home id takes the identity's place.
+    let identity = found.id.clone();
     let Some(account) = found.alias_of.clone() else {
         let account = identity;
         return Ok(RefreshToken {

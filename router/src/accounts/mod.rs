@@ -3,6 +3,7 @@
 pub(crate) mod export;
 pub(crate) mod guest;
 pub(crate) mod handles;
+mod home;
 pub(crate) mod identities;
 pub(crate) mod login;
 pub(crate) mod my_auctions;

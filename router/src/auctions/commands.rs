@@ -1,6 +1,11 @@
 //! Endpoints that change an auction. Each request becomes one command, which is retried until it has a verdict.
 
-use super::{AuctionsState, show_rules, submit::max_bid};
+use super::{
+    AuctionsState,
+    new_id::{IdKind, ShardQuery, new_id},
+    show_rules,
+    submit::max_bid,
+};
 use crate::{
     auth::{AuthUser, Bidder, User},
     dto::{Amount, AuctionBody, VerdictBody},
@@ -9,6 +14,7 @@ use crate::{
         etag::header_tags,
         extract::trace_parent,
         problem::{EdgeCode, Problem},
+        query,
     },
     ports::Freshness,
     util::{currency::is_iso_4217, ids::base32},
@@ -20,7 +26,7 @@ use auction::{
     rules::terms::{Rush, SoftClose},
 };
 use axum::{
-    extract::State,
+    extract::{Query, State, rejection::QueryRejection},
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -297,47 +303,31 @@ pub(crate) fn require_seller(user: &User) -> Result<(), Problem> {
 }
 
 /// Create a draft auction.
-#[utoipa::path(post, path = "/api/v1/auctions", request_body = AuctionInput,
-    responses((status = 201, body = AuctionBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+#[utoipa::path(post, path = "/api/v1/auctions", request_body = AuctionInput, params(ShardQuery),
+    responses((status = 201, body = AuctionBody), (status = 400, body = Problem), (status = 401, body = Problem),
+        (status = 403, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn create(
     State(state): State<Arc<AuctionsState>>,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
+    params: Result<Query<ShardQuery>, QueryRejection>,
     Json(input): Json<AuctionInput>,
 ) -> Result<Response, Problem> {
     if !user.rights.has(Rights::SELLER) {
         return Err(Problem::reason(Reason::Auth).with_detail("only sellers create auctions"));
     }
-    let auction = match &input.id {
-        Some(text) => Id::parse(text),
-        None => Id::parse(&new_id("auction", &user.id, &key)),
+    let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
+    let auction = match (&input.id, query(params)?.shard) {
+        (Some(_), Some(_)) => return Err(invalid("shard: not allowed with an id, which determines the shard")),
+        (Some(text), None) => Id::parse(text).ok_or_else(|| invalid("id: 1 to 64 of A-Z a-z 0-9 _ -"))?,
+        (None, shard) => new_id(&state.routes.map(), IdKind::Auction, &user.id, key.0.as_ref(), shard)?,
     };
-    let auction =
-        auction.ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("id: 1 to 64 of A-Z a-z 0-9 _ -"))?;
     let definition = to_definition(&state, input, &user, None).await?;
     let verdict = submit_action(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
     state.accounts.index_auction(&user.id, &auction, Relations::SELLS);
     let body = read_after(&state, &auction, &verdict).await?;
     let location = format!("/api/v1/auctions/{auction}");
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], axum::Json(body)).into_response())
-}
-
-/// Generates a ten-character id. It is derived from the idempotency key, if any, so that a retry gets the same id.
-pub(crate) fn new_id(kind: &str, user: &Id, IdempotencyKey(key): &IdempotencyKey) -> String {
-    let bits = match key {
-        None => rand::random(),
-        Some(key) => {
-            let text = format!("{kind} of {user} {key}");
-            let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
-            digest
-                .as_ref()
-                .iter()
-                .take(8)
-                .fold(0u64, |all, byte| all << 8 | u64::from(*byte))
-        }
-    };
-    base32(bits, 10)
 }
 
 /// Replace the definition of an auction that is not yet live.

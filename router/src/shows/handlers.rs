@@ -2,7 +2,10 @@
 
 use super::{ShowPath, ShowsState};
 use crate::{
-    auctions::commands::{check_start_time, new_id},
+    auctions::{
+        commands::check_start_time,
+        new_id::{IdKind, ShardQuery, new_id},
+    },
     auth::{AuthUser, Caller},
     http::{
         AuctionPath, IdempotencyKey, Json, Peer,
@@ -76,13 +79,14 @@ impl ShowInput {
 
 /// Create a show. Its lobby is open at once to anyone who has the link.
 #[utoipa::path(post, path = "/api/v1/shows", tag = "shows", request_body = ShowInput,
-    params(("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 201, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+    params(("Idempotency-Key" = Option<String>, Header), ShardQuery),
+    responses((status = 201, body = api::Show), (status = 400, body = Problem), (status = 401, body = Problem),
+        (status = 403, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn create(
     State(state): State<Arc<ShowsState>>,
     AuthUser(user): AuthUser,
-    key: IdempotencyKey,
+    IdempotencyKey(key): IdempotencyKey,
+    params: Result<Query<ShardQuery>, QueryRejection>,
     Json(input): Json<ShowInput>,
 ) -> Result<Response, Problem> {
     if !user.rights.has(Rights::SELLER) {
@@ -90,7 +94,9 @@ pub(crate) async fn create(
     }
     state.auctions.limits.check_command(&user)?;
     let details = input.details(&state)?;
-    let id = ShowId::from_name(&new_id("show", &user.id, &key)).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let (map, shard) = (state.auctions.routes.map(), query(params)?.shard);
+    let id = new_id(&map, IdKind::Show, &user.id, key.as_ref(), shard)?;
+    let id = ShowId::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     let new = Show::new(id, user.id.clone(), details, wall_ms());
     let show = Box::pin(shows::create(&state.commerce, new)).await?;
     let location = format!("/api/v1/shows/{}", show.id);

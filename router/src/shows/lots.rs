@@ -2,12 +2,12 @@
 
 use super::{ShowPath, ShowsState};
 use crate::{
-    auctions::commands::{new_id, require_seller},
-    auth::AuthUser,
-    http::{
-        IdempotencyKey, Json,
-        problem::{EdgeCode, Problem},
+    auctions::{
+        commands::require_seller,
+        new_id::{IdKind, new_id},
     },
+    auth::AuthUser,
+    http::{IdempotencyKey, Json, problem::Problem},
     ports::Freshness,
     routing::RouteError,
     util::time::wall_ms,
@@ -206,8 +206,8 @@ pub(crate) async fn relist(
         show.details.bidder_level,
         &mut definition.terms,
     )?;
-    let copy = new_id("relisting", &show.seller, &IdempotencyKey(Some(lot.clone())));
-    let copy = Id::parse(&copy).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let map = state.auctions.routes.map();
+    let copy = new_id(&map, IdKind::Relisting, &show.seller, Some(&lot), None)?;
     let add = |show: &mut Show| {
         show.lot_mut(&lot)?.relisted_as = Some(String::from(&copy));
         let queued = Lot {

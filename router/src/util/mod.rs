@@ -5,6 +5,7 @@ pub(crate) mod cache_capacity;
 pub(crate) mod currency;
 pub(crate) mod error_chain;
 pub(crate) mod frame_buffer;
+pub(crate) mod home_shard;
 pub(crate) mod ids;
 pub(crate) mod rate_limit;
 pub(crate) mod renamed_fields;

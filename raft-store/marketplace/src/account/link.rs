@@ -11,7 +11,7 @@
 //!
 //! Only an identity without history can become an alias. Otherwise its auctions, bids and rights would be orphaned.
 
-use super::{Account, AccountError, DEFAULT_RIGHTS};
+use super::{Account, AccountError, DEFAULT_RIGHTS, is_home_of};
 use alloc::string::String;
 use auction::Id;
 
@@ -139,7 +139,9 @@ impl Account {
             || !self.auctions.is_empty()
             || !self.linked.is_empty()
             || self.rights != DEFAULT_RIGHTS;
-        if elsewhere || has_history || to == &self.id {
+        // Only a new identity gets a home id. An existing account never moves, however little it holds.
+        let would_move = is_home_of(to, &self.id) && !self.issuer.is_empty();
+        if elsewhere || has_history || would_move || to == &self.id {
             return Err(AccountError::Taken);
         }
         *self = Account::new(&self.id, self.created_ms);

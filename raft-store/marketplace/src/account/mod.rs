@@ -1,7 +1,8 @@
 //! User accounts and their sessions, as replicated by a shard.
 //!
 //! An account's id is derived from its identity provider and subject (`issuer`, `subject`) and selects its shard, so
-//! sign-in needs no directory. `Accounts::apply` is deterministic: the time is an argument.
+//! sign-in needs no directory. An account that is created in a market has one of its identity's [`home_ids`] instead.
+//! `Accounts::apply` is deterministic: the time is an argument.
 //!
 //! Sessions use refresh token rotation with reuse detection. Each rotation starts a new token generation:
 //!
@@ -16,10 +17,12 @@
 //! log or backup is not enough to sign in. The edge handles signatures and identity providers, display names reach
 //! other users in tokens, and there are no passwords.
 
+mod home;
 mod link;
 mod push;
 mod session;
 
+pub use home::{home_ids, is_home_id, is_home_of};
 pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
 pub use push::{ENDPOINT_MAX, PushSubscription};
 pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};

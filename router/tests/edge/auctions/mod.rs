@@ -5,6 +5,7 @@ pub(crate) mod checkout;
 pub(crate) mod drafts;
 pub(crate) mod legacy_payments;
 pub(crate) mod live_updates;
+mod markets;
 mod order_rules;
 mod order_table;
 pub(crate) mod public_pages;

@@ -1,6 +1,8 @@
 //! Cluster maps for the fake: three nodes that replicate every shard.
 
-use placement::{ClusterMap, Node, NodeId, Placement, ReplicaId, ShardId};
+use super::Fake;
+use placement::{ClusterMap, LeaderRegions, Node, NodeId, Placement, RegionPolicy, ReplicaId, ShardId, Survival};
+use std::sync::Arc;
 
 pub(crate) const NODES: [u64; 3] = [1, 2, 3];
 
@@ -46,5 +48,28 @@ pub(crate) fn elsewhere(shards: u32) -> ClusterMap {
         shards,
         placement: (0..=shards).map(placement).collect(),
         ..three_nodes()
+    }
+}
+
+impl Fake {
+    /// Replaces the region policy. Without markets, it clears the policy.
+    pub(crate) fn set_markets(&self, markets: &[&str]) {
+        let policy = (!markets.is_empty()).then(|| RegionPolicy {
+            leaders: LeaderRegions::Markets(markets.iter().map(|&market| market.to_owned()).collect()),
+            survival: Survival::Region,
+        });
+        self.map.send_modify(|map| Arc::make_mut(map).set_region_policy(policy));
+    }
+
+    pub(crate) fn cluster_map(&self) -> Arc<ClusterMap> {
+        self.map.borrow().clone()
+    }
+
+    /// The same cluster, for an edge that receives no further maps.
+    pub(crate) fn with_frozen_map(&self) -> Fake {
+        Fake {
+            map: tokio::sync::watch::Sender::new(self.cluster_map()),
+            ..self.clone()
+        }
     }
 }
