@@ -67,6 +67,8 @@ pub struct Options {
     /// A relay fails over to its standby after this much silence from a parent that should be sending. Parents send a
     /// keepalive every 20 ms.
     pub trunk_silence: Duration,
+    /// Whether a distant trunk's round trip and jitter lengthen `trunk_silence`.
+    pub adapt_trunk_silence: bool,
     /// Kernel buffer size of each media socket, in bytes.
     pub socket_buffer: usize,
     /// Recording of streams published to this node. `None` disables it.
@@ -104,6 +106,7 @@ impl Default for Options {
             publisher_grace: Duration::from_secs(3),
             lease: Duration::from_secs(2),
             trunk_silence: Duration::from_millis(60),
+            adapt_trunk_silence: true,
             socket_buffer: 4 << 20,
             record: None,
         }

@@ -156,7 +156,7 @@ impl Media {
             })
             .collect();
         let trunk = Socket::new(trunk).map_err(unavailable)?;
-        let relay = Arc::new(RelaySocket::new(trunk, clock, options.trunk_silence));
+        let relay = Arc::new(RelaySocket::new(trunk, clock, &options));
         let upstream_context = Arc::new(UpstreamContext {
             options: options.clone(),
             relay: relay.clone(),

@@ -3,6 +3,7 @@
 pub mod backoff;
 pub mod fec;
 pub mod nack;
+pub mod path;
 pub mod subscription;
 pub mod tracks;
 pub mod tree;

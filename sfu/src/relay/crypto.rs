@@ -11,7 +11,9 @@
 //! counter are dropped.
 
 use crate::relay::cipher::{KeyError, KeyLedger, Role, SECRET_LEN, TrunkCipher};
+use crate::relay::receiver::LinkStatus;
 use forward::relay::fec::FecPolicy;
+use forward::relay::path::{Distance, PathEstimator};
 use forward::relay::trunk::{FEC_LEASE_MS, Frame};
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -21,6 +23,16 @@ pub(crate) const ACTIVE_MS: u64 = 2_000;
 /// The child expects keepalives for a shorter time, so that their regular end is not mistaken for a failure.
 const KEEPALIVE_EXPECTED_MS: u64 = 1_500;
 const KEEPALIVE_MS: u64 = 20;
+/// On a LAN, a stream request is abandoned after about this long. Only a slower first contact needs other timing.
+const SLOW_CONTACT_MS: u64 = 160;
+const ASSUMED_RTT_MAX_MS: u64 = 400;
+
+/// When a parent counts as silent.
+#[derive(Clone, Copy)]
+pub(crate) struct SilenceLimit {
+    pub(crate) base_ms: u64,
+    pub(crate) follows_distance: bool,
+}
 
 /// A security association: one pair's cipher and link statistics.
 pub(crate) struct Association {
@@ -28,7 +40,12 @@ pub(crate) struct Association {
     pub(crate) remote: SocketAddr,
     cipher: TrunkCipher,
     /// Smoothed round-trip time. 0 until measured.
-    pub(crate) rtt_ms: u64,
+    rtt_ms: u64,
+    /// Stands in for `rtt_ms` until the first pong.
+    assumed_rtt_ms: u64,
+    path: PathEstimator,
+    /// The latest result of `path`, which every tick needs.
+    pub(crate) distance: Option<Distance>,
     /// Whether an authenticated datagram has arrived.
     confirmed: bool,
     /// Time since the last datagram. It is accumulated in capped ticks, so that a stall of this process is not blamed
@@ -51,6 +68,9 @@ impl Association {
             remote,
             cipher,
             rtt_ms: 0,
+            assumed_rtt_ms: 0,
+            path: PathEstimator::default(),
+            distance: None,
             confirmed: false,
             idle_ms: 0,
             received: 0,
@@ -112,6 +132,27 @@ impl Association {
         self.idle_ms >= bound && self.media_at.is_some_and(|at| now < at + KEEPALIVE_EXPECTED_MS)
     }
 
+    /// The state of the trunk to this parent.
+    pub(crate) fn link_status(&self, now: u64, limit: SilenceLimit) -> LinkStatus {
+        let distance = self.distance.unwrap_or_default();
+        let silence_ms = match limit.follows_distance {
+            true => distance.silence_ms(limit.base_ms),
+            false => limit.base_ms,
+        };
+        LinkStatus {
+            rtt_ms: self.distance.map_or(self.assumed_rtt_ms, |_| self.rtt_ms),
+            distance,
+            is_silent: self.is_silent(now, silence_ms),
+        }
+    }
+
+    /// Notes how long the gRPC call took that delivered the key, which bounds the round trip.
+    pub(crate) fn on_first_contact(&mut self, took_ms: u64) {
+        if took_ms > SLOW_CONTACT_MS {
+            self.assumed_rtt_ms = took_ms.min(ASSUMED_RTT_MAX_MS);
+        }
+    }
+
     /// Encodes and encrypts a frame.
     pub(crate) fn encrypt(&mut self, frame: &Frame<'_>) -> Option<Vec<u8>> {
         self.cipher.encrypt(frame)
@@ -127,6 +168,8 @@ impl Association {
     }
 
     pub(crate) fn add_rtt_sample(&mut self, sample: u64) {
+        self.path.record(sample);
+        self.distance = self.path.distance();
         self.rtt_ms = if self.rtt_ms == 0 {
             sample.max(1)
         } else {
@@ -247,12 +290,78 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use forward::relay::trunk::DATAGRAM_HEADER_LEN;
+    use std::time::Duration;
 
     fn pair() -> (Association, Association) {
         let remote = "127.0.0.1:1".parse().unwrap();
         let cipher = |role| KeyLedger::default().cipher(7, &[1; SECRET_LEN], role).unwrap();
         let make = |role| Association::new(cipher(role), 1, remote);
         (make(Role::Parent), make(Role::Child))
+    }
+
+    const ADAPTIVE: SilenceLimit = SilenceLimit {
+        base_ms: 60,
+        follows_distance: true,
+    };
+
+    /// Runs an hour of keepalives over a path with 1 % loss and `jitter_ms` in each direction, and then none. Returns
+    /// the number of gaps that counted as silence, and the time until the real silence did.
+    fn watch_keepalives(rtt_ms: u64, jitter_ms: u64, limit: SilenceLimit) -> (u64, u64) {
+        let profile = emulator::LinkProfile {
+            loss_ppm: 10_000,
+            jitter: Duration::from_millis(jitter_ms),
+            ..emulator::LinkProfile::default()
+        };
+        let (mut link, (_, mut child)) = (emulator::Link::new(profile, 1), pair());
+        child.on_media_received(0);
+        let (mut false_alarms, mut last_arrival) = (0, 0);
+        for sent in (0..3_600_000).step_by(KEEPALIVE_MS as usize) {
+            let emulator::Delivery::Delivered { at, .. } = link.offer(Duration::from_millis(sent), 50) else {
+                continue;
+            };
+            let arrival = at.as_millis() as u64;
+            if sent % 500 == 0 {
+                child.add_rtt_sample(rtt_ms + arrival - sent);
+            }
+            child.idle_ms = arrival - std::mem::replace(&mut last_arrival, arrival);
+            false_alarms += u64::from(child.link_status(0, limit).is_silent);
+        }
+        child.idle_ms = 0;
+        while !child.link_status(0, limit).is_silent {
+            child.advance(1);
+        }
+        (false_alarms, child.idle_ms)
+    }
+
+    #[test]
+    fn a_distant_lossy_trunk_is_silent_only_when_its_parent_is() {
+        for (rtt_ms, jitter_ms) in [(70, 10), (130, 20), (300, 60)] {
+            let (false_alarms, detected_ms) = watch_keepalives(rtt_ms, jitter_ms, ADAPTIVE);
+            assert_eq!(false_alarms, 0, "at {rtt_ms} ms");
+            assert!(detected_ms <= 100 + rtt_ms, "{detected_ms} ms at {rtt_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_lan_and_a_configured_limit_keep_the_base_silence() {
+        assert_eq!(watch_keepalives(1, 0, ADAPTIVE).1, 60);
+        let configured = SilenceLimit {
+            follows_distance: false,
+            ..ADAPTIVE
+        };
+        let (false_alarms, detected_ms) = watch_keepalives(300, 60, configured);
+        assert!(false_alarms > 0 && detected_ms == 60);
+    }
+
+    #[test]
+    fn a_slow_first_contact_stands_in_until_the_first_pong() {
+        let (_, mut child) = pair();
+        for (took_ms, expected) in [(50, 0), (250, 250), (1_200, 400)] {
+            child.on_first_contact(took_ms);
+            assert_eq!(child.link_status(0, ADAPTIVE).rtt_ms, expected);
+        }
+        child.add_rtt_sample(2);
+        assert_eq!(child.link_status(0, ADAPTIVE).rtt_ms, 2);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use proto::relay::v1::relay_client::RelayClient;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
@@ -20,7 +20,26 @@ pub trait RelayControl: Send + Sync + 'static {
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError>;
     /// Releases a lease.
     async fn unsubscribe(&self, peer: &Peer, request: UnsubscribeRequest) -> Result<(), ControlError>;
+    /// Selects the timeouts of the following calls: those of a LAN, or of a path between regions.
+    fn set_distant(&self, _peer: &Peer, _is_distant: bool) {}
 }
+
+/// Timeouts of one channel.
+struct Timeouts {
+    /// For the connection with its TLS handshake, and for `Unsubscribe`.
+    connect: Duration,
+    keepalive: Duration,
+}
+
+const LAN: Timeouts = Timeouts {
+    connect: Duration::from_millis(500),
+    keepalive: Duration::from_secs(1),
+};
+/// At 300 ms, a connection with TLS takes three round trips, and a ping with two retransmissions about 2 s.
+const DISTANT: Timeouts = Timeouts {
+    connect: Duration::from_millis(2_500),
+    keepalive: Duration::from_millis(2_500),
+};
 
 /// A channel is dropped after this long without a call, because autoscaled peers never return.
 const CHANNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,6 +52,7 @@ pub struct TonicControl {
     dial: Dial,
     /// By node id and address, with the time of the last call. TLS ties a channel to the id, and addresses are reused.
     channels: Mutex<HashMap<(u64, String), (Channel, Instant)>>,
+    distant_nodes: Mutex<HashSet<u64>>,
 }
 
 impl TonicControl {
@@ -46,6 +66,14 @@ impl TonicControl {
         TonicControl {
             dial: Box::new(dial),
             channels: Mutex::new(HashMap::new()),
+            distant_nodes: Mutex::default(),
+        }
+    }
+
+    fn timeouts(&self, peer: &Peer) -> Timeouts {
+        match self.distant_nodes.lock().contains(&peer.node) {
+            true => DISTANT,
+            false => LAN,
         }
     }
 
@@ -61,11 +89,12 @@ impl TonicControl {
         } else {
             format!("http://{}", peer.grpc)
         };
+        let timeouts = self.timeouts(peer);
         let endpoint = Endpoint::from_shared(url)
             .map_err(bad)?
-            .connect_timeout(Duration::from_millis(500))
+            .connect_timeout(timeouts.connect)
             .http2_keep_alive_interval(Duration::from_secs(1))
-            .keep_alive_timeout(Duration::from_secs(1))
+            .keep_alive_timeout(timeouts.keepalive)
             .keep_alive_while_idle(true);
         let channel = (self.dial)(peer.node, &endpoint);
         let mut channels = self.channels.lock();
@@ -98,9 +127,49 @@ impl RelayControl for TonicControl {
 
     async fn unsubscribe(&self, peer: &Peer, request: UnsubscribeRequest) -> Result<(), ControlError> {
         let mut request = Request::new(request);
-        request.set_timeout(Duration::from_millis(500));
+        request.set_timeout(self.timeouts(peer).connect);
         let mut client = self.client(peer)?;
         client.unsubscribe(request).await.map_err(|s| refused(peer, s))?;
         Ok(())
+    }
+
+    fn set_distant(&self, peer: &Peer, is_distant: bool) {
+        let has_changed = match is_distant {
+            true => self.distant_nodes.lock().insert(peer.node),
+            false => self.distant_nodes.lock().remove(&peer.node),
+        };
+        if has_changed {
+            // A channel's timeouts are fixed. Calls in flight keep the old one.
+            self.channels.lock().retain(|(node, _), _| *node != peer.node);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use std::sync::Arc;
+
+    #[tokio::test]
+    async fn a_channel_is_replaced_only_when_the_distance_changes() {
+        let dialed = Arc::new(Mutex::new(Vec::new()));
+        let log = dialed.clone();
+        let control = TonicControl::with_dialer(move |_, endpoint| {
+            log.lock().push(endpoint.get_connect_timeout().unwrap());
+            endpoint.connect_lazy()
+        });
+        let peer = Peer {
+            node: 2,
+            region: String::new(),
+            trunk: "127.0.0.1:1".parse().unwrap(),
+            grpc: "127.0.0.1:1".into(),
+            is_up: true,
+        };
+        for is_distant in [false, false, true, true, false] {
+            control.set_distant(&peer, is_distant);
+            control.client(&peer).unwrap();
+        }
+        assert_eq!(*dialed.lock(), [LAN.connect, DISTANT.connect, LAN.connect]);
     }
 }

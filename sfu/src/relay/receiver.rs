@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   parent --media, or a keepalive every 20 ms--> receiving
-//!      |  silent for `trunk_silence`
+//!      |  silent for `trunk_silence`, or longer at a distance
 //!      '--> request each track from the standby at its next sequence number --> no keyframe needed, viewers unaffected
 //! ```
 //!
@@ -15,6 +15,7 @@
 use crate::metrics;
 use crate::stream::{LiveStream, StreamHub, Track};
 use forward::relay::nack::{NackGenerator, NackTiming};
+use forward::relay::path::Distance;
 use forward::relay::trunk::{Frame, NACK_MAX};
 use forward::sequence::nearest32;
 use std::collections::HashMap;
@@ -33,6 +34,7 @@ const CYCLE: u64 = 1 << 32;
 pub(crate) struct LinkStatus {
     /// 0 until measured.
     pub(crate) rtt_ms: u64,
+    pub(crate) distance: Distance,
     /// Whether expected traffic has stopped.
     pub(crate) is_silent: bool,
 }
@@ -172,8 +174,9 @@ impl IncomingStream {
         // Stop NACKing a layer that is no longer wanted. It starts afresh if it is wanted again.
         let wanted = hub.status.borrow().tracks;
         self.tracks.retain(|track, _| wanted.contains(*track));
-        let rtt_ms = link(node).rtt_ms;
+        let LinkStatus { rtt_ms, distance, .. } = link(node);
         for (number, track) in &mut self.tracks {
+            track.gaps.set_timing(distance.nack_timing());
             let (mut due, before) = (Vec::new(), track.gaps.lost());
             track.gaps.due(now, rtt_ms, &mut due);
             let lost = track.gaps.lost();
@@ -378,6 +381,7 @@ mod tests {
             self.receiver.tick(now, |node| LinkStatus {
                 rtt_ms: 10,
                 is_silent: silent.contains(&node),
+                ..LinkStatus::default()
             })
         }
     }

@@ -10,10 +10,11 @@
 //! A packet is sent by the task that received it: the publisher's task at the origin, or this socket's task on a relay.
 //! There is no send queue. A full socket drops the packet, and the child NACKs it.
 
+use crate::config::Options;
 use crate::metrics::{self, PeerKind};
 use crate::net::udp::Socket;
 use crate::relay::cipher::{self, Role};
-use crate::relay::crypto::{ACTIVE_MS, Association, Associations, DATAGRAM_MAX};
+use crate::relay::crypto::{ACTIVE_MS, Association, Associations, DATAGRAM_MAX, SilenceLimit};
 use crate::relay::probe;
 use crate::relay::receiver::{LinkStatus, RelayReceiver, TrackStart};
 use crate::relay::sender::RelaySender;
@@ -22,6 +23,7 @@ use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPac
 use bytes::{Bytes, BytesMut};
 use forward::capture::RtpTimeMapping;
 use forward::relay::fec;
+use forward::relay::path::Distance;
 use forward::relay::trunk::{FEC_LEASE_MS, Frame};
 use forward::sequence::nearest32;
 use parking_lot::Mutex;
@@ -47,7 +49,7 @@ pub(crate) struct RelaySocket {
     receiver: Mutex<RelayReceiver>,
     clocks: ParentClocks,
     /// Silence after which a parent is considered failed.
-    silence_ms: u64,
+    silence: SilenceLimit,
     /// The timer runs until this time, so that keepalives continue after the last media packet.
     active_until_ms: AtomicU64,
     /// Some child needs FEC until this time.
@@ -88,7 +90,7 @@ impl RelaySink for RelaySocket {
 }
 
 impl RelaySocket {
-    pub(crate) fn new(socket: Socket, clock: MediaClock, silence: Duration) -> RelaySocket {
+    pub(crate) fn new(socket: Socket, clock: MediaClock, options: &Options) -> RelaySocket {
         RelaySocket {
             socket,
             clock,
@@ -96,7 +98,10 @@ impl RelaySocket {
             sender: RelaySender::default(),
             receiver: Mutex::new(RelayReceiver::new(rand::random())),
             clocks: ParentClocks::default(),
-            silence_ms: silence.as_millis() as u64,
+            silence: SilenceLimit {
+                base_ms: options.trunk_silence.as_millis() as u64,
+                follows_distance: options.adapt_trunk_silence,
+            },
             active_until_ms: AtomicU64::new(0),
             fec_until_ms: AtomicU64::new(0),
             woken: tokio::sync::Notify::new(),
@@ -244,6 +249,18 @@ impl RelaySocket {
             .lock()
             .of(node, Role::Child)
             .map_or(0, |association| association.key())
+    }
+
+    /// The distance to a parent, or `None` before its first pong.
+    pub(crate) fn distance(&self, node: u64) -> Option<Distance> {
+        self.associations.lock().get(node, Role::Child)?.distance
+    }
+
+    /// See `Association::on_first_contact`.
+    pub(crate) fn on_first_contact(&self, node: u64, took_ms: u64) {
+        if let Some(association) = self.associations.lock().of(node, Role::Child) {
+            association.on_first_contact(took_ms);
+        }
     }
 
     /// Requests a stream from `parent` if necessary (see `RelayReceiver::request_stream`).
@@ -438,13 +455,9 @@ impl RelaySocket {
             if now >= *last_ping + PING_MS {
                 *last_ping = now;
             }
-            let link_status = |association: &Association| LinkStatus {
-                rtt_ms: association.rtt_ms,
-                is_silent: association.is_silent(now, self.silence_ms),
-            };
             receiver.tick(now, |node| {
                 let association = associations.get(node, Role::Child);
-                association.map_or_else(LinkStatus::default, &link_status)
+                association.map_or_else(LinkStatus::default, |it| it.link_status(now, self.silence))
             })
         };
         for (node, frame) in requests {

@@ -21,6 +21,7 @@ use crate::stream::{HubStatus, LiveStream, StreamHub, Track};
 use arc_swap::ArcSwap;
 use forward::Codec;
 use forward::relay::backoff::ParentBackoff;
+use forward::relay::path::Distance;
 use forward::relay::tracks::TRACKS_MAX;
 use forward::relay::tree::{Member, parents, rank};
 use futures_util::future::join_all;
@@ -72,6 +73,12 @@ fn candidates(auction: &str, me: u64, region: &str, origin: u64, peers: &[Peer])
     });
     rank(auction, &mut members);
     parents(me, origin, &members)
+}
+
+/// Whether calls to a peer get the timeouts of a long path. Pings need a key and the key needs a connection, so until
+/// the first pong a suspicion decides: the peer is in another region, or a call has failed.
+fn may_be_distant(measured: Option<Distance>, is_suspected: bool) -> bool {
+    measured.map_or(is_suspected, |distance| !distance.is_lan())
 }
 
 /// Runs until the hub is stopped, then releases its leases.
@@ -308,7 +315,10 @@ impl Upstream {
             None
         };
         let known_key = relay.known_key(peer.node);
-        let lease = self.context.options.lease.as_millis() as u32;
+        let (lease, distance) = (self.context.options.lease.as_millis() as u64, relay.distance(peer.node));
+        let is_suspected = peer.region != self.context.options.region || self.failures > 0;
+        let is_distant = may_be_distant(distance, is_suspected);
+        self.context.control.set_distant(peer, is_distant);
         let reported = self
             .reported
             .as_ref()
@@ -319,8 +329,8 @@ impl Upstream {
             auction: self.hub.auction.clone(),
             node: self.context.options.node,
             trunk: self.context.trunk.to_string(),
-            lease_ms: lease,
-            wait_ms: if is_first { 0 } else { lease / 2 },
+            lease_ms: distance.unwrap_or_default().lease_ms(lease) as u32,
+            wait_ms: if is_first { 0 } else { lease as u32 / 2 },
             known_stream,
             known_key,
             origin,
@@ -333,6 +343,7 @@ impl Upstream {
             instance: relay.instance(),
             tracks: self.hub.status.borrow().tracks.bits(),
         };
+        let began = relay.clock.ms();
         let reply = self.context.control.subscribe(peer, request).await;
         let reply = reply.inspect_err(|error| {
             tracing::debug!(auction = %self.hub.auction, peer = peer.node, %error, "subscribing to a parent relay failed");
@@ -343,6 +354,9 @@ impl Upstream {
             Some(key) => relay.install(peer.node, key.id, &key.secret, remote),
             None => relay.known_key(peer.node) != 0,
         };
+        if reply.key.is_some() {
+            relay.on_first_contact(peer.node, relay.clock.ms() - began);
+        }
         drop(guard);
         is_keyed.then_some(reply)
     }
@@ -515,6 +529,17 @@ mod tests {
         for (status, expect) in table {
             assert_eq!(origin_to_relay(&status, 2), expect, "{status:?}");
         }
+    }
+
+    #[test]
+    fn a_measurement_overrides_the_suspicion_of_distance() {
+        let measured = |rtt_ms| {
+            let mut path = forward::relay::path::PathEstimator::default();
+            path.record(rtt_ms);
+            path.distance()
+        };
+        assert!(may_be_distant(None, true) && !may_be_distant(None, false));
+        assert!(may_be_distant(measured(300), false) && !may_be_distant(measured(1), true));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// NACK timing parameters.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NackTiming {
     /// How long a gap may be due to reordering.
     pub reorder_ms: u64,
@@ -20,7 +20,7 @@ pub struct NackTiming {
 }
 
 impl NackTiming {
-    /// Timing between two SFU nodes.
+    /// Timing between two SFU nodes on a LAN.
     pub const TRUNK: NackTiming = NackTiming {
         reorder_ms: 5,
         retry_min_ms: 10,
@@ -57,6 +57,11 @@ impl NackGenerator {
             missing: BTreeMap::new(),
             lost: 0,
         }
+    }
+
+    /// Replaces the timing, also for the packets that are already missing.
+    pub fn set_timing(&mut self, timing: NackTiming) {
+        self.timing = timing;
     }
 
     /// Sets the first expected sequence number, so that loss of the first packets is detected. Ignored once a packet
