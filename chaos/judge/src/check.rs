@@ -1,7 +1,7 @@
 //! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> HistoryIndex --> c01 … c22 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c26 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
@@ -28,6 +28,7 @@ mod c13_coverage;
 mod c14_neighbours;
 mod c19_readiness;
 mod marketplace;
+mod regions;
 mod timestamps;
 
 /// The history format's hash chain, for code that generates histories.
@@ -92,7 +93,7 @@ pub struct Finding {
 /// The result of one checker.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// `C1` to `C22`.
+    /// `C1` to `C26`.
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,
@@ -103,7 +104,7 @@ pub struct CheckResult {
     /// Number of findings beyond those stored.
     pub omitted: u64,
     /// Measurements taken while checking, by name.
-    pub figures: Vec<(&'static str, f64)>,
+    pub figures: Vec<(String, f64)>,
 }
 
 impl CheckResult {
@@ -136,8 +137,8 @@ impl CheckResult {
         self.add_finding(Status::Unknown, message, Vec::new());
     }
 
-    fn figure(&mut self, name: &'static str, value: f64) {
-        self.figures.push((name, value));
+    fn figure(&mut self, name: impl Into<String>, value: f64) {
+        self.figures.push((name.into(), value));
     }
 
     /// The worst status among the findings.
@@ -185,7 +186,7 @@ impl Report {
                 let figures: serde_json::Map<_, _> = o
                     .figures
                     .iter()
-                    .map(|(name, value)| ((*name).to_owned(), (*value).into()))
+                    .map(|(name, value)| (name.clone(), (*value).into()))
                     .collect();
                 let found: Vec<_> = o.findings.iter().take(5).map(|f| f.message.clone()).collect();
                 let value = serde_json::json!({
@@ -233,7 +234,7 @@ pub fn check(history: &History) -> Report {
     let surviving = marketplace::rollback::surviving(history, &whole);
     let surviving = surviving.as_ref().map(HistoryIndex::of);
     let index = surviving.as_ref().unwrap_or(&whole);
-    let results = vec![
+    let mut results = vec![
         c01_well_formed::check(history, &whole),
         c02_replicas::check(index),
         c03_durability::check(index),
@@ -257,6 +258,7 @@ pub fn check(history: &History) -> Report {
         marketplace::c21_payments::check(index),
         marketplace::c22_disaster::check(&whole),
     ];
+    results.extend(regions::check(index));
     Report { results }
 }
 

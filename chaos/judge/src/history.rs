@@ -8,6 +8,7 @@ mod disaster;
 mod marketplace;
 mod payments;
 mod readiness;
+mod regions;
 
 pub use disaster::{
     AcknowledgedWrite, CommandResult, Destruction, ExternalEffects, RESTORE_TOLERANCE, RestoredCluster, Violation,
@@ -18,6 +19,7 @@ pub use marketplace::{
 };
 pub use payments::{CardLedger, CardOrder, CardPlan, CardSale, ProviderCharge, ProviderFaults, ProviderTransfer};
 pub use readiness::{Isolation, ReadinessProbe};
+pub use regions::{ClockFrame, LastBid, QuietPeriod, RegionLink, RegionLoss, RegionSetup};
 
 use serde::{Deserialize, Serialize};
 use std::{io::Write, path::Path};
@@ -89,6 +91,12 @@ pub struct Meta {
     /// Shard time for which a rejected command id is remembered (C5). Not checked if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusals_ms: Option<u64>,
+    /// The longest round trip between two nodes, with its jitter (C8, C9). Absent on a LAN.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub round_trip_ms: Option<u64>,
+    /// Present if the nodes are in distant regions (C23 to C26).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub regions: Option<Box<RegionSetup>>,
     /// Result of the same run against a build with an injected bug. Must be `failed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<String>,
@@ -123,6 +131,9 @@ pub struct Invocation {
     /// The node that the request is sent to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,
+    /// The region of the client and its edge.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
     /// Shard time before the command's first transmission, as stated in the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sent: Option<u64>,
@@ -493,6 +504,18 @@ pub enum Record {
     /// See [`Isolation`].
     #[serde(rename = "cut")]
     Isolation(Isolation),
+    /// See [`QuietPeriod`].
+    #[serde(rename = "quiet")]
+    QuietPeriod(QuietPeriod),
+    /// See [`ClockFrame`].
+    #[serde(rename = "clock")]
+    ClockFrame(ClockFrame),
+    /// See [`LastBid`].
+    #[serde(rename = "last_bid")]
+    LastBid(LastBid),
+    /// See [`RegionLoss`].
+    #[serde(rename = "region_loss")]
+    RegionLoss(RegionLoss),
     /// See [`End`].
     End(End),
 }

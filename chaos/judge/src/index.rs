@@ -4,10 +4,11 @@
 //! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
 
 use crate::history::{
-    AcknowledgedWrite, Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockStall, CommandResult, Completion,
-    Destruction, End, ExternalEffects, FaultEvent, History, Invocation, Isolation, Located, Location, Log, Meta, Nanos,
-    OrderAction, OrderState, OrderWebhook, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, ReadinessProbe,
-    Record, RestoredBackup, RestoredCluster, Role, Sale, SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
+    AcknowledgedWrite, Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockFrame, ClockStall, CommandResult,
+    Completion, Destruction, End, ExternalEffects, FaultEvent, History, Invocation, Isolation, LastBid, Located,
+    Location, Log, Meta, Nanos, OrderAction, OrderState, OrderWebhook, ParcelState, ProviderCharge, ProviderFaults,
+    ProxyBid, QuietPeriod, ReadinessProbe, Record, RegionLoss, RestoredBackup, RestoredCluster, Role, Sale,
+    SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -103,6 +104,15 @@ pub(crate) struct DisasterRecords<'h> {
     pub(crate) effects: Option<&'h ExternalEffects>,
 }
 
+/// The records of a run with regions.
+#[derive(Debug, Default)]
+pub(crate) struct RegionRecords<'h> {
+    pub(crate) quiet: Option<(&'h QuietPeriod, Location)>,
+    pub(crate) clock_frames: Vec<(&'h ClockFrame, Location)>,
+    pub(crate) last_bids: Vec<(&'h LastBid, Location)>,
+    pub(crate) losses: Vec<(&'h RegionLoss, Location)>,
+}
+
 /// A history's records, grouped by type and linked to each other.
 #[derive(Debug, Default)]
 pub(crate) struct HistoryIndex<'h> {
@@ -138,6 +148,7 @@ pub(crate) struct HistoryIndex<'h> {
     pub(crate) payments: PaymentRecords<'h>,
     pub(crate) backups: Vec<(&'h RestoredBackup, Location)>,
     pub(crate) disaster: DisasterRecords<'h>,
+    pub(crate) regions: RegionRecords<'h>,
     /// Sorted by time.
     pub(crate) probes: Vec<(&'h ReadinessProbe, Location)>,
     pub(crate) isolations: Vec<(&'h Isolation, Location)>,
@@ -227,6 +238,10 @@ impl<'h> HistoryIndex<'h> {
             Record::ExternalEffects(effects) => self.disaster.effects = Some(effects),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),
+            Record::QuietPeriod(quiet) => self.regions.quiet = Some((quiet, at.location)),
+            Record::ClockFrame(frame) => self.regions.clock_frames.push((frame, at.location)),
+            Record::LastBid(bid) => self.regions.last_bids.push((bid, at.location)),
+            Record::RegionLoss(loss) => self.regions.losses.push((loss, at.location)),
             Record::Log(log) if log.ty != "chat" => {
                 let auction = self.auctions.entry(&log.a).or_default();
                 auction.shard = log.shard;

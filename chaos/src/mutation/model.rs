@@ -288,6 +288,7 @@ impl Model {
             arg,
             node,
             sent: None,
+            region: None,
         }));
         let st = "ok".into();
         self.records.push(Record::Completion(Completion {

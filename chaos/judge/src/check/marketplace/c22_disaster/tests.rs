@@ -110,7 +110,7 @@ fn a_correct_restore_passes_and_reports_its_loss() {
     let result = check_with(&[]);
     assert_eq!(result.status(), Status::Pass, "{:?}", result.findings);
     let expected = [("restore_point_age_ms", 2e3), ("lost_writes", 2.0), ("lost_ms", 1e3)];
-    assert_eq!(result.figures, expected);
+    assert_eq!(result.figures, expected.map(|(name, value)| (name.to_owned(), value)));
     for (what, path, value) in [
         (
             "a creation was in flight",

@@ -1,0 +1,128 @@
+//! Records of a run whose nodes are in distant regions.
+
+use super::Nanos;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The regions of a run, and how much it must exercise.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RegionSetup {
+    /// The node ids of each region.
+    pub nodes: BTreeMap<String, Vec<u64>>,
+    /// The region that leads the show's shard.
+    pub home: String,
+    /// Whether a commit needs a replica outside `home`.
+    pub survives_region: bool,
+    /// One entry for each pair of regions.
+    pub links: Vec<RegionLink>,
+    /// Most extra delay of a packet, in each direction.
+    pub jitter_ms: u64,
+    /// Share of packets lost between regions, in each direction.
+    pub loss_percent: f64,
+    /// Shortest quiet period.
+    pub quiet_ms: u64,
+    /// Last-moment bids from each region.
+    pub last_bids: u64,
+}
+
+impl RegionSetup {
+    /// The round trip between two regions without jitter. 0 within a region.
+    pub fn rtt_ms(&self, from: &str, to: &str) -> u64 {
+        let mut links = self.links.iter();
+        links.find(|link| link.joins(from, to)).map_or(0, |link| link.rtt_ms)
+    }
+
+    /// The longest round trip that any packet and its response can take.
+    pub fn longest_round_trip_ms(&self) -> u64 {
+        self.links.iter().map(|link| link.rtt_ms).max().unwrap_or(0) + 2 * self.jitter_ms
+    }
+}
+
+/// The path between two regions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RegionLink {
+    /// The two regions, in any order.
+    pub between: [String; 2],
+    /// Round trip without jitter.
+    pub rtt_ms: u64,
+}
+
+impl RegionLink {
+    /// Whether this is the path between `from` and `to`.
+    pub fn joins(&self, from: &str, to: &str) -> bool {
+        self.between == [from, to] || self.between == [to, from]
+    }
+}
+
+/// An interval without faults, and how the nodes' counters grew in it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct QuietPeriod {
+    /// Time just after the counters were first read.
+    pub t: Nanos,
+    /// Time just before they are read again.
+    pub until: Nanos,
+    /// Election campaigns before the period. The first elections prove that the counter works.
+    pub campaigns_before: u64,
+    /// Election campaigns during the period.
+    pub campaigns: u64,
+    /// Failovers of a relay to its standby during the period.
+    pub relay_failovers: u64,
+}
+
+/// A `clock` frame that a viewer of the show received.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClockFrame {
+    /// Time just after it was read.
+    pub t: Nanos,
+    /// The viewer's region.
+    pub region: String,
+    /// Auction id.
+    pub a: String,
+    /// Whether it reports a stall.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
+}
+
+/// A valid bid without a competitor, sent just before the displayed countdown reached zero.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LastBid {
+    /// Time just before it is sent.
+    pub t: Nanos,
+    /// The bidder's region.
+    pub region: String,
+    /// Auction id.
+    pub a: String,
+    /// What the countdown displayed.
+    pub shown_ms: u64,
+    /// Shard time from its arrival to the deadline, if it was accepted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub margin_ms: Option<u64>,
+    /// Why it was not accepted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+}
+
+impl LastBid {
+    /// The displayed time at which such a bid is sent.
+    pub const SHOWN_MS: u64 = 50;
+}
+
+/// An interval in which all nodes of a region were certainly dead or isolated.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RegionLoss {
+    /// Time just before the fault reaches the first node.
+    pub began: Nanos,
+    /// Time just after it has reached the last one.
+    pub t: Nanos,
+    /// Time just before it is undone.
+    pub until: Nanos,
+    /// The lost region.
+    pub region: String,
+    /// The fault type.
+    pub f: String,
+}
