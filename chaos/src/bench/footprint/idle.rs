@@ -7,7 +7,8 @@
 //! Each shard then gets two commands that create drafts. The first measures the latency of a quiesced shard, and the
 //! second that of an active one. Both are durable on a majority.
 //!
-//! With `--live`, shards have a live auction without bids, so the result includes the cost of their tick entries.
+//! With `--live`, shards have a live auction without bids, so the result includes the cost of their tick entries. Its
+//! deadline is ten minutes after the measurement, or with `--far` two hours later still, where shards tick less often.
 
 use crate::{
     bench::{availability::maintenance::quantile, ids_in_shard, open_auction, start_cluster},
@@ -18,7 +19,10 @@ use client::{
     Api, Role,
     wire::{Cluster, NewAuction},
 };
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 /// Options of `chaos bench idle`.
 #[derive(Clone, Debug, clap::Args)]
@@ -29,6 +33,9 @@ pub(crate) struct IdleOptions {
     /// How many of the shards have a live auction without bids. The others are empty.
     #[arg(long, default_value_t = 0)]
     live: u32,
+    /// Put the live auctions' deadlines over two hours away, instead of ten minutes.
+    #[arg(long)]
+    far: bool,
     /// Seconds to measure, after the cluster has settled.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
@@ -39,6 +46,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_SECONDS: u64 = 5;
 /// Most shards whose wake-up latency is measured.
 const MAX_WOKEN_SHARDS: u32 = 100;
+/// What `--far` adds to each deadline.
+const FAR_SECONDS: u64 = 7_200;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A replica's reported state: (shard, leader, term, applied index).
@@ -55,6 +64,7 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     start_live_auctions(&api, options).await?;
     let nodes = cluster.pids();
     let groups: [&[u32]; 1] = [&nodes];
+    let (entries_before, counted_from) = (log_entries(&poll_replicas(&api).await?), Instant::now());
     let before = CpuSnapshot::now(&groups)?;
     let cpu_series = cpu_series(&groups, options.seconds).await?;
     let spent = before.since(&groups)?;
@@ -63,6 +73,7 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
         .map(|pid| resource_usage::rss_mib(*pid))
         .collect::<Result<_>>()?;
     let after = poll_replicas(&api).await?;
+    let entries_per_s = (log_entries(&after) - entries_before) as f64 / counted_from.elapsed().as_secs_f64();
     ensure!(
         leaders(&before_idle) == leaders(&after),
         "leaders changed during the measurement, so the cluster was not idle"
@@ -75,6 +86,7 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
         "bench": "idle", "cpu_percent_of_core": (spent.groups[0] / spent.seconds * 1e4).round() / 100.0,
         "course_percent": cpu_series, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_1": rss[0], "rss_mib_2": rss[1], "rss_mib_3": rss[2],
         "shards": options.shards, "live": options.live, "nodes": nodes.len(), "seconds": options.seconds,
+        "far": options.far, "log_entries_per_s": resource_usage::round1(entries_per_s),
         "wake_ms_p50": quantile(&mut first, 0.5), "wake_ms_p99": quantile(&mut first, 0.99), "wake_ms_max": quantile(&mut first, 1.0),
         "awake_ms_p50": quantile(&mut second, 0.5), "awake_ms_p99": quantile(&mut second, 0.99), "woken": first.len(),
         "settle_s": resource_usage::round1(settle), "others_percent": spent.others_percent(),
@@ -86,7 +98,12 @@ async fn start_live_auctions(api: &Api, options: &IdleOptions) -> Result<()> {
         // Each auction has its own seller, to stay under the per-user rate limit. `wake` uses the first two ids.
         let seller = api.with_token(&api.guest(&format!("s{shard}"), Role::Seller).await?.token);
         let id = ids_in_shard(shard, options.shards).nth(2).context("no auction id")?;
-        open_auction(&seller, &id, options.seconds).await?;
+        open_auction(
+            &seller,
+            &id,
+            options.seconds + if options.far { FAR_SECONDS } else { 0 },
+        )
+        .await?;
     }
     Ok(())
 }
@@ -169,6 +186,16 @@ fn replicas(cluster: &Cluster) -> Vec<Replica> {
     all
 }
 
+/// The length of all shards' logs, each counted once.
+fn log_entries(all: &[Vec<Replica>]) -> u64 {
+    let mut longest = BTreeMap::new();
+    for (shard, _, _, applied) in all.iter().flatten() {
+        let length = longest.entry(shard).or_insert(0);
+        *length = applied.unwrap_or(0).max(*length);
+    }
+    longest.values().sum()
+}
+
 fn leaders(all: &[Vec<Replica>]) -> Vec<Vec<(u32, Option<u64>)>> {
     let of = |node: &Vec<Replica>| node.iter().map(|(shard, leader, ..)| (*shard, *leader)).collect();
     all.iter().map(of).collect()
@@ -197,6 +224,12 @@ fn describe_leaders(all: &[Vec<Replica>], shards: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shards_log_is_counted_once() {
+        let node = |first, second| vec![(1, None, None, first), (2, None, None, second)];
+        assert_eq!(log_entries(&[node(Some(7), None), node(Some(5), Some(3))]), 10);
+    }
 
     #[test]
     fn all_nodes_must_name_the_same_leader_for_each_shard() {
