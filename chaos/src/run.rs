@@ -7,6 +7,7 @@
 //!                    '--- marketplace: shows, proxy bids, orders, a webhook receiver
 //!                    '--- cards: sales that are charged through a stand-in for Stripe
 //!                    '--- video: a WHIP publisher, and WHEP viewers at every edge
+//!   with regions: a delay between them, the auctions and the video in one show, and first a quiet period
 //!   finally: heal, wait for all closes, dump every replica's log, read every seller's books, restore every backup
 //!   or, with a disaster: destroy all nodes and disks, restore from continuous backup, and finish there
 //! ```
@@ -21,6 +22,7 @@ mod nemesis;
 mod plan;
 mod readiness_log;
 mod recorder;
+mod regions;
 mod report;
 mod restore;
 mod role_log;
@@ -44,6 +46,7 @@ use judge::{
 };
 use marketplace::{CardSales, CardServices, WebhookReceiver};
 use nemesis::Nemesis;
+use regions::HostedShow;
 use rolling_upgrade::{NEXT_RULES_VERSION, RulesProbe};
 use std::{
     cell::{Cell, RefCell},
@@ -71,6 +74,15 @@ pub(crate) struct Options {
     /// Replaces the number of card sales in a plan with a [payments] section.
     #[arg(long)]
     sales: Option<u64>,
+    /// Replaces the duration without faults in a plan with a [regions] section.
+    #[arg(long)]
+    quiet_seconds: Option<u64>,
+    /// Replaces the number of last-moment bids from each region in such a plan.
+    #[arg(long)]
+    last_bids: Option<u64>,
+    /// Replaces the share of packets lost between regions in such a plan.
+    #[arg(long)]
+    loss_percent: Option<f64>,
     /// Run all nodes on loopback, and skip the faults that need namespaces.
     #[arg(long)]
     loopback: bool,
@@ -83,11 +95,19 @@ impl Options {
     /// The command that runs the same schedule again.
     fn replay(&self, seed: u64) -> String {
         let plan = self.plan.as_ref().map(|path| format!("{} ", path.display()));
-        let seconds = self.seconds.map(|seconds| format!(" --seconds {seconds}"));
-        let sales = self.sales.map(|sales| format!(" --sales {sales}")).unwrap_or_default();
+        let sizes = [
+            self.seconds.map(|seconds| format!(" --seconds {seconds}")),
+            self.sales.map(|sales| format!(" --sales {sales}")),
+            self.quiet_seconds.map(|seconds| format!(" --quiet-seconds {seconds}")),
+            self.last_bids.map(|bids| format!(" --last-bids {bids}")),
+            self.loss_percent.map(|percent| format!(" --loss-percent {percent}")),
+        ];
         let loopback = if self.loopback { " --loopback" } else { "" };
-        let (plan, seconds) = (plan.unwrap_or_default(), seconds.unwrap_or_default());
-        format!("make chaos ARGS=\"{plan}--seed {seed}{seconds}{sales}{loopback}\"")
+        let (plan, sizes) = (
+            plan.unwrap_or_default(),
+            sizes.into_iter().flatten().collect::<String>(),
+        );
+        format!("make chaos ARGS=\"{plan}--seed {seed}{sizes}{loopback}\"")
     }
 
     /// The plan, with the sizes that these options replace.
@@ -99,6 +119,15 @@ impl Options {
             payments
                 .context("--sales needs a plan with a [payments] section")?
                 .sales = sales;
+        }
+        if self.quiet_seconds.or(self.last_bids).is_some() || self.loss_percent.is_some() {
+            let regions = plan.regions.as_mut();
+            let regions =
+                regions.context("--quiet-seconds, --last-bids and --loss-percent need a plan with [regions]")?;
+            regions.quiet_seconds = self.quiet_seconds.unwrap_or(regions.quiet_seconds);
+            regions.last_bids = self.last_bids.unwrap_or(regions.last_bids);
+            regions.loss_percent = self.loss_percent.unwrap_or(regions.loss_percent);
+            plan.validate_regions()?;
         }
         if let Some(payments) = &mut plan.payments {
             payments.spread_over(plan.seconds);
@@ -171,7 +200,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
             None => writeln!(out, "ran on loopback")?,
         }
     }
-    let mut environment = Environment::prepare(&plan, &dir).await?;
+    let mut environment = Environment::prepare(&plan, seed, &dir).await?;
     for (kind, reason) in &environment.skipped {
         if options.no_skip {
             bail!("cannot inject {}: {reason}", kind.as_str());
@@ -192,6 +221,9 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     let testbed = Testbed::start(cluster, &plan.nodes, environment).await?;
     let version = testbed.read_cluster_version(1).await?;
     testbed.cluster_version.send_replace(version);
+    if let Some(regions) = &plan.regions {
+        regions::set_policy(regions, &testbed).await?;
+    }
     let started_ms = began.elapsed().as_millis() as u64;
     let errors = record_history(&plan, seed, &testbed, &services).await?;
     let run = report::Run {
@@ -245,8 +277,12 @@ async fn execute(
     errors: &mut Vec<anyhow::Error>,
 ) -> Result<()> {
     let api = testbed.api(&plan.nodes.client_nodes(), api_options(seed, 1 << 62))?;
+    let show = match plan.regions {
+        Some(_) => Some(HostedShow::create(&api).await?),
+        None => None,
+    };
     let broadcast = match &plan.video {
-        Some(video) => Some(video::start(plan, video, seed, &api, recorder).await?),
+        Some(video) => Some(video::start(plan, video, seed, &api, recorder, show.as_ref()).await?),
         None => None,
     };
     let cards = services.start_card_sales(plan, api.nodes(), recorder, seed).await?;
@@ -255,7 +291,7 @@ async fn execute(
         Some(NEXT_RULES_VERSION) => Some(RulesProbe::open(&shard_api, seed).await?),
         _ => None,
     };
-    let trade = Trade::start(plan, seed, testbed, recorder, &[]).await?;
+    let trade = Trade::start(plan, seed, testbed, recorder, &[], show.as_ref()).await?;
     let back_office = services.start_back_office(plan, testbed, recorder, seed).await?;
     let backups = RefCell::default();
     let nemesis = Nemesis {
@@ -269,6 +305,9 @@ async fn execute(
         steps_started: Cell::new(0),
     };
     let probes = readiness_log::start(testbed, recorder)?;
+    if let Some((spec, show)) = plan.regions.as_ref().zip(show.as_ref()) {
+        errors.extend(regions::quiet_period(spec, testbed, show, recorder, seed).await.err());
+    }
     let is_selling = || plan.disaster.is_none() && cards.as_ref().is_some_and(|it| !it.finished.is_cancelled());
     errors.extend(nemesis.run(seed, is_selling).await.err());
     drop(probes);

@@ -86,6 +86,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "placement",
             "proto",
             "client",
+            "emulator",
             "fake-login",
             "fake-stripe",
             "judge",

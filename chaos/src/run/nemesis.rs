@@ -9,6 +9,7 @@ mod environment;
 mod network;
 mod operations;
 mod process;
+mod region;
 mod targets;
 
 pub(crate) use operations::Backup;
@@ -131,6 +132,8 @@ impl Nemesis<'_> {
                 let broadcast = self.broadcast.context("the plan has no video")?;
                 process::kill_sfu(testbed, broadcast, step, first()?).await
             }
+            Kind::KillRegion => region::kill(testbed, self.recorder, step, targets).await,
+            Kind::IsolateRegion => region::isolate(testbed, self.recorder, id, step, targets).await,
             Kind::Pause | Kind::PauseLeader => process::pause(testbed, step, targets).await,
             Kind::Partition | Kind::OneWayPartition | Kind::BridgePartition | Kind::PacketLoss => {
                 network::drop_packets(testbed, self.recorder, id, step, targets).await

@@ -2,15 +2,17 @@
 
 mod faults;
 mod payments;
+mod regions;
 mod topology;
 
 pub(crate) use faults::{Fault, FaultKind, Target};
 pub(crate) use payments::Payments;
+pub(crate) use regions::Regions;
 pub(crate) use topology::{NodeSpec, Role, Topology};
 
 use crate::harness::clock;
 use anyhow::{Context as _, Result, ensure};
-use judge::history::Meta;
+use judge::history::{Meta, RegionSetup};
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,6 +49,8 @@ pub(crate) struct Plan {
     /// By default three nodes with all roles.
     #[serde(default)]
     pub(crate) nodes: Topology,
+    /// With it the nodes' regions are far apart, and the auctions are the lots of one show.
+    pub(crate) regions: Option<Regions>,
     /// Config keys of every node, such as `"log.segment_bytes"`.
     #[serde(default)]
     settings: BTreeMap<String, toml::Value>,
@@ -75,7 +79,11 @@ impl Plan {
     }
 
     fn parse(text: &str) -> Result<Plan> {
-        let plan: Plan = toml::from_str(text)?;
+        let mut plan: Plan = toml::from_str(text)?;
+        plan.validate_regions()?;
+        if let Some(regions) = &plan.regions {
+            plan.nodes.assign_region_edges(&regions.home)?;
+        }
         let has = |kinds: &[FaultKind]| kinds.iter().any(|kind| plan.kinds().contains(kind));
         ensure!(
             plan.video.is_some() || !has(&[FaultKind::KillOrigin, FaultKind::KillRelay]),
@@ -108,6 +116,30 @@ impl Plan {
         plan.payments.as_ref().map_or(Ok(()), Payments::validate)?;
         plan.random.as_ref().map_or(Ok(()), RandomSchedule::validate)?;
         Ok(plan)
+    }
+
+    pub(crate) fn validate_regions(&self) -> Result<()> {
+        let (kinds, survive) = (self.kinds(), self.regions.as_ref().map(|regions| regions.survive));
+        let loses_region = kinds.contains(&FaultKind::KillRegion) || kinds.contains(&FaultKind::IsolateRegion);
+        ensure!(
+            !loses_region || survive == Some(regions::Survival::Region),
+            "`kill-region` and `isolate-region` need [regions] with `survive = \"region\"`"
+        );
+        let Some(regions) = &self.regions else { return Ok(()) };
+        let people = &self.people;
+        ensure!(
+            people.auctions == 1 && people.relist && people.chatters == 0 && self.video.is_some(),
+            "[regions] runs one show, so it needs [video], `auctions = 1`, `relist` and `chatters = 0`"
+        );
+        ensure!(
+            self.disaster.is_none() && !kinds.contains(&FaultKind::Join) && !kinds.contains(&FaultKind::Delay),
+            "[regions] cannot be combined with [disaster], `join` or `delay`"
+        );
+        regions.validate(&self.nodes)
+    }
+
+    pub(crate) fn region_setup(&self) -> Option<RegionSetup> {
+        self.regions.as_ref().map(|regions| regions.setup(&self.nodes))
     }
 
     /// Every kind of fault and operation in the plan.
@@ -161,6 +193,8 @@ impl Plan {
             video_viewers: video.map(|video| video.viewers_per_node * self.nodes.client_nodes().len() as u64),
             // This is not configurable, so nodes use the default.
             refusals_ms: Some(auction::RejectionLimits::default().retention_ms),
+            round_trip_ms: self.region_setup().map(|setup| setup.longest_round_trip_ms()),
+            regions: self.region_setup().map(Box::new),
             canary: None,
         }
     }
@@ -292,6 +326,26 @@ mod tests {
             names.push(plan.name);
         }
         assert!(names.contains(&"smoke".to_owned()));
+    }
+
+    #[test]
+    fn a_mistake_in_the_regions_is_named() {
+        let plan = include_str!("../../plans/region-loss.toml");
+        assert_eq!(Plan::parse(plan).unwrap().nodes.client_nodes(), [101, 102, 2]);
+        for (from, to, expected) in [
+            ("home = \"seoul\"", "home = \"lima\"", "region `lima`"),
+            (
+                "[\"seoul\", \"frankfurt\"]",
+                "[\"seoul\", \"oregon\"]",
+                "0 entries for frankfurt and seoul",
+            ),
+            ("survive = \"region\"", "survive = \"zone\"", "`kill-region`"),
+            ("loss_percent = 1.0", "loss_percent = 100.0", "below 100"),
+            ("auctions = 1", "auctions = 2", "one show"),
+        ] {
+            let error = format!("{:#}", Plan::parse(&plan.replace(from, to)).unwrap_err());
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ const GUARANTEES: [(&str, &[&str]); 18] = [
     ("G6 Idempotency", &["C4", "C5", "C17", "C18"]),
     ("G7 Isolation between auctions", &["C14"]),
     ("G8 No silent gaps", &["C10"]),
-    ("G9 Online operations", &["C3", "C12"]),
+    ("G9 Online operations", &["C3", "C12", "C26"]),
     ("G10 Video failover", &["C12"]),
     ("G11 Optional services", &["C12"]),
     ("G12 Truthful readiness", &["C19"]),
@@ -131,7 +131,7 @@ fn guarantees(report: &Report, meta: &Meta, timeline: &Timeline) -> String {
 }
 
 fn checker_row(result: &CheckResult) -> String {
-    let figure = |(name, value): &(&str, f64)| format!("{name}={} ", (value * 10.0).round() / 10.0);
+    let figure = |(name, value): &(String, f64)| format!("{name}={} ", (value * 10.0).round() / 10.0);
     let findings = result
         .findings
         .iter()

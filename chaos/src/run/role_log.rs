@@ -9,7 +9,7 @@
 //! Their response includes the peers' streams, so it waits for the peer, and by then its roles are stale and the
 //! request has timed out.
 
-use super::{Recorder, testbed::Testbed, workload::SharedAuctions};
+use super::{Plan, Recorder, testbed::Testbed, workload::SharedAuctions};
 use crate::harness::clock;
 use anyhow::Result;
 use client::{Api, ApiOptions, wire::Cluster};
@@ -31,17 +31,22 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_millis(250);
 /// One polling task per shard node. Dropping it stops them.
 pub(crate) struct RoleLog {
     tasks: RefCell<JoinSet<()>>,
+    timeout: Duration,
     auctions: Arc<SharedAuctions>,
     recorder: Arc<Recorder>,
 }
 
 impl RoleLog {
     pub(crate) fn start(
+        plan: &Plan,
         testbed: &Testbed,
         auctions: &Arc<SharedAuctions>,
         recorder: &Arc<Recorder>,
     ) -> Result<RoleLog> {
+        // A response waits for the farthest peer.
+        let distance_ms = plan.region_setup().map_or(0, |setup| setup.longest_round_trip_ms());
         let log = RoleLog {
+            timeout: SAMPLE_TIMEOUT + Duration::from_millis(distance_ms),
             tasks: RefCell::default(),
             auctions: auctions.clone(),
             recorder: recorder.clone(),
@@ -55,7 +60,7 @@ impl RoleLog {
 
     pub(crate) fn follow(&self, testbed: &Testbed, id: u64) -> Result<()> {
         let options = ApiOptions {
-            attempt: SAMPLE_TIMEOUT,
+            attempt: self.timeout,
             ..ApiOptions::default()
         };
         let api = testbed.api(&[id], options)?.pinned(0);

@@ -8,6 +8,7 @@ mod environment;
 pub(crate) mod network;
 pub(crate) mod sandbox;
 pub(crate) mod storage;
+mod wan;
 
 pub(crate) use admin::Placement;
 pub(crate) use environment::{BACKUP_PREFIX, Environment};

@@ -13,7 +13,7 @@
 //! Frames are not decoded: one is complete when all its packets have arrived. The broadcast's auction is not dumped,
 //! because nobody bids on it and the history format has no `stream` events.
 
-use super::{Plan, Recorder, plan};
+use super::{Plan, Recorder, plan, regions::HostedShow};
 use crate::harness::clock;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -22,6 +22,7 @@ use client::{
     media::{HttpSignaling, MediaClientError, OnFrame, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions},
     wire::NewAuction,
 };
+use futures_util::future::{join_all, try_join_all};
 use judge::history::{Completion, Invocation, Nanos, Record, VideoFrame};
 use parking_lot::Mutex;
 use std::{
@@ -40,11 +41,11 @@ const EXTRA_DURATION_MS: u64 = 3_600_000;
 /// A publisher and its viewers.
 pub(crate) struct Broadcast {
     a: String,
-    publisher: Publisher,
+    publisher: Mutex<Option<Publisher>>,
+    whip: Arc<RecordedWhip>,
     nodes: Vec<String>,
     send_times: Arc<SendTimes>,
     viewers: Mutex<Vec<RecordedViewer>>,
-    origin: Arc<AtomicU64>,
     recorder: Arc<Recorder>,
 }
 
@@ -58,7 +59,7 @@ struct RecordedViewer {
 impl Broadcast {
     /// The node that receives the seller's stream.
     pub(crate) fn origin(&self) -> Option<u64> {
-        Some(self.origin.load(Ordering::Relaxed)).filter(|node| *node > 0)
+        Some(self.whip.endpoints.at.load(Ordering::Relaxed)).filter(|node| *node > 0)
     }
 
     /// The number of viewers whose latest session is on `node`.
@@ -77,6 +78,30 @@ impl Broadcast {
         Ok(())
     }
 
+    /// Sends the seller and every viewer back to their first edges, and waits until all have video again.
+    pub(crate) async fn restart(&self) -> Result<()> {
+        let viewers = std::mem::take(&mut *self.viewers.lock());
+        let processes: Vec<u64> = viewers.iter().map(|old| old.p).collect();
+        join_all(viewers.into_iter().map(|old| old.viewer.stop())).await;
+        self.stop_publisher().await;
+        self.whip.endpoints.next.store(0, Ordering::Relaxed);
+        self.send_times.restart();
+        let publisher = start_publisher(&self.whip, &self.send_times)?;
+        let mut sent = publisher.sent();
+        *self.publisher.lock() = Some(publisher);
+        let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, sent.wait_for(|frames| *frames > 0)).await;
+        first.context("the seller could not publish again")??;
+        try_join_all(processes.into_iter().enumerate().map(|(n, p)| self.add_viewer(n, p))).await?;
+        Ok(())
+    }
+
+    async fn stop_publisher(&self) {
+        let publisher = self.publisher.lock().take();
+        if let Some(publisher) = publisher {
+            publisher.stop().await;
+        }
+    }
+
     /// Starts a viewer at the `n`th edge, and waits for its first frame.
     async fn add_viewer(&self, n: usize, p: u64) -> Result<()> {
         let viewer = start_viewer(self, n, p)?;
@@ -92,7 +117,7 @@ impl Broadcast {
         let pending = self
             .recorder
             .invoke(self.recorder.new_process(), admin_op(&self.a, "unpublish", None));
-        self.publisher.stop().await;
+        self.stop_publisher().await;
         self.recorder.complete(pending, completion("ok"));
         for recorded in self.viewers.into_inner() {
             recorded.viewer.stop().await;
@@ -107,9 +132,38 @@ pub(crate) async fn start(
     seed: u64,
     api: &Api,
     recorder: &Arc<Recorder>,
+    show: Option<&HostedShow>,
 ) -> Result<Broadcast> {
     let nodes = api.nodes();
-    let seller = api.guest("presenter", Role::Seller).await?;
+    let (a, token) = match show {
+        Some(show) => (show.id.clone(), show.token.clone()),
+        None => open_auction(plan, seed, api).await?,
+    };
+    let send_times = Arc::new(SendTimes::default());
+    let whip = Arc::new(RecordedWhip {
+        endpoints: FailoverSignal::new(nodes, "whip", &a, Some(&token), 0)?,
+        a: a.clone(),
+        p: AtomicU64::new(recorder.new_process()),
+        recorder: recorder.clone(),
+    });
+    let broadcast = Broadcast {
+        a,
+        publisher: Mutex::new(Some(start_publisher(&whip, &send_times)?)),
+        whip,
+        nodes: nodes.into(),
+        send_times,
+        viewers: Mutex::default(),
+        recorder: recorder.clone(),
+    };
+    for n in 0..nodes.len() * video.viewers_per_node as usize {
+        broadcast.add_viewer(n, recorder.new_process()).await?;
+    }
+    Ok(broadcast)
+}
+
+/// Returns the id of a new live auction, and its seller's token.
+async fn open_auction(plan: &Plan, seed: u64, api: &Api) -> Result<(String, String)> {
+    let token = api.guest("presenter", Role::Seller).await?.token;
     let a = format!("{}-{seed}-video", plan.name);
     let new = NewAuction {
         id: Some(a.clone()),
@@ -120,37 +174,21 @@ pub(crate) async fn start(
         guests: Some(true),
         ..NewAuction::default()
     };
-    let presenter = api.with_token(&seller.token);
+    let presenter = api.with_token(&token);
     presenter.create(&new).await?;
     presenter.start(&a).await?;
-    let send_times = Arc::new(SendTimes::default());
-    let whip = Arc::new(RecordedWhip {
-        endpoints: FailoverSignal::new(nodes, "whip", &a, Some(&seller.token), 0)?,
-        a: a.clone(),
-        p: AtomicU64::new(recorder.new_process()),
-        recorder: recorder.clone(),
-    });
-    let (sent, origin) = (send_times.clone(), whip.endpoints.at.clone());
+    Ok((a, token))
+}
+
+fn start_publisher(whip: &Arc<RecordedWhip>, send_times: &Arc<SendTimes>) -> Result<Publisher> {
+    let sent = send_times.clone();
     let options = PublisherOptions {
         on_picture: Some(OnFrame::new(move |frame: client::media::VideoFrame| {
             sent.sent(frame.number.unwrap_or(0), clock::at(frame.at));
         })),
         ..PublisherOptions::default()
     };
-    let publisher = Publisher::start(options, whip)?;
-    let broadcast = Broadcast {
-        a,
-        publisher,
-        nodes: nodes.into(),
-        send_times,
-        viewers: Mutex::default(),
-        origin,
-        recorder: recorder.clone(),
-    };
-    for n in 0..nodes.len() * video.viewers_per_node as usize {
-        broadcast.add_viewer(n, recorder.new_process()).await?;
-    }
-    Ok(broadcast)
+    Ok(Publisher::start(options, whip.clone())?)
 }
 
 fn start_viewer(broadcast: &Broadcast, first: usize, p: u64) -> Result<RecordedViewer> {
@@ -304,6 +342,13 @@ impl SendTimes {
         }
     }
 
+    /// Skips to the next cycle of numbers, because a new publisher counts from 0.
+    fn restart(&self) {
+        let mut times = self.0.lock();
+        let length = times.len().next_multiple_of(0x8000);
+        times.resize(length, 0);
+    }
+
     /// The full number and send time of the latest frame with this 15-bit number.
     fn find(&self, number: u16) -> Option<(u64, Nanos)> {
         let times = self.0.lock();
@@ -340,5 +385,8 @@ mod tests {
         ] {
             assert_eq!(send_times.find(number), found, "{number}");
         }
+        send_times.restart();
+        send_times.sent(0, 60_000);
+        assert_eq!(send_times.find(0), Some((0x1_0000, 60_000)));
     }
 }

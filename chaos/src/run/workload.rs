@@ -2,6 +2,7 @@
 //!
 //! Each client is sequential, and records every operation just before sending it and just after parsing the response.
 //! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
+//! In a plan with regions, each bidder keeps one WebSocket to the edge of its region.
 
 mod seller;
 mod shared_state;
@@ -43,10 +44,12 @@ pub(crate) async fn start(
     stop: &CancellationToken,
 ) -> Result<Workload> {
     let mut tasks = JoinSet::new();
-    let people = &plan.people;
+    let (people, edges) = (&plan.people, plan.nodes.client_nodes());
     for n in 0..people.bidders + people.readers + people.chatters {
         let session = api.guest(&format!("p{n}"), Role::Bidder).await?;
+        let edge = edges[n as usize % edges.len()];
         let client = Client {
+            region: plan.regions.as_ref().and(plan.nodes.region_of(edge)).map(Into::into),
             p: recorder.new_process(),
             n: n as usize,
             api: api.with_token(&session.token),
@@ -62,7 +65,7 @@ pub(crate) async fn start(
         } else if n >= people.bidders {
             tasks.spawn(client.read());
         } else {
-            tasks.spawn(client.bid(n % 3 != 2));
+            tasks.spawn(client.bid(n % 3 != 2 || plan.regions.is_some()));
         }
     }
     Ok(Workload(tasks))
@@ -71,6 +74,7 @@ pub(crate) async fn start(
 struct Client {
     p: u64,
     n: usize,
+    region: Option<String>,
     api: Api,
     rng: SeededRng,
     session: Session,
@@ -92,8 +96,12 @@ impl Client {
     }
 
     fn socket(&mut self) -> (Socket, client::SocketEvents) {
+        let mut nodes = self.api.nodes().to_vec();
+        if self.region.is_some() {
+            nodes = vec![nodes.swap_remove(self.n % nodes.len())];
+        }
         Socket::open(SocketOptions {
-            nodes: self.api.nodes().to_vec(),
+            nodes,
             first: self.n,
             token: Some(self.session.token.clone()),
             // Short enough that some outcomes are unknown, which exercises retries.
@@ -143,6 +151,7 @@ impl Client {
             bidder: Some(self.session.user.id.clone()),
             amt: Some(amt),
             node,
+            region: self.region.clone(),
             ..Invocation::default()
         };
         let pending = self.recorder.invoke(self.p, inv);

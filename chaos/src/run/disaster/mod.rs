@@ -224,7 +224,15 @@ impl<'a> Disaster<'a> {
         for a in aborted.auctions.iter().filter(has_opened) {
             inherited.push(api.auction(a).await?);
         }
-        let trade = Trade::start(self.plan, self.seed + RESUMED_SEED, testbed, self.recorder, &inherited).await?;
+        let trade = Trade::start(
+            self.plan,
+            self.seed + RESUMED_SEED,
+            testbed,
+            self.recorder,
+            &inherited,
+            None,
+        )
+        .await?;
         sleep(Duration::from_secs(self.spec.resume_seconds)).await;
         let trade = trade.finish(self.plan, testbed, errors).await?;
         errors.extend(cards.finish().await.err());

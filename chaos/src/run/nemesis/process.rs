@@ -59,7 +59,7 @@ pub(super) async fn restart_all(testbed: &Testbed, targets: &[u64]) -> Result<()
     Ok(())
 }
 
-async fn watch_silence(testbed: &Testbed, step: &Step, targets: &[u64]) -> Effect {
+pub(super) async fn watch_silence(testbed: &Testbed, step: &Step, targets: &[u64]) -> Effect {
     let is_silent = async || {
         for id in targets {
             let response = testbed.get(*id, "/healthz", PROBE_TIMEOUT).await;

@@ -12,9 +12,14 @@ use std::time::Duration;
 
 /// Share of faults without a stated target that hit the hot auction's leader. The others hit any shard node.
 const LEADER_PERCENT: u64 = 50;
+/// How long a leader may take to return to its region after a fault.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Nemesis<'_> {
     pub(super) async fn targets(&self, step: &Step) -> Result<Vec<u64>> {
+        if matches!(step.kind, FaultKind::KillRegion | FaultKind::IsolateRegion) {
+            return self.home_region().await;
+        }
         let mut rng = SeededRng::new(step.seed).fork(1);
         let target = match step.on {
             Some(target) => Some(target),
@@ -56,6 +61,27 @@ impl Nemesis<'_> {
             _ if rng.chance(LEADER_PERCENT) => Target::Leader,
             _ => Target::Any,
         }))
+    }
+
+    /// The nodes of the home region, once it has the show's leader and the seller's stream again.
+    async fn home_region(&self) -> Result<Vec<u64>> {
+        let home = &self.plan.regions.as_ref().context("the plan has no regions")?.home;
+        let nodes = self.testbed.topology.ids_in(home);
+        self.testbed.wait_until_healthy().await?;
+        let is_led_from_home = async || {
+            let (leader, _) = self.hot_replicas().await?;
+            ensure!(
+                nodes.contains(&leader),
+                "the show is led by node {leader}, outside {home}"
+            );
+            Ok(())
+        };
+        retry(RETURN_TIMEOUT, Duration::from_millis(500), is_led_from_home).await?;
+        if !nodes.contains(&self.origin()?) {
+            self.broadcast.context("the plan has no video")?.restart().await?;
+        }
+        ensure!(nodes.contains(&self.origin()?), "the seller cannot publish in {home}");
+        Ok(nodes)
     }
 
     fn origin(&self) -> Result<u64> {

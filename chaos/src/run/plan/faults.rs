@@ -58,6 +58,10 @@ fault_kinds! {
     KillOrigin = "kill-origin",
     /// SIGKILL a node that relays the stream to viewers, in another region than the origin if there is one.
     KillRelay = "kill-relay",
+    /// SIGKILL every node of the leaders' region.
+    KillRegion = "kill-region",
+    /// Cut the leaders' region off from all other nodes, and from the clients' video.
+    IsolateRegion = "isolate-region",
     /// SIGKILL an edge without shards.
     KillEdge = "kill-edge",
     /// SIGTERM such an edge, which must exit cleanly.

@@ -1,9 +1,10 @@
 //! The nodes of a plan, with their zones, regions and roles.
 
 use crate::harness::cluster::FIRST_STATELESS_ID;
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use local_cluster::{INITIAL_MEMBERS, Member};
 use serde::Deserialize;
+use std::collections::BTreeSet;
 
 /// Keeps every id, and so every address, within one /24 network, with room for nodes that join.
 const MAX_NODES: usize = 40;
@@ -53,7 +54,11 @@ impl NodeSpec {
 /// The nodes that a run starts with. Shard nodes are numbered from 1, and the others from 101.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Vec<NodeSpec>")]
-pub(crate) struct Topology(Vec<NodeSpec>);
+pub(crate) struct Topology {
+    nodes: Vec<NodeSpec>,
+    /// In a plan with regions, one edge of each, starting with the home region.
+    region_edges: Option<Vec<u64>>,
+}
 
 impl Default for Topology {
     fn default() -> Topology {
@@ -63,7 +68,10 @@ impl Default for Topology {
             region: region.into(),
             roles: Vec::new(),
         };
-        Topology(INITIAL_MEMBERS.map(spec).into())
+        Topology {
+            nodes: INITIAL_MEMBERS.map(spec).into(),
+            region_edges: None,
+        }
     }
 }
 
@@ -84,17 +92,20 @@ impl TryFrom<Vec<NodeSpec>> for Topology {
             *next += 1;
         }
         ensure!(shard_id > 1, "a plan needs at least one shard node");
-        Ok(Topology(nodes))
+        Ok(Topology {
+            nodes,
+            region_edges: None,
+        })
     }
 }
 
 impl Topology {
     pub(crate) fn nodes(&self) -> &[NodeSpec] {
-        &self.0
+        &self.nodes
     }
 
     pub(crate) fn ids_with(&self, role: Role) -> Vec<u64> {
-        let nodes = self.0.iter().filter(|node| node.has(role));
+        let nodes = self.nodes.iter().filter(|node| node.has(role));
         nodes.map(|node| node.id).collect()
     }
 
@@ -104,13 +115,38 @@ impl Topology {
         edges
     }
 
-    /// The nodes that clients connect to: the edges without shards if there are any, or else all edges.
+    pub(crate) fn regions(&self) -> BTreeSet<&str> {
+        self.nodes.iter().map(|node| &*node.region).collect()
+    }
+
+    pub(crate) fn ids_in(&self, region: &str) -> Vec<u64> {
+        let nodes = self.nodes.iter().filter(|node| node.region == region);
+        nodes.map(|node| node.id).collect()
+    }
+
+    /// Gives the clients of each region one edge: one without shards if possible, or else the first.
+    pub(super) fn assign_region_edges(&mut self, home: &str) -> Result<()> {
+        let edge = |region: &str| {
+            let edges = self.ids_with(Role::Edge).into_iter();
+            let local = edges.filter(|id| self.region_of(*id) == Some(region));
+            let best = local.min_by_key(|id| (*id < FIRST_STATELESS_ID, *id));
+            best.with_context(|| format!("region `{region}` has no edge"))
+        };
+        let others = self.regions().into_iter().filter(|region| *region != home);
+        self.region_edges = Some([home].into_iter().chain(others).map(edge).collect::<Result<_>>()?);
+        Ok(())
+    }
+
+    /// The nodes that clients connect to: each region's edge, or the edges without shards, or else all edges.
     pub(crate) fn client_nodes(&self) -> Vec<u64> {
+        if let Some(edges) = &self.region_edges {
+            return edges.clone();
+        }
         let edges = Some(self.stateless_edges()).filter(|edges| !edges.is_empty());
         edges.unwrap_or_else(|| self.ids_with(Role::Edge))
     }
 
     pub(crate) fn region_of(&self, id: u64) -> Option<&str> {
-        self.0.iter().find(|node| node.id == id).map(|node| &*node.region)
+        self.nodes.iter().find(|node| node.id == id).map(|node| &*node.region)
     }
 }

@@ -1,4 +1,4 @@
-//! What surrounds the nodes: namespaces, disks, fake wall clocks, Redis, Cassandra and the backup store.
+//! What surrounds the nodes: namespaces, distance, disks, fake wall clocks, Redis, Cassandra and the backup store.
 //!
 //! Each is set up only if one of the plan's faults needs it. If the machine cannot provide it, those faults are
 //! skipped, with the reason.
@@ -7,6 +7,7 @@ use super::{
     network,
     sandbox::{self, require},
     storage,
+    wan::Wan,
 };
 use crate::{
     harness::{backup_store::BackupStore, services::Service},
@@ -32,6 +33,7 @@ pub(crate) struct Environment {
     has_disks: bool,
     faketime: Option<PathBuf>,
     slow_link: Option<[tokio::process::Child; 2]>,
+    wan: Option<Wan>,
     services: BTreeMap<FaultKind, Service>,
     backup_store: Option<Rc<BackupStore>>,
     /// The directory that all nodes share as `items.store`, if they do.
@@ -58,6 +60,7 @@ impl Environment {
             has_disks: false,
             faketime: None,
             slow_link: None,
+            wan: None,
             services: BTreeMap::new(),
             backup_store: None,
             item_store: None,
@@ -89,13 +92,20 @@ impl Environment {
         }
     }
 
-    pub(crate) async fn prepare(plan: &Plan, dir: &Path) -> Result<Environment> {
+    pub(crate) async fn prepare(plan: &Plan, seed: u64, dir: &Path) -> Result<Environment> {
         let mut environment = Environment::without_faults();
         environment.has_namespaces = sandbox::is_inside();
         environment.variables = plan.setting_variables();
         if environment.has_namespaces {
             sandbox::run(Command::new("mount").args(["-t", "tmpfs", "chaos", "/run"]), "")?;
             network::create_bridge()?;
+        }
+        if let Some(setup) = plan.region_setup() {
+            ensure!(
+                environment.has_namespaces,
+                "a plan with [regions] needs network namespaces"
+            );
+            environment.wan = Some(Wan::start(setup, seed)?);
         }
         if plan.disaster.is_some() {
             environment.start_backup(dir)?;
@@ -138,9 +148,13 @@ impl Environment {
     /// Sets up what one kind of fault needs.
     async fn provide(&mut self, kind: FaultKind, dir: &Path) -> Result<()> {
         use FaultKind::{
-            BridgePartition, ClockStep, Delay, FillDisk, OneWayPartition, PacketLoss, Partition, PowerLoss,
+            BridgePartition, ClockStep, Delay, FillDisk, IsolateRegion, OneWayPartition, PacketLoss, Partition,
+            PowerLoss,
         };
-        let filters_packets = matches!(kind, Partition | OneWayPartition | BridgePartition | PacketLoss);
+        let filters_packets = matches!(
+            kind,
+            Partition | OneWayPartition | BridgePartition | PacketLoss | IsolateRegion
+        );
         let needs_namespaces = filters_packets || matches!(kind, Delay | FillDisk | PowerLoss);
         ensure!(self.has_namespaces || !needs_namespaces, "the run has no namespaces");
         match kind {
@@ -195,6 +209,9 @@ impl Environment {
     pub(super) fn prepare_node(&self, node: &NodeSpec, home: &Path) -> Result<()> {
         if self.has_namespaces {
             network::add_node(node.id)?;
+        }
+        if let Some(wan) = &self.wan {
+            wan.attach(node.id)?;
         }
         if self.has_disks {
             storage::create(node.id, &home.join("data"))?;

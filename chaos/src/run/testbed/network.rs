@@ -38,7 +38,7 @@ pub(super) fn command_in(id: u64, program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-fn ip(batch: &str) -> Result<()> {
+pub(super) fn ip(batch: &str) -> Result<()> {
     run(Command::new("ip").args(["-batch", "-"]), batch).map(drop)
 }
 
@@ -94,36 +94,57 @@ pub(crate) fn set_delayed(id: u64, is_delayed: bool) -> Result<()> {
     ip(&format!("link set node{id} master {bridge}\n"))
 }
 
-/// An nftables table that drops packets as they arrive at one node, so that their sender gets no error.
+/// An nftables table that drops packets as they arrive, so that their sender gets no error.
 pub(crate) struct PacketFilter {
-    node: u64,
+    /// `None` is the clients' namespace.
+    node: Option<u64>,
     table: String,
 }
 
 impl PacketFilter {
     /// Drops `percent` of the packets from `senders`. `name` distinguishes the filters of overlapping faults.
     pub(crate) fn install(name: u64, node: u64, senders: &[u64], percent: u64) -> Result<PacketFilter> {
-        let senders: Vec<_> = senders.iter().map(|id| address(*id).to_string()).collect();
-        let (table, senders, last) = (format!("fault{name}"), senders.join(", "), percent - 1);
-        let rules = format!(
-            "table ip {table} {{\nchain input {{\ntype filter hook input priority 0\n\
-             ip saddr {{ {senders} }} numgen random mod 100 <= {last} counter drop\n}}\n}}\n"
-        );
-        run(command_in(node, "nft").args(["-f", "-"]), &rules)?;
-        Ok(PacketFilter { node, table })
+        let rule = format!("{} numgen random mod 100 <= {}", sent_by(senders), percent - 1);
+        PacketFilter::with_rules(name, Some(node), &[rule])
     }
 
-    /// Removes the filter, and returns the number of packets that it dropped.
+    /// Drops all packets from `senders`, and the clients' UDP.
+    pub(crate) fn isolate(name: u64, node: u64, senders: &[u64]) -> Result<PacketFilter> {
+        let rules = [sent_by(senders), "ip saddr 127.0.0.1 ip protocol udp".into()];
+        PacketFilter::with_rules(name, Some(node), &rules)
+    }
+
+    /// Drops the UDP that `senders` send to clients.
+    pub(crate) fn block_video_from(name: u64, senders: &[u64]) -> Result<PacketFilter> {
+        PacketFilter::with_rules(name, None, &[sent_by(senders) + " ip protocol udp"])
+    }
+
+    fn with_rules(name: u64, node: Option<u64>, rules: &[String]) -> Result<PacketFilter> {
+        let (table, rules) = (format!("fault{name}"), rules.join(" counter drop\n"));
+        let script = format!(
+            "table ip {table} {{\nchain input {{\ntype filter hook input priority 0\n{rules} counter drop\n}}\n}}\n"
+        );
+        let filter = PacketFilter { node, table };
+        run(filter.nft().args(["-f", "-"]), &script)?;
+        Ok(filter)
+    }
+
+    fn nft(&self) -> Command {
+        self.node
+            .map_or_else(|| Command::new("nft"), |node| command_in(node, "nft"))
+    }
+
+    /// Removes the filter, and returns the number of packets that its first rule dropped.
     pub(crate) fn remove(self) -> Result<u64> {
-        let nft = |verb| {
-            run(
-                command_in(self.node, "nft").args([verb, "table", "ip", &self.table]),
-                "",
-            )
-        };
+        let nft = |verb| run(self.nft().args([verb, "table", "ip", &self.table]), "");
         let listing = nft("list")?;
         nft("delete")?;
         let mut words = listing.split_whitespace().skip_while(|word| *word != "packets");
         Ok(words.nth(1).context("nft listed no counter")?.parse()?)
     }
+}
+
+fn sent_by(nodes: &[u64]) -> String {
+    let addresses: Vec<_> = nodes.iter().map(|id| address(*id).to_string()).collect();
+    format!("ip saddr {{ {} }}", addresses.join(", "))
 }

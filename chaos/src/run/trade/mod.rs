@@ -3,6 +3,7 @@
 use super::{
     Plan, Recorder, dump,
     marketplace::{Marketplace, ORDER_GUARANTEES_VERSION, SellerOrders, WebhookReceiver, read_books},
+    regions::HostedShow,
     role_log::RoleLog,
     testbed::Testbed,
     viewers::EventViewers,
@@ -63,6 +64,7 @@ impl Trade {
         testbed: &Testbed,
         recorder: &Arc<Recorder>,
         inherited: &[Auction],
+        show: Option<&HostedShow>,
     ) -> Result<Trade> {
         let api = testbed.api(&testbed.topology.client_nodes(), api_options(seed, u64::MAX))?;
         let (edges, stop) = (api.nodes(), CancellationToken::new());
@@ -72,11 +74,11 @@ impl Trade {
             auctions.inherit(auction);
             viewers.follow(n, &auction.id);
         }
-        let seller = Seller::open(plan, edges, &auctions, &viewers, recorder, seed).await?;
+        let seller = Seller::open(plan, edges, &auctions, &viewers, recorder, seed, show).await?;
         Ok(Trade {
             seller_token: seller.token.clone(),
             seller: AbortOnDropHandle::new(tokio::spawn(seller.relist_until(stop.clone()))),
-            role_log: RoleLog::start(testbed, &auctions, recorder)?,
+            role_log: RoleLog::start(plan, testbed, &auctions, recorder)?,
             clients: workload::start(plan, &auctions, &api, recorder, seed, &stop).await?,
             marketplace: Marketplace::start(plan, edges, recorder, &testbed.cluster_version, seed, &stop).await?,
             inherited: inherited.iter().map(|auction| auction.id.clone()).collect(),

@@ -2,10 +2,10 @@
 
 use super::SharedAuctions;
 use crate::harness::clock;
-use crate::run::{Plan, Recorder, viewers::EventViewers};
+use crate::run::{Plan, Recorder, regions::HostedShow, viewers::EventViewers};
 use anyhow::{Context as _, Result};
 use client::{
-    Api, ApiError, ApiOptions, Role,
+    Api, ApiOptions, Role,
     wire::{Auction, NewAuction, Rush},
 };
 use judge::history::{Completion, Invocation};
@@ -24,6 +24,8 @@ pub(crate) struct Seller {
     auctions: Arc<SharedAuctions>,
     viewers: EventViewers,
     listed: u64,
+    /// The show whose lots the auctions are, if any.
+    show: Option<HostedShow>,
 }
 
 impl Seller {
@@ -35,6 +37,7 @@ impl Seller {
         viewers: &EventViewers,
         recorder: &Arc<Recorder>,
         seed: u64,
+        show: Option<&HostedShow>,
     ) -> Result<Seller> {
         let api = Api::new(ApiOptions {
             nodes: nodes.into(),
@@ -43,7 +46,10 @@ impl Seller {
             seed,
             ..ApiOptions::default()
         })?;
-        let token = api.guest("seller", Role::Seller).await?.token;
+        let token = match show {
+            Some(show) => show.token.clone(),
+            None => api.guest("seller", Role::Seller).await?.token,
+        };
         let mut seller = Seller {
             api: api.with_token(&token),
             token,
@@ -53,6 +59,7 @@ impl Seller {
             auctions: auctions.clone(),
             viewers: viewers.clone(),
             listed: 0,
+            show: show.cloned(),
         };
         for slot in auctions.slot_count()..plan.people.auctions as usize {
             seller.list(slot).await?;
@@ -92,23 +99,39 @@ impl Seller {
             guests: Some(true),
             ..NewAuction::default()
         };
-        let began = clock::now();
-        self.recorded("create", &a, self.api.create(&new)).await?;
-        self.recorder.acknowledge_lot(began, &a, &self.token);
-        let began = clock::now();
-        let auction = self.recorded("open", &a, self.api.start(&a)).await?;
-        self.recorder.acknowledge(began, format!("opened {a}"));
+        let auction = match &self.show {
+            Some(show) => self.open_lot(show, new).await?,
+            None => self.open_auction(&a, &new).await?,
+        };
+        let a = auction.id.clone();
         self.auctions.put(slot, auction);
         self.viewers.follow(n, &a);
         self.listed += 1;
         Ok(())
     }
 
-    async fn recorded(
+    async fn open_auction(&self, a: &str, new: &NewAuction) -> Result<Auction> {
+        let began = clock::now();
+        self.recorded("create", a, self.api.create(new)).await?;
+        self.recorder.acknowledge_lot(began, a, &self.token);
+        let began = clock::now();
+        let auction = self.recorded("open", a, self.api.start(a)).await?;
+        self.recorder.acknowledge(began, format!("opened {a}"));
+        Ok(auction)
+    }
+
+    /// The edge chooses the id, which places the lot in the seller's region.
+    async fn open_lot(&self, show: &HostedShow, new: NewAuction) -> Result<Auction> {
+        let draft = self.api.create(&NewAuction { id: None, ..new }).await;
+        let a = draft.context("creating a lot")?.id;
+        self.recorded("open", &a, show.start_lot(&self.api, &a)).await
+    }
+
+    async fn recorded<E: Into<anyhow::Error>>(
         &self,
         f: &str,
         a: &str,
-        request: impl Future<Output = Result<Auction, ApiError>>,
+        request: impl Future<Output = Result<Auction, E>>,
     ) -> Result<Auction> {
         let invocation = Invocation {
             f: f.into(),
@@ -116,7 +139,10 @@ impl Seller {
             ..Invocation::default()
         };
         let pending = self.recorder.invoke(self.recorder.new_process(), invocation);
-        let auction = request.await.with_context(|| format!("the seller's `{f}` of {a}"))?;
+        let auction = request
+            .await
+            .map_err(E::into)
+            .with_context(|| format!("the seller's `{f}` of {a}"))?;
         let completion = Completion {
             st: "ok".into(),
             ..Completion::default()

@@ -1,0 +1,90 @@
+//! The quiet period: counts elections and relay failovers, and records the show's `clock` frames in every region.
+
+use super::{HostedShow, last_bids};
+use crate::{
+    harness::clock,
+    run::{Recorder, plan::Regions, testbed::Testbed},
+};
+use anyhow::{Context as _, Result};
+use client::{Socket, SocketEvent, SocketOptions};
+use judge::history::{ClockFrame, QuietPeriod, Record};
+use std::{sync::Arc, time::Duration};
+use tokio::task::JoinSet;
+
+const CAMPAIGNS: &str = "rushroom_raft_campaigns_total";
+const RELAY_FAILOVERS: &str = "rushroom_media_parent_failovers_total";
+
+/// Lasts for `quiet_seconds`, or until the last-moment bids are done if they take longer.
+pub(crate) async fn quiet_period(
+    regions: &Regions,
+    testbed: &Testbed,
+    show: &HostedShow,
+    recorder: &Arc<Recorder>,
+    seed: u64,
+) -> Result<()> {
+    tracing::info!(seconds = regions.quiet_seconds, "the quiet period starts");
+    let mut viewers = JoinSet::new();
+    for id in testbed.topology.client_nodes() {
+        let region = testbed.topology.region_of(id).unwrap_or_default().into();
+        viewers.spawn(watch_clock(testbed.url(id)?, region, show.id.clone(), recorder.clone()));
+    }
+    let before = read_counters(testbed).await?;
+    let t = clock::now();
+    let (bids, ()) = tokio::join!(
+        last_bids::run(regions.last_bids, testbed, recorder, seed),
+        tokio::time::sleep(Duration::from_secs(regions.quiet_seconds))
+    );
+    let until = clock::now();
+    let after = read_counters(testbed).await?;
+    let growth = |n: usize| after[n].checked_sub(before[n]).context("a node's counter went back");
+    recorder.write(&Record::QuietPeriod(QuietPeriod {
+        t,
+        until,
+        campaigns_before: before[0],
+        campaigns: growth(0)?,
+        relay_failovers: growth(1)?,
+    }));
+    bids.context("the last-moment bids")
+}
+
+async fn watch_clock(edge: String, region: String, show: String, recorder: Arc<Recorder>) {
+    let (socket, mut events) = Socket::open(SocketOptions {
+        nodes: vec![edge],
+        ..SocketOptions::default()
+    });
+    socket.join_show(&show).await;
+    while let Some(event) = events.recv().await {
+        if let SocketEvent::Clock { a, countdown, at } = event {
+            let (t, region, held) = (clock::at(at), region.clone(), countdown.held);
+            recorder.write(&Record::ClockFrame(ClockFrame { t, region, a, held }));
+        }
+    }
+}
+
+/// The campaigns and the relay failovers of all nodes.
+async fn read_counters(testbed: &Testbed) -> Result<[u64; 2]> {
+    let mut metrics = String::new();
+    for id in testbed.node_ids() {
+        let text = testbed.get(id, "/metrics", Duration::from_secs(5)).await;
+        metrics += &text.with_context(|| format!("reading the metrics of node {id}"))?;
+    }
+    Ok([CAMPAIGNS, RELAY_FAILOVERS].map(|name| sum(&metrics, name)))
+}
+
+/// The sum of a counter's series in the Prometheus text format.
+fn sum(metrics: &str, name: &str) -> u64 {
+    let series = metrics.lines().filter_map(|line| line.strip_prefix(name));
+    let values = series.filter(|rest| rest.starts_with([' ', '{']));
+    values
+        .filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok())
+        .sum::<f64>() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_counter_is_summed_over_nodes_and_labels() {
+        let metrics = "# TYPE x_total counter\nx_total 2\nx_total{by=\"a b\"} 3\nx_total_other 50\nx_total 4\n";
+        assert_eq!(super::sum(metrics, "x_total"), 9);
+    }
+}
