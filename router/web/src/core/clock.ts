@@ -46,6 +46,16 @@ export class OffsetEstimator {
     return best;
   }
 
+  /**
+   * How long the slowest recent ping took to reach the edge, by the clock of `edgeTime`. It is limited to the best round
+   * trip, so that one retransmission or a busy machine does not count as distance.
+   */
+  uplinkMs(now: number): number {
+    const best = this.best(now);
+    if (!best) return 0;
+    return Math.min(best.rttMs, Math.max(...this.#samples.map(({ offset, rtt }) => rtt / 2 + offset - best.offset)));
+  }
+
   /** The edge's time at our time `now`. */
   edgeTime(now: number): number | undefined {
     const best = this.best(now);

@@ -7,15 +7,17 @@
  *   page:  edge time (pings) ─────┘
  * ```
  *
- * What is drawn is `ends_at − (now + (edge time − s))`, never below 0. Estimates of the edge's time improve as pongs
- * come in, and an improvement must not make the number tick upward: it climbs only by a rule (a new `ends_at`), a
- * declared pause or a declared hold. Each of those opens a new `chapter`; within one the number never rises.
+ * What is drawn is the time left to bid: `ends_at − (now + (edge time − s)) − allowance`, never below 0. Estimates
+ * of the edge's time improve as pongs come in, and an improvement must not make the number tick upward: it climbs only
+ * by a rule (a new `ends_at`), a declared pause or a declared hold. Each of those opens a new `chapter`; within one the
+ * number never rises.
  *
  * While the shard's clock is held the number stands still: time that no majority of replicas witnessed did not pass.
  */
+import { allowanceFor, SlewedAllowance } from './allowance';
 import type { Phase } from './types';
 
-export interface ClockReading { now: number; s: number; held: boolean; errMs: number }
+export interface ClockReading { now: number; s: number; held: boolean; errMs: number; delayMs?: number }
 
 export class Countdown {
   #phase: Phase = 'draft';
@@ -24,6 +26,7 @@ export class Countdown {
   #clock: ClockReading | undefined;
   #shown = Infinity;
   #declared = false;
+  #allowance = new SlewedAllowance();
 
   /** What the feed says. `left` is the time left while paused. */
   rule(phase: Phase, endsAt: number | undefined, left?: number): void {
@@ -66,6 +69,11 @@ export class Countdown {
     return this.#clock?.errMs;
   }
 
+  /** The one-way delay from the edge to the leader. */
+  get delayMs(): number {
+    return this.#clock?.delayMs ?? 0;
+  }
+
   /** The shard's clock at the edge's time `edge`. */
   reading(edge: number): number | undefined {
     const clock = this.#clock;
@@ -73,13 +81,14 @@ export class Countdown {
     return clock.held ? clock.now : clock.now + (edge - clock.s);
   }
 
-  /** Milliseconds left at the edge's time `edge`; nothing when no deadline runs or none is known yet. */
-  left(edge: number | undefined): number | undefined {
+  /** Milliseconds left to bid at the edge's time `edge`; nothing when no deadline runs or none is known yet. */
+  left(edge: number | undefined, uplinkMs = 0): number | undefined {
     if (this.#phase === 'paused') return this.#pausedLeft;
     if (this.#phase !== 'live' || this.#endsAt === undefined) return undefined;
     const reading = edge === undefined ? undefined : this.reading(edge);
     if (reading === undefined) return Number.isFinite(this.#shown) ? this.#shown : undefined;
-    this.#shown = Math.min(this.#shown, Math.max(0, this.#endsAt - reading));
+    const allowance = this.#allowance.at(reading, allowanceFor(uplinkMs, this.delayMs));
+    this.#shown = Math.min(this.#shown, Math.max(0, this.#endsAt - reading - allowance));
     return this.#shown;
   }
 

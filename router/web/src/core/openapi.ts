@@ -5883,6 +5883,11 @@ export interface components {
             t: "batch";
         } | {
             a: string;
+            /**
+             * Format: int32
+             * @description One-way delay from this edge to the shard's leader. Absent if the leader is on the same network.
+             */
+            delay_ms?: number | null;
             /** Format: int64 */
             ends_at?: number | null;
             /** Format: int32 */

@@ -3,6 +3,7 @@
  * modules: it passes them frames and taps, and performs their effects.
  */
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
+import { allowanceFor } from '../core/allowance';
 import * as bids from '../core/bids';
 import { Countdown } from '../core/countdown';
 import * as feed from '../core/feed';
@@ -46,6 +47,8 @@ export class Room extends Channel {
   readonly held = signal(false);
   readonly clockKnown = signal(false);
   readonly clockErr = signal<number | undefined>(undefined);
+  /** What the countdown subtracts for a bid's travel time. */
+  readonly allowanceMs = signal(0);
   /** The newest event that came while we watched: what animations hang on. */
   readonly shown = signal<Shown | undefined>(undefined);
   readonly auction = computed(() => this.feed.value.auction);
@@ -139,7 +142,7 @@ export class Room extends Channel {
 
   /** Milliseconds left now, as drawn. */
   left(): number | undefined {
-    return this.countdown.left(this.connection.edgeTime());
+    return this.countdown.left(this.connection.edgeTime(), this.connection.clock.uplinkMs(performance.now()));
   }
 
   /** `max`: as much of it as it takes to lead, now and later. */
@@ -305,7 +308,7 @@ export class Room extends Channel {
       if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0) void this.#history(message.epoch, message.offset);
     }
     if (message.t === 'clock' && message.a === this.id) {
-      this.countdown.clock({ now: message.now, s: message.s, held: message.held, errMs: message.err_ms });
+      this.countdown.clock({ now: message.now, s: message.s, held: message.held, errMs: message.err_ms, delayMs: message.delay_ms ?? 0 });
       this.held.value = message.held;
       // Of a clock that stands nobody knows how old its number is.
       if (!message.held) this.#told = { now: message.now, at: performance.now() };
@@ -323,5 +326,6 @@ export class Room extends Channel {
       const edge = this.countdown.errMs;
       this.clockErr.value = best && edge !== undefined ? best.errMs + edge : undefined;
     }
+    if (message.t === 'clock' || message.t === 'pong') this.allowanceMs.value = Math.round(allowanceFor(this.connection.clock.uplinkMs(performance.now()), this.countdown.delayMs));
   }
 }

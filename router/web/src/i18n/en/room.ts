@@ -94,6 +94,8 @@ export const room = {
   'room.technical': 'Technical details',
   'room.server': 'Server',
   'room.clockErr': 'Clock accuracy',
+  'room.allowance': 'Bid travel time',
+  'room.allowanceValue': '{ms} ms, already subtracted from the countdown',
   'room.hash': 'History hash',
   'room.proof': 'Download the verified bid history',
   'room.proofHow': 'To check every bid and the result yourself, run:',

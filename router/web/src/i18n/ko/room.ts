@@ -96,6 +96,8 @@ export const room: Record<keyof typeof english, string> = {
   'room.technical': '기술 정보',
   'room.server': '서버',
   'room.clockErr': '시계 오차',
+  'room.allowance': '입찰 전송 시간',
+  'room.allowanceValue': '{ms} ms (남은 시간에 반영됨)',
   'room.hash': '기록 해시',
   'room.proof': '검증된 입찰 내역 다운로드',
   'room.proofHow': '모든 입찰과 결과를 직접 검증하려면 다음을 실행하세요.',

@@ -61,6 +61,7 @@ export function TechnicalDetails({ channel, lot }: { channel: Channel; lot: Room
         <dl class="facts">
           {node && <><dt>{t('room.server')}</dt><dd>{t('link.via', { region: node.region, node: node.node })}</dd></>}
           {errorMs !== undefined && <><dt>{t('room.clockErr')}</dt><dd>±{t('delay.ms', { ms: Math.max(1, Math.ceil(errorMs)) })}</dd></>}
+          {lot?.clockKnown.value && auction?.phase === 'live' && <><dt>{t('room.allowance')}</dt><dd>{t('room.allowanceValue', { ms: lot.allowanceMs.value })}</dd></>}
           {auction && <><dt>{t('room.hash')}</dt><dd><samp>{auction.h}</samp></dd></>}
         </dl>
         {meter && <button type="button" class="chip" aria-pressed={meter.isShown.value} aria-keyshortcuts="d" data-testid="delay-show" onClick={() => meter.toggle()}><Gauge />{t('delay.show')}</button>}
