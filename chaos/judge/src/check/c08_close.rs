@@ -22,7 +22,7 @@ use super::{
     timestamps::{Backlogs, idle_ends},
 };
 use crate::{
-    history::{Location, Log, Nanos},
+    history::{Location, Log, Meta, Nanos},
     index::{Auction, HistoryIndex},
 };
 use std::collections::HashMap;
@@ -119,9 +119,14 @@ fn check_close(
     }
 }
 
+/// At a distance, G4 allows the commit two round trips more.
+fn max_lateness_ms(meta: &Meta) -> f64 {
+    MAX_LATENESS_MS + (c09_clock::eps_ms(meta) + 2 * c09_clock::allowance_ms(meta)) as f64
+}
+
 /// Checks a lower bound on each close's lateness at the first viewer that received it.
 fn check_lateness(index: &HistoryIndex<'_>, out: &mut CheckResult) {
-    let limit = MAX_LATENESS_MS + index.meta().eps_ms as f64;
+    let limit = max_lateness_ms(&index.meta());
     let readings = Backlogs::of(index).readings(index);
     // A viewer that was disconnected cannot receive the close before it reconnects.
     let opens = index.subscriptions.iter().filter(|(sub, _)| sub.ev == "open");
@@ -391,6 +396,19 @@ mod tests {
         ] {
             assert_eq!(failed(bid, seen), fails, "{what}");
         }
+    }
+
+    #[test]
+    fn only_distance_lets_a_close_be_later() {
+        let limit = |round_trip_ms| {
+            max_lateness_ms(&Meta {
+                eps_ms: 350,
+                round_trip_ms,
+                ..Meta::default()
+            })
+        };
+        // A round trip of 40 ms has an allowance of 50, which gives a lead of 650 and a grace period of 250.
+        assert_eq!([None, Some(0), Some(40)].map(limit), [600.0, 600.0, 1_250.0]);
     }
 
     #[test]

@@ -8,6 +8,8 @@
 //! - It may rise by at most 20 ms, because a gain takes bidding time away.
 //! - It may fall by eps, plus the length of each fault or stall, plus eps for each of those. It may fall by any
 //!   amount while the shard has no open auction.
+//! - Eps is the clock's lead plus its grace period, and grows with the run's round trip. A fault or stall costs 600 ms
+//!   more if the shard may have ticked sparsely then, because all its deadlines were over an hour away.
 //!
 //! Let A(t) be the total length of faults and stalls up to t, plus eps for each that has begun. The fall from i to j is
 //! too large iff (lo_i + A(inv_i)) - (hi_j + A(ret_j)) > eps, so a running maximum checks all pairs in one pass.
@@ -16,11 +18,34 @@ use super::{
     CheckResult,
     timestamps::{self, Backlogs, ClockReading},
 };
-use crate::{history::Nanos, index::HistoryIndex};
+use crate::{
+    history::{Meta, Nanos},
+    index::HistoryIndex,
+};
 use std::collections::HashSet;
 
 /// Largest proven gain that does not count as a jump.
 pub(super) const MAX_GAIN_MS: f64 = 20.0;
+/// A shard ticks sparsely only while all its deadlines are further away than this (G5).
+const SPARSE_BEYOND_MS: u64 = 3_600_000;
+/// What sparse ticks add to the clock's lead.
+const SPARSE_EXTRA_MS: f64 = 600.0;
+
+/// Q of G4 and G5: the most that a node allows for the run's longest round trip. 0 on a LAN.
+pub(super) fn allowance_ms(meta: &Meta) -> u64 {
+    match meta.round_trip_ms {
+        None | Some(0..=10) => 0,
+        Some(round_trip_ms) => (round_trip_ms.saturating_add(round_trip_ms / 8 + 5)).min(400),
+    }
+}
+
+/// The history's `eps_ms`, which is that of a LAN, plus what distance adds to the lead and to the grace period.
+pub(super) fn eps_ms(meta: &Meta) -> u64 {
+    match allowance_ms(meta) {
+        0 => meta.eps_ms,
+        q => meta.eps_ms + (3 * q + 300).min(1_000) + 2 * q,
+    }
+}
 
 impl ClockReading {
     /// Lower and upper bound of the clock offset, in milliseconds.
@@ -32,10 +57,10 @@ impl ClockReading {
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     let mut out = CheckResult::new("C9", "the clock neither jumps nor slips");
-    let eps = index.meta().eps_ms as f64;
+    let eps = eps_ms(&index.meta()) as f64;
     let mut worst = (0.0_f64, 0.0_f64);
     for (shard, readings) in Backlogs::of(index).readings(index) {
-        let allowance = LossAllowance::of(index, shard, eps);
+        let allowance = LossAllowance::of(index, shard, eps, &readings);
         out.judged += readings.len() as u64;
         let idle_ends = timestamps::idle_ends(index, shard);
         let (rise, fall) = sweep(shard, &readings, &idle_ends, &allowance, &mut out);
@@ -102,10 +127,12 @@ struct LossAllowance {
     /// Merged, disjoint intervals: (from, to, milliseconds covered by earlier intervals).
     spans: Vec<(Nanos, Nanos, f64)>,
     starts: Vec<Nanos>,
+    /// Those of `starts` at which the shard may have ticked sparsely.
+    sparse_starts: Vec<Nanos>,
 }
 
 impl LossAllowance {
-    fn of(index: &HistoryIndex<'_>, shard: u32, eps: f64) -> LossAllowance {
+    fn of(index: &HistoryIndex<'_>, shard: u32, eps: f64, readings: &[ClockReading]) -> LossAllowance {
         let mut spans: Vec<(Nanos, Nanos)> = index.faults.iter().map(|fault| (fault.from, fault.to)).collect();
         spans.extend(stalls(index, shard).map(|(t, dms)| (t - dms * 1_000_000, t)));
         let mut starts: Vec<Nanos> = spans.iter().map(|(from, _)| *from).collect();
@@ -126,6 +153,7 @@ impl LossAllowance {
         LossAllowance {
             eps,
             spans: merged,
+            sparse_starts: while_sparse(index, shard, readings, &starts),
             starts,
         }
     }
@@ -136,8 +164,43 @@ impl LossAllowance {
             let (from, to, before) = self.spans[i];
             before + super::ms(to.min(t) - from)
         });
-        lost + self.eps * self.starts.partition_point(|from| *from <= t) as f64
+        let begun = |starts: &[Nanos]| starts.partition_point(|from| *from <= t) as f64;
+        lost + self.eps * begun(&self.starts) + SPARSE_EXTRA_MS * begun(&self.sparse_starts)
     }
+}
+
+/// Selects the `moments` at which a shard may have had open auctions, but no deadline within `SPARSE_BEYOND_MS`.
+fn while_sparse(index: &HistoryIndex<'_>, shard: u32, readings: &[ClockReading], moments: &[Nanos]) -> Vec<Nanos> {
+    // Intervals of shard time in which an auction's deadline may have been far, and in which it was certainly near.
+    let (mut far, mut near) = (Vec::new(), Vec::new());
+    for auction in index.auctions.values().filter(|auction| auction.shard == shard) {
+        let Some((open, _)) = auction.version(1) else { continue };
+        let close = auction.closed.and_then(|seq| auction.version(seq));
+        let closed = close.map_or(u64::MAX, |(close, _)| close.ct);
+        let far_until = auction
+            .versions
+            .iter()
+            .filter_map(|(log, _)| Some(log.dl.saturating_sub(SPARSE_BEYOND_MS)).filter(|until| *until > log.ct));
+        let near_from = far_until.max().map_or(open.ct, |until| until.min(closed));
+        far.extend((open.ct < near_from).then_some((open.ct, near_from)));
+        near.push((near_from, closed));
+    }
+    near.sort_unstable();
+    let may_be_sparse = |moment: &Nanos| {
+        // The clock was between the readings of the bids before and after the moment.
+        let from = readings.iter().rfind(|r| r.ret <= *moment).map_or(0, |r| r.read);
+        let to = readings.iter().find(|r| r.inv >= *moment).map_or(u64::MAX, |r| r.read);
+        far.iter().any(|(far_from, far_to)| {
+            let mut first = from.max(*far_from);
+            for (near_from, near_to) in &near {
+                if (*near_from..*near_to).contains(&first) {
+                    first = *near_to;
+                }
+            }
+            first <= to && first < *far_to
+        })
+    };
+    moments.iter().copied().filter(may_be_sparse).collect()
 }
 
 /// The reported clock stalls of a shard: (time observed, length in milliseconds).
@@ -188,6 +251,44 @@ mod tests {
     use super::*;
     use crate::{check::Status, history::History};
     use serde_json::json;
+
+    /// Whether C9 passes if the clock loses `lost_ms` beyond the length of one fault, with these deadlines on the shard.
+    fn may_lose(lost_ms: i64, round_trip_ms: Option<u64>, deadlines: &[u64]) -> bool {
+        let mut records = vec![json!({"k": "meta", "eps_ms": 350, "round_trip_ms": round_trip_ms})];
+        for (n, dl) in deadlines.iter().enumerate() {
+            records.push(json!({"k": "log", "a": n.to_string(), "seq": 1, "ty": "open", "ct": 0, "dl": dl}));
+        }
+        for (ev, ms) in [("start", 2_000_i64), ("stop", 3_000)] {
+            records.push(json!({"k": "nem", "t": ms * 1_000_000, "id": 1, "ev": ev, "f": "kill"}));
+        }
+        for (op, ms, ct) in [(1, 1_000, 1_000), (2, 6_000 + lost_ms, 5_000)] {
+            let t = ms * 1_000_000;
+            records.extend([
+                json!({"k": "inv", "t": t, "p": op, "op": op, "f": "bid", "a": "0"}),
+                json!({"k": "ret", "t": t, "p": op, "op": op, "st": "ok", "ct": ct}),
+            ]);
+        }
+        let history = History::of(&serde_json::from_value::<Vec<_>>(records.into()).unwrap());
+        check(&HistoryIndex::of(&history)).status() == Status::Pass
+    }
+
+    #[test]
+    fn distance_and_sparse_ticks_widen_the_bound_only_where_they_apply() {
+        let (near, far) = (60_000, 7_200_000);
+        for (what, round_trip_ms, deadlines, bound) in [
+            ("a LAN", None, &[near][..], 2 * 350),
+            ("no distance", Some(0), &[near], 2 * 350),
+            ("a distance", Some(40), &[near], 2 * 900),
+            ("the longest lead", Some(1_000), &[near], 2 * 2_150),
+            ("only far deadlines", None, &[far, far], 2 * 350 + 600),
+            ("one near deadline", None, &[far, near], 2 * 350),
+            ("exactly an hour", None, &[SPARSE_BEYOND_MS], 2 * 350),
+            ("near before the fault", None, &[SPARSE_BEYOND_MS + 900], 2 * 350),
+        ] {
+            assert!(may_lose(bound, round_trip_ms, deadlines), "{what}");
+            assert!(!may_lose(bound + 1, round_trip_ms, deadlines), "{what}");
+        }
+    }
 
     #[test]
     fn a_clock_may_stop_only_while_no_auction_is_open() {
