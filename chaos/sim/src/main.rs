@@ -44,6 +44,7 @@ use std::{
     time::Instant,
 };
 use testkit::allocations::Counting;
+use world::distance::{REGIONS, ROUND_TRIP_MAX_MS, Topology};
 
 /// The allocator that real nodes use, with a counter for `scenarios::bid_cost`.
 #[global_allocator]
@@ -77,6 +78,15 @@ struct SimOptions {
     /// Use small proposal windows, so that command queues build a backlog as they do under heavy load.
     #[arg(long)]
     narrow: bool,
+    /// Spread the nodes and edges over three regions. The seed picks the round trips and the packet loss.
+    #[arg(long)]
+    distance: bool,
+    /// Like `--distance`, with these round trips in ms between regions 1 and 2, 1 and 3, and 2 and 3.
+    #[arg(long, value_name = "A,B,C", value_parser = parse_round_trips)]
+    round_trips: Option<[u64; REGIONS]>,
+    /// Like `--distance`, with this percentage of segments lost between regions.
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u64).range(..=10))]
+    loss: Option<u64>,
     /// Run a scripted scenario instead of the random workload and faults.
     #[arg(long, alias = "scene")]
     scenario: Option<Scenario>,
@@ -94,6 +104,24 @@ struct SimOptions {
     verbose: bool,
 }
 
+impl SimOptions {
+    /// The links between the regions of a seed. `None` on a LAN.
+    fn topology(&self, seed: u64) -> Option<Topology> {
+        let of_seed = Topology::of_seed(seed);
+        (self.distance || self.round_trips.is_some() || self.loss.is_some()).then(|| Topology {
+            round_trips_ms: self.round_trips.unwrap_or(of_seed.round_trips_ms),
+            loss_percent: self.loss.unwrap_or(of_seed.loss_percent),
+        })
+    }
+}
+
+fn parse_round_trips(text: &str) -> Result<[u64; REGIONS], String> {
+    let parse = |ms: &str| ms.parse().ok().filter(|ms| *ms <= ROUND_TRIP_MAX_MS);
+    let all: Option<Vec<u64>> = text.split(',').map(parse).collect();
+    all.and_then(|all| all.try_into().ok())
+        .ok_or_else(|| format!("expected three round trips of at most {ROUND_TRIP_MAX_MS} ms, such as 130,180,240"))
+}
+
 /// A scripted scenario. The seed picks the timing and the node.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 enum Scenario {
@@ -105,6 +133,10 @@ enum Scenario {
     HotAuction,
     /// A fixed load, whose allocations, wake-ups, messages and WAL writes must stay within their budgets.
     BidCost,
+    /// Three nodes in distant regions: `--seconds` of bids without faults, then two failures of the leader.
+    Distance,
+    /// Shards whose deadlines are hours away log fewer ticks, and keep the bounds of G5 across a power loss.
+    SparseTicks,
 }
 
 impl Scenario {
@@ -180,13 +212,21 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
     if let Some(mutant) = mutant {
         faults::mutants::enable(mutant)?;
     }
+    let (scenario, topology, seconds) = (options.scenario, options.topology(seed), options.seconds);
+    if let Some(scenario @ (Scenario::IdlePowerLoss | Scenario::HotAuction | Scenario::BidCost)) = scenario {
+        anyhow::ensure!(
+            topology.is_none(),
+            "the scenario {} runs only on a LAN",
+            scenario.name()
+        );
+    }
     let run_options = run::RunOptions {
         seed,
-        seconds: options.seconds,
+        seconds,
         verbose: options.verbose,
         narrow: options.narrow,
+        topology,
     };
-    let scenario = options.scenario;
     // Use a new thread: this one's `HashMap` keys were generated before seeding.
     world::libc_shim::enable(seed);
     let outcome = std::thread::Builder::new()
@@ -195,6 +235,10 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
             Some(Scenario::IdlePowerLoss) => scenarios::idle_power_loss::run(seed),
             Some(Scenario::HotAuction) => scenarios::hot_auction::run(seed),
             Some(Scenario::BidCost) => scenarios::bid_cost::run(seed),
+            Some(Scenario::Distance) => {
+                scenarios::distance::run(seed, topology.unwrap_or(Topology::of_seed(seed)), seconds)
+            }
+            Some(Scenario::SparseTicks) => scenarios::sparse_ticks::run(seed, topology),
             None => run::run(&run_options),
         })?;
     let outcome = outcome
@@ -246,6 +290,11 @@ fn seed_args(seed: u64, mutant: Option<&str>, options: &SimOptions) -> Vec<Strin
     ];
     if options.narrow {
         args.push("--narrow".into());
+    }
+    if let Some(topology) = options.topology(seed) {
+        let round_trips = topology.round_trips_ms.map(|ms| ms.to_string()).join(",");
+        args.extend(["--round-trips".into(), round_trips]);
+        args.extend(["--loss".into(), topology.loss_percent.to_string()]);
     }
     if let Some(scenario) = options.scenario {
         args.extend(["--scenario".into(), scenario.name()]);
@@ -373,9 +422,10 @@ enum CountSource {
     Resent,
 }
 
-/// The coverage floors that were missed. Scenarios and small or short runs are exempt.
+/// The coverage floors that were missed. Scenarios, small or short runs, and the slower clients of distant
+/// regions are exempt.
 fn missed_floors(totals: &Totals, ran: u64, options: &SimOptions) -> Vec<String> {
-    if ran < 20 || options.seconds < 15 || options.scenario.is_some() {
+    if ran < 20 || options.seconds < 15 || options.scenario.is_some() || options.topology(options.from).is_some() {
         return Vec::new();
     }
     let few = COVERAGE_FLOORS.iter().filter_map(|(what, of, floor)| {

@@ -19,6 +19,7 @@ use crate::{
     },
     world::{
         cluster::Cluster,
+        distance::Topology,
         messages::MessageStore,
         node::{NodeSpec, Observations, Retention},
     },
@@ -28,7 +29,7 @@ use client::SeededRng;
 use futures_util::FutureExt;
 use judge::history::{End, History, Meta, Record};
 use placement::{NodeId, ShardId};
-use raft_store::proposer::fair_queue;
+use raft_store::{clock::bounds, proposer::fair_queue};
 use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,8 +43,6 @@ const INITIAL_MEMBERS: u64 = 3;
 const JOINING_NODES: u64 = 1;
 const SHARDS: u32 = 2;
 const EDGES: u64 = 2;
-/// The checkers' clock tolerance: the nodes' `max_lead_ms` plus `grace_ms`.
-const EPS_MS: u64 = 350;
 /// Deadline for every node to have a cluster map and know the leaders.
 const BOOT_DEADLINE_MS: u64 = 10_000;
 /// Delay before the final scrub for bit rot. `RESTART_MS` is the downtime of the restart after it.
@@ -67,6 +66,15 @@ pub(super) struct RunOptions {
     pub(super) verbose: bool,
     /// Use small proposal windows, so that command queues build a backlog as they do under heavy load.
     pub(super) narrow: bool,
+    /// `None` on a LAN.
+    pub(super) topology: Option<Topology>,
+}
+
+impl RunOptions {
+    /// The longest round trip between two hosts. 0 on a LAN.
+    fn round_trip_ms(&self) -> u64 {
+        self.topology.map_or(0, |topology| topology.longest_round_trip_ms())
+    }
 }
 
 /// The result of a run.
@@ -151,13 +159,16 @@ impl Simulation {
             ..NodeSpec::new(node, INITIAL_MEMBERS, SHARDS, &rng, &messages, &observations)
         });
         let mut cluster = Cluster::new(options.seed, specs);
-        let workload = Workload::new(recorder.clone(), SHARDS, INITIAL_MEMBERS);
+        let workload = Workload::new(recorder.clone(), SHARDS, INITIAL_MEMBERS, options.round_trip_ms());
         let edges: Vec<String> = (0..EDGES).map(|n| format!("edge-{n}")).collect();
         for (n, edge) in edges.iter().enumerate() {
             let (workload, messages, rng) = (workload.clone(), messages.clone(), rng.fork(100 + n as u64));
             cluster
                 .net
                 .client(edge.clone(), run_clients(workload, messages, n as u64, rng));
+        }
+        if let Some(topology) = &options.topology {
+            cluster.spread(topology, &edges, &rng.fork(12));
         }
         let nemesis = Nemesis::new(rng.fork(7), recorder.clone(), edges, u64::MAX);
         Simulation {
@@ -167,8 +178,8 @@ impl Simulation {
             nemesis,
             observations,
             retention,
-            skew_checker: SkewChecker::new(rng.fork(9)),
-            invariants: Invariants::default(),
+            skew_checker: SkewChecker::new(rng.fork(9), options.round_trip_ms()),
+            invariants: Invariants::new(options.topology),
             trace: Sha256::new(),
         }
     }
@@ -206,10 +217,12 @@ impl Simulation {
                 host.clock_readings(),
                 host.status(),
                 backlogs(host),
+                host.round_trips(),
             )
         });
         let mut newest_timestamps: BTreeMap<u32, u64> = BTreeMap::new();
-        for (node, leaders, readings, status, backlogs) in samples.into_iter().flatten() {
+        for (node, leaders, readings, status, backlogs, round_trips) in samples.into_iter().flatten() {
+            self.invariants.note_round_trips(round_trips.into_values());
             for (shard, backlogs) in &backlogs {
                 self.recorder.backlog(node, shard.0, backlogs);
             }
@@ -259,8 +272,7 @@ impl Simulation {
     }
 
     fn run(&mut self, options: &RunOptions) -> Result<(), String> {
-        self.recorder
-            .write(|_| Record::Meta(meta(options.seed, self.retention)));
+        self.recorder.write(|_| Record::Meta(meta(options, self.retention)));
         for at in 0..INITIAL_MEMBERS as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
@@ -531,7 +543,8 @@ fn retention(rng: &mut SeededRng) -> Retention {
     }
 }
 
-fn meta(seed: u64, retention: Retention) -> Meta {
+fn meta(options: &RunOptions, retention: Retention) -> Meta {
+    let seed = options.seed;
     Meta {
         format: 1,
         run: format!("sim-{seed}"),
@@ -544,7 +557,8 @@ fn meta(seed: u64, retention: Retention) -> Meta {
         floor_ms: RUSH_RULE.floor_ms,
         k_ppm: RUSH_RULE.cut_per_raise_ppm,
         cap_ppm: RUSH_RULE.cut_ppm_max,
-        eps_ms: EPS_MS,
+        eps_ms: bounds::outage_close_delay_ms(0),
+        round_trip_ms: options.topology.map(|_| options.round_trip_ms()),
         clock_policy: "stop".into(),
         window: 4_096,
         refusals_ms: Some(retention.rejections_ms),

@@ -34,6 +34,19 @@ fn a_seed_always_produces_the_same_trace() {
 }
 
 #[test]
+fn a_seed_with_distance_and_loss_always_produces_the_same_trace() {
+    assert_eq!(
+        sim("--scenario distance --seconds 5 --from 5 --seeds 1 --twice"),
+        ("1".into(), "0".into())
+    );
+}
+
+#[test]
+fn lan_timeouts_fail_at_a_distance() {
+    sim("--mutant lan-timeouts");
+}
+
+#[test]
 fn bids_and_ticks_stay_within_their_cost_budgets() {
     assert_eq!(sim("--scenario bid-cost --seeds 1"), ("1".into(), "0".into()));
 }

@@ -30,6 +30,9 @@ const TOLERATED_DRIFT_PPM: i64 = 1_000;
 /// Tracks which machines have had faulty clocks.
 pub(crate) struct SkewChecker {
     rng: SeededRng,
+    /// Added to the injected drift. The detector subtracts a measurement error of up to one round trip in its 10 s
+    /// window, which raises its threshold by 100 ppm for each millisecond. The margin is one half, as on a LAN.
+    distance_ppm: u64,
     /// When each machine's clock was last faulty, in ms.
     last_faulty_ms: BTreeMap<usize, u64>,
     /// The machine whose clock is skewed in the final phase.
@@ -66,9 +69,10 @@ pub(crate) fn leads_nothing(cluster: &Cluster, at: usize) -> bool {
 }
 
 impl SkewChecker {
-    pub(crate) fn new(rng: SeededRng) -> SkewChecker {
+    pub(crate) fn new(rng: SeededRng, round_trip_ms: u64) -> SkewChecker {
         SkewChecker {
             rng,
+            distance_ppm: 150 * round_trip_ms,
             last_faulty_ms: BTreeMap::new(),
             skewed: None,
             reported: BTreeSet::new(),
@@ -113,7 +117,7 @@ impl SkewChecker {
             machine.wall_error_ms = ms;
             format!("a wall clock offset of {ms} ms")
         } else {
-            let ppm = sign * self.rng.between(7_500, 50_000) as i64;
+            let ppm = sign * (self.rng.between(7_500, 50_000) + self.distance_ppm) as i64;
             machine.rate_ppm = ppm;
             format!("a clock drift of {ppm} ppm")
         };

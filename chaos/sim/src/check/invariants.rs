@@ -24,15 +24,19 @@
 //! with no fault or clock stall in between (C8), or if its shard stalls for 500 ms (S6). For real disks and CPUs, see
 //! `docs/benchmarks.md`, `chaos run chaos/plans/neighbours.toml` and the `RushroomCloseLate` alert.
 //!
+//! At a distance, S6 and S7 grow with the longest round trip that a node has measured. On a LAN they never do.
+//!
 //! Only a violation fails a seed. Short runs often leave C8 or C13 inconclusive, which counts as a pass.
 
 use super::{convert, recorder::Recorder};
-use crate::world::node::ClosedRejection;
+use crate::world::{distance::Topology, node::ClosedRejection};
 use auction::{AuctionId, Event};
 use judge::{
     check::{Status, check},
     history::{FaultEvent, History, Log, Record},
 };
+use placement::rtt::RoundTrip;
+use raft_store::clock::{ClockOptions, bounds};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
@@ -53,6 +57,9 @@ pub(crate) struct Invariants {
     reported_stalls: BTreeSet<(u32, u64)>,
     /// The last time at which a fault was active, in ms.
     last_fault_ms: u64,
+    topology: Option<Topology>,
+    /// The largest allowance for a round trip that a node has had. 0 on a LAN.
+    allowance_ms: u64,
 }
 
 /// A shard is stalled if its newest timestamp has not advanced for this long: three tick entries.
@@ -60,12 +67,45 @@ const STALL_MS: u64 = 300;
 /// The longest stall allowed for a planned leadership transfer (G9), which can still happen after all faults have
 /// ended. It covers one tick interval, the transfer, and the new epoch's grace period and first commit.
 const PLANNED_STALL_MAX_MS: u64 = 500;
-/// Shard time that an outage may consume: `max_lead_ms`, one clock step and the harness's sampling gap.
-const OUTAGE_COST_MAX_MS: u64 = 200 + 50 + 30;
-/// Deadline for a shard to make progress after the last fault.
+/// Round trips of such a transfer: the last commit, the request to campaign, the vote, the marker and the first tick.
+const TRANSFER_ROUND_TRIPS: u64 = 5;
+/// What an outage may seem to consume beyond the clock's lead: one clock step and the harness's sampling gap.
+const OUTAGE_SLACK_MS: u64 = 50 + 30;
+/// Deadline for a shard on a LAN to make progress after the last fault.
 const RECOVERY_DEADLINE_MS: u64 = 3_000;
 
 impl Invariants {
+    pub(crate) fn new(topology: Option<Topology>) -> Invariants {
+        Invariants {
+            topology,
+            ..Invariants::default()
+        }
+    }
+
+    /// Records a node's estimates, from which it derives its timeouts and its clocks' lead.
+    pub(crate) fn note_round_trips(&mut self, round_trips: impl Iterator<Item = RoundTrip>) {
+        if self.topology.is_some() {
+            self.allowance_ms = round_trips
+                .map(RoundTrip::allowance_ms)
+                .fold(self.allowance_ms, u64::max);
+        }
+    }
+
+    /// `PLANNED_STALL_MAX_MS` at this run's distance, with a longer grace period and two retransmissions.
+    fn planned_stall_max_ms(&self) -> u64 {
+        let (lan, q) = (ClockOptions::default(), self.allowance_ms);
+        let is_lossy = self.topology.is_some_and(|topology| topology.loss_percent > 0);
+        let retransmissions_ms = if is_lossy { 2 * bounds::retransmission_ms(q) } else { 0 };
+        PLANNED_STALL_MAX_MS + TRANSFER_ROUND_TRIPS * q + lan.at_distance(q).grace_ms - lan.grace_ms
+            + retransmissions_ms
+    }
+
+    /// `RECOVERY_DEADLINE_MS` at this run's distance. A replica that is silent on a live node has three leases.
+    fn recovery_deadline_ms(&self) -> u64 {
+        let raft = raft_store::RaftOptions::default();
+        RECOVERY_DEADLINE_MS + 3 * (raft.lease_ms(self.allowance_ms) - raft.lease_ms(0))
+    }
+
     pub(crate) fn report(&mut self, what: String) {
         if self.violations.len() < 20 {
             self.violations.push(what);
@@ -98,7 +138,7 @@ impl Invariants {
         if newest > before {
             self.newest_timestamps.insert(shard, (newest, now));
             if stalled_ms > STALL_MS {
-                if newest - before > OUTAGE_COST_MAX_MS {
+                if newest - before > bounds::outage_loss_ms(self.allowance_ms) + OUTAGE_SLACK_MS {
                     self.report(format!(
                         "S7: shard {shard} stalled for {stalled_ms} ms at {now}, which consumed {} ms of bidding time",
                         newest - before
@@ -109,12 +149,13 @@ impl Invariants {
                 record_stall(recorder, id, since, now, shard);
             }
         } else if timers
-            && stalled_ms > PLANNED_STALL_MAX_MS
-            && now.saturating_sub(self.last_fault_ms) >= RECOVERY_DEADLINE_MS
+            && stalled_ms > self.planned_stall_max_ms()
+            && now.saturating_sub(self.last_fault_ms) >= self.recovery_deadline_ms()
             && self.reported_stalls.insert((shard, since))
         {
             self.report(format!(
-                "S6: shard {shard} has stalled for {stalled_ms} ms at {now}, with no fault for {RECOVERY_DEADLINE_MS} ms"
+                "S6: shard {shard} has stalled for {stalled_ms} ms at {now}, with no fault for {} ms",
+                now - self.last_fault_ms
             ));
         }
     }

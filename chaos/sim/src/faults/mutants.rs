@@ -1,6 +1,6 @@
 //! Mutation testing of the simulator: injects a known bug into every node, and requires some seed to detect it.
 
-use crate::{Scenario, SimOptions, jobs, replay_command, run_in_child};
+use crate::{Scenario, SimOptions, jobs, replay_command, run_in_child, world::node};
 use judge::check::Status;
 use raft_store::testing::Mutant;
 use std::{
@@ -37,6 +37,8 @@ enum MutantSetting {
     IdlePowerLoss,
     /// One hot auction.
     HotAuction,
+    /// Three distant regions.
+    Distance,
 }
 
 impl MutantSetting {
@@ -45,6 +47,7 @@ impl MutantSetting {
             MutantSetting::Random | MutantSetting::Narrow => None,
             MutantSetting::IdlePowerLoss => Some(Scenario::IdlePowerLoss),
             MutantSetting::HotAuction => Some(Scenario::HotAuction),
+            MutantSetting::Distance => Some(Scenario::Distance),
         }
     }
 }
@@ -240,6 +243,22 @@ const MUTANTS: &[MutantCase] = &[
         max_seeds: 5,
         harmless: false,
         setting: MutantSetting::HotAuction,
+    },
+    MutantCase {
+        name: "lan-timeouts",
+        description: "Raft's timeouts keep their LAN values at any distance",
+        enable: node::pin_lan_timeouts,
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Distance,
+    },
+    MutantCase {
+        name: "lan-lead",
+        description: "the clock's lead keeps its LAN value at any distance",
+        enable: node::pin_lan_lead,
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Distance,
     },
     MutantCase {
         name: "paged-out-unsynced",

@@ -58,7 +58,7 @@ enum Fault {
         from: usize,
         to: usize,
     },
-    /// Sets the latency of all the machine's links to `ms`.
+    /// Sets the latency of all the machine's links to `ms`, in addition to their distance.
     Latency {
         at: usize,
         ms: u64,
@@ -434,8 +434,8 @@ impl Nemesis {
                 let (from, to) = (cluster.machines[from].spec.node, cluster.machines[to].spec.node);
                 cluster.net.partition_oneway(host_name(from), host_name(to));
             }
-            Fault::Latency { at, ms } => for_each_link(cluster, at, &self.edges, |net, a, b| {
-                net.set_link_latency(a, b, Duration::from_millis(ms));
+            Fault::Latency { at, ms } => for_each_link(cluster, at, &self.edges, |_, a, b| {
+                cluster.set_latency(&a, &b, ms);
             }),
             Fault::ClockRate { at, ppm } => cluster.machines[at].rate_ppm = ppm,
             Fault::WallStep { at, ms } => cluster.machines[at].wall_error_ms = ms,
@@ -482,8 +482,8 @@ impl Nemesis {
                 cluster.net.repair_oneway(host_name(a), host_name(b));
                 cluster.machines[from].spec.nic.reset();
             }
-            Fault::Latency { at, .. } => for_each_link(cluster, at, &self.edges, |net, a, b| {
-                net.set_link_latency(a, b, Duration::from_millis(2));
+            Fault::Latency { at, .. } => for_each_link(cluster, at, &self.edges, |_, a, b| {
+                cluster.set_latency(&a, &b, 2);
             }),
             Fault::ClockRate { at, .. } => cluster.machines[at].rate_ppm = 0,
             Fault::WallStep { at, .. } => cluster.machines[at].wall_error_ms = 0,

@@ -19,7 +19,7 @@ use crate::{
 use auction::{Action, Actor, AuctionId, Command, Id, Reply, Rights};
 use client::SeededRng;
 use placement::ShardId;
-use raft_store::Host;
+use raft_store::{Host, clock::bounds};
 use sha2::{Digest, Sha256};
 use std::{fmt::Write as _, sync::Arc, time::Duration};
 use tokio::task::JoinHandle;
@@ -169,8 +169,9 @@ where
     })
 }
 
+/// Opens the longest auction that keeps its shard ticking ten times a second.
 async fn open(host: Host, auction: AuctionId) {
-    let mut definition = clients::definition(&parse_id("seller"), 3_600_000);
+    let mut definition = clients::definition(&parse_id("seller"), bounds::SPARSE_BEYOND_MS);
     definition.terms.time.rush = None;
     accept(&host, &auction, "seller", 0, Action::Create(Box::new(definition))).await;
     accept(&host, &auction, "seller", 1, Action::Start { schedule_version: None }).await;

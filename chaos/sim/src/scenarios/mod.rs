@@ -1,5 +1,8 @@
 //! Scripted scenarios, which replace the random workload and faults.
 
 pub(crate) mod bid_cost;
+pub(crate) mod distance;
 pub(crate) mod hot_auction;
 pub(crate) mod idle_power_loss;
+mod script;
+pub(crate) mod sparse_ticks;

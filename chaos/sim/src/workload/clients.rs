@@ -59,6 +59,8 @@ pub(crate) enum WorkloadStage {
 pub(crate) struct Workload {
     pub(crate) recorder: Recorder,
     pub(crate) shards: u32,
+    /// The longest round trip between two hosts. 0 on a LAN.
+    pub(crate) round_trip_ms: u64,
     pub(crate) stage: Mutex<WorkloadStage>,
     known: Mutex<BTreeMap<AuctionId, KnownAuction>>,
     pub(crate) knowledge: ClientKnowledge,
@@ -69,10 +71,11 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    pub(crate) fn new(recorder: Recorder, shards: u32, nodes: u64) -> Arc<Workload> {
+    pub(crate) fn new(recorder: Recorder, shards: u32, nodes: u64, round_trip_ms: u64) -> Arc<Workload> {
         Arc::new(Workload {
             recorder,
             shards,
+            round_trip_ms,
             stage: Mutex::new(WorkloadStage::Running),
             known: Mutex::default(),
             knowledge: ClientKnowledge::default(),

@@ -21,7 +21,7 @@ use tokio::{
 };
 use turmoil::net::UdpSocket;
 
-/// Timeout of one attempt.
+/// Timeout of one attempt on a LAN.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(600);
 /// Delay before retrying a failed attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(15);
@@ -33,6 +33,7 @@ struct EdgeState {
     udp: UdpSocket,
     messages: MessageStore,
     workload: Arc<Workload>,
+    attempt_timeout: Duration,
     last_id: RefCell<u64>,
     calls: RefCell<BTreeMap<u64, oneshot::Sender<Response>>>,
     feeds: RefCell<BTreeMap<u64, mpsc::UnboundedSender<(u64, Option<FeedItem>)>>>,
@@ -50,6 +51,8 @@ impl Edge {
         let edge = Edge(Rc::new(EdgeState {
             udp: UdpSocket::bind(("0.0.0.0", RPC_PORT)).await?,
             messages,
+            // One round trip to the leader, and one from there to a quorum.
+            attempt_timeout: ATTEMPT_TIMEOUT + 2 * Duration::from_millis(workload.round_trip_ms),
             workload,
             last_id: RefCell::new(first_id),
             calls: RefCell::default(),
@@ -121,7 +124,9 @@ impl Edge {
         let deadline = Instant::now() + timeout;
         while Instant::now() < deadline {
             let node = self.leader(shard, rng);
-            let left = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_TIMEOUT);
+            let left = deadline
+                .saturating_duration_since(Instant::now())
+                .min(self.0.attempt_timeout);
             if rng.chance(3) {
                 // Simulate a duplicate delivery, whose response is ignored.
                 let duplicate_to = self.0.workload.any_node(rng);

@@ -15,12 +15,14 @@
 //! `nemesis` schedules the faults.
 
 use super::{
+    distance::{Link, Topology},
     libc_shim,
     nic::{self, Nic},
     node::{self, NodeSpec},
 };
+use client::SeededRng;
 use raft_store::Host;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use testkit::allocations;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -166,6 +168,8 @@ pub(crate) struct Cluster {
     pub(crate) machines: Vec<Machine>,
     /// Number of machines that have ever been booted. They are a prefix of `machines`.
     pub(crate) booted: usize,
+    /// The links from each machine to the hosts in other regions, by host name.
+    distant_links: BTreeMap<(String, String), Link>,
     seed: u64,
     pub(crate) now_ms: u64,
 }
@@ -192,9 +196,37 @@ impl Cluster {
             net,
             machines,
             booted: 0,
+            distant_links: BTreeMap::new(),
             seed,
             now_ms: 0,
         }
+    }
+
+    /// Spreads the machines and the edges' hosts over the regions. Call it before the first boot.
+    pub(crate) fn spread(&mut self, topology: &Topology, edges: &[String], rng: &SeededRng) {
+        let nodes: Vec<String> = self.machines.iter().map(|m| node::host_name(m.spec.node)).collect();
+        for (at, name) in nodes.iter().enumerate() {
+            for (other_at, other) in nodes.iter().enumerate().chain(edges.iter().enumerate()) {
+                let Some(link) = topology.link(at, other_at) else {
+                    continue;
+                };
+                let rng = rng.fork(at as u64).fork(other_at as u64);
+                let nic = &self.machines[at].spec.nic;
+                nic.add_distant_peer(self.net.lookup(other.as_str()), link, rng);
+                self.distant_links.insert((name.clone(), other.clone()), link);
+                self.set_latency(name, other, 0);
+            }
+        }
+    }
+
+    /// Sets the one-way latency between a machine and another host to `ms`, plus that of their distance.
+    pub(crate) fn set_latency(&self, machine: &str, other: &str, ms: u64) {
+        let link = self.distant_links.get(&(machine.to_owned(), other.to_owned()));
+        let [least, most] = link.map_or([0, 0], |link| link.latency_ms());
+        self.net
+            .set_link_latency(machine, other, Duration::from_millis(ms + least));
+        self.net
+            .set_link_max_message_latency(machine, other, Duration::from_millis(ms + most));
     }
 
     pub(crate) fn boot(&mut self, at: usize) -> std::io::Result<()> {

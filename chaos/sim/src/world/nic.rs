@@ -12,19 +12,22 @@
 //! runtime, and turmoil drives the kernel's.
 //!
 //! Bandwidth is not modelled. Pipes buffer 64 KiB, so a process that stops reading applies backpressure, as with TCP.
+//! A connection to another region also has a handshake and loses segments (`distance`).
 
-use super::messages::MessageId;
+use super::{distance::Link, messages::MessageId};
+use client::SeededRng;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use raft_store::Connector;
 use std::{
+    collections::BTreeMap,
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
     time::Duration,
 };
 use tokio::{
-    io::DuplexStream,
+    io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream},
     sync::{mpsc, oneshot, watch},
 };
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
@@ -37,6 +40,8 @@ pub(crate) const RPC_PORT: u16 = 7002;
 const QUEUE_CAPACITY: usize = 4096;
 const PIPE_BYTES: usize = 64 * 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Turmoil completes a connection when its SYN arrives. Between regions, this byte makes the way back.
+const SYN_ACK: u8 = 0;
 
 type DialRequest = (String, oneshot::Sender<io::Result<DuplexStream>>);
 type Datagram = (MessageId, SocketAddr);
@@ -56,6 +61,8 @@ pub(crate) struct Nic {
     sockets: Mutex<Option<Sockets>>,
     /// Incremented to close all of this machine's open connections.
     resets: watch::Sender<u64>,
+    /// The link to each machine in another region, with the RNG that seeds its connections' losses.
+    distant_peers: Mutex<BTreeMap<IpAddr, (Link, SeededRng)>>,
 }
 
 impl Nic {
@@ -69,7 +76,19 @@ impl Nic {
             out: tokio::sync::Mutex::new(out),
             sockets: Mutex::new(None),
             resets: watch::channel(0).0,
+            distant_peers: Mutex::default(),
         })
+    }
+
+    pub(crate) fn add_distant_peer(&self, peer: IpAddr, link: Link, rng: SeededRng) {
+        self.distant_peers.lock().insert(peer, (link, rng));
+    }
+
+    /// The link of a new connection, and the RNG for its losses. `None` on a LAN.
+    fn link_of(&self, connection: &TcpStream) -> Option<(Link, SeededRng)> {
+        let mut peers = self.distant_peers.lock();
+        let (link, rng) = peers.get_mut(&connection.peer_addr().ok()?.ip())?;
+        Some((*link, SeededRng::new(rng.next_u64())))
     }
 
     /// Closes all of this machine's connections. Turmoil's TCP never retransmits, so a connection that lost data in a
@@ -129,15 +148,20 @@ pub(crate) async fn run(nic: Arc<Nic>) -> turmoil::Result {
         tokio::select! {
             biased;
             accepted = listener.accept() => {
-                let (remote, _) = accepted?;
+                let (mut remote, _) = accepted?;
                 let (kernel_end, process_end) = tokio::io::duplex(PIPE_BYTES);
                 let taken = nic.sockets.lock().as_ref().is_some_and(|s| s.accept.try_send(Ok(process_end)).is_ok());
                 if taken {
-                    tokio::task::spawn_local(forward(remote, kernel_end, nic.resets.subscribe()));
+                    let link = nic.link_of(&remote);
+                    if link.is_some() {
+                        // A failure shows again when `forward` uses the connection.
+                        let _ = remote.write_u8(SYN_ACK).await;
+                    }
+                    tokio::task::spawn_local(forward(remote, kernel_end, link, nic.resets.subscribe()));
                 }
             }
             Some((address, reply)) = dial_requests.recv() => {
-                tokio::task::spawn_local(connect(address, reply, nic.resets.subscribe()));
+                tokio::task::spawn_local(connect(nic.clone(), address, reply, nic.resets.subscribe()));
             }
             got = udp.recv_from(&mut buffer) => {
                 let (_, from) = got?;
@@ -152,27 +176,58 @@ pub(crate) async fn run(nic: Arc<Nic>) -> turmoil::Result {
     }
 }
 
-async fn forward(mut remote: TcpStream, mut kernel_end: DuplexStream, mut resets: watch::Receiver<u64>) {
+async fn forward(
+    mut remote: TcpStream,
+    mut kernel_end: DuplexStream,
+    link: Option<(Link, SeededRng)>,
+    mut resets: watch::Receiver<u64>,
+) {
+    let copy = async {
+        let Some((link, rng)) = link else {
+            return tokio::io::copy_bidirectional(&mut remote, &mut kernel_end)
+                .await
+                .map(drop);
+        };
+        let (mut from_remote, to_remote) = tokio::io::split(remote);
+        let (from_process, mut to_process) = tokio::io::split(kernel_end);
+        let receive = async {
+            tokio::io::copy(&mut from_remote, &mut to_process).await?;
+            to_process.shutdown().await
+        };
+        tokio::try_join!(link.send(from_process, to_remote, rng), receive).map(drop)
+    };
     tokio::select! {
         biased;
         _ = resets.changed() => {}
-        _ = tokio::io::copy_bidirectional(&mut remote, &mut kernel_end) => {}
+        _ = copy => {}
     }
 }
 
-async fn connect(address: String, reply: oneshot::Sender<io::Result<DuplexStream>>, resets: watch::Receiver<u64>) {
-    let wire = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Ok(wire)) => Ok(wire),
-        Ok(Err(error)) => Err(error),
-        Err(_) => Err(io::ErrorKind::TimedOut.into()),
+async fn connect(
+    nic: Arc<Nic>,
+    address: String,
+    mut reply: oneshot::Sender<io::Result<DuplexStream>>,
+    resets: watch::Receiver<u64>,
+) {
+    let mut remote = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(remote)) => remote,
+        Ok(Err(error)) => return drop(reply.send(Err(error))),
+        Err(_) => return drop(reply.send(Err(io::ErrorKind::TimedOut.into()))),
     };
-    match wire {
-        Ok(remote) => {
-            let (kernel_end, process_end) = tokio::io::duplex(PIPE_BYTES);
-            if reply.send(Ok(process_end)).is_ok() {
-                forward(remote, kernel_end, resets).await;
-            }
+    let mut link = nic.link_of(&remote);
+    if let Some((link, rng)) = &mut link {
+        let accepted = tokio::select! {
+            biased;
+            () = reply.closed() => return,
+            syn_ack = remote.read_u8() => syn_ack.is_ok(),
+        };
+        if !accepted {
+            return drop(reply.send(Err(io::ErrorKind::ConnectionRefused.into())));
         }
-        Err(error) => drop(reply.send(Err(error))),
+        tokio::time::sleep(link.handshake_delay(rng)).await;
+    }
+    let (kernel_end, process_end) = tokio::io::duplex(PIPE_BYTES);
+    if reply.send(Ok(process_end)).is_ok() {
+        forward(remote, kernel_end, link, resets).await;
     }
 }

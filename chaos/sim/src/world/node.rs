@@ -18,15 +18,36 @@ use futures_util::StreamExt;
 use parking_lot::Mutex;
 use placement::{MapChange, Node, NodeId, ReplicaId, ShardId, reconciler};
 use raft_store::{
-    Host, IoEnv, Options, RaftOptions, ReadConsistency, ReadError, proposer::fair_queue,
+    Host, IoEnv, Options, RaftOptions, ReadConsistency, ReadError, clock::ClockOptions, proposer::fair_queue,
     rebalance::reconciler::PollIntervals, storage::wal,
 };
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
 /// Interval of keep-alives on each feed.
 const FEED_KEEP_ALIVE: Duration = Duration::from_millis(300);
+
+static LAN_TIMEOUTS: AtomicBool = AtomicBool::new(false);
+static LAN_LEAD: AtomicBool = AtomicBool::new(false);
+
+/// Configures every node as if the operator had set Raft's timeouts to their defaults.
+pub(crate) fn pin_lan_timeouts() {
+    LAN_TIMEOUTS.store(true, Ordering::Relaxed);
+}
+
+/// Configures every node as if the operator had set the clock's lead to its default.
+pub(crate) fn pin_lan_lead() {
+    LAN_LEAD.store(true, Ordering::Relaxed);
+}
 
 /// A command that arrived at shard time `now` and was rejected because its auction was closed.
 #[derive(Clone, Debug)]
@@ -69,6 +90,7 @@ pub(crate) struct NodeSpec {
     /// The meta replica id assigned when the node joined. `None` for an initial member.
     pub(crate) joined: Option<ReplicaId>,
     pub(crate) proposer: fair_queue::QueueOptions,
+    pub(crate) clock: ClockOptions,
     pub(crate) retention: Retention,
     pub(crate) shards: u32,
     /// Maximum number of elections that the node starts per tick.
@@ -96,6 +118,7 @@ impl NodeSpec {
             initial_members,
             joined: None,
             proposer: fair_queue::QueueOptions::default(),
+            clock: ClockOptions::default(),
             retention: Retention::default(),
             shards,
             elections_per_tick: 64,
@@ -146,7 +169,10 @@ pub(crate) fn map_entry(id: u64) -> Node {
 
 /// Raft options with real timeouts but small size limits, so that snapshots are taken and sent within seconds.
 pub(crate) fn raft_options(spec: &NodeSpec) -> RaftOptions {
+    let adapts = !LAN_TIMEOUTS.load(Ordering::Relaxed);
     RaftOptions {
+        adapt_lease: adapts,
+        adapt_stagger: adapts,
         max_elections_per_tick: spec.elections_per_tick,
         snapshot_bytes: 48 * 1024,
         snapshot_age: Duration::from_secs(6),
@@ -167,6 +193,10 @@ fn host_options(spec: &NodeSpec) -> Options {
         joined_replica: spec.joined,
         connector: spec.nic.dialler(),
         queue: spec.proposer,
+        clock: ClockOptions {
+            adapt_lead: !LAN_LEAD.load(Ordering::Relaxed),
+            ..spec.clock
+        },
         limits: RejectionLimits {
             retention_ms: spec.retention.rejections_ms,
             ..RejectionLimits::default()
