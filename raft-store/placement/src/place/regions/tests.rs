@@ -261,10 +261,11 @@ fn a_cancelled_plan_leaves_the_policy_and_a_warning() {
 
 #[test]
 fn a_draining_node_keeps_the_replicas_that_the_policy_needs_there() {
-    for (sizes, survival) in [([3, 3, 3], Survival::Zone), ([1, 3, 3], Survival::Region)] {
+    // Shard 0 needs the node only to survive a region.
+    for (sizes, survival, kept) in [([3, 3, 3], Survival::Zone, 8), ([1, 3, 3], Survival::Region, 9)] {
         let map = apply(&cluster(8, &sizes), &lead_from("ap", survival));
         let drained = apply(&map, &MapChange::Drain(NodeId(1)));
-        assert_eq!(drained.shards_on(NodeId(1)).count(), 9, "{survival:?}");
+        assert_eq!(drained.shards_on(NodeId(1)).count(), kept, "{survival:?}");
         assert!((1..=8).all(|shard| drained.preferred_leader(ShardId(shard)) != Some(NodeId(1))));
         for change in [MapChange::Decommission(NodeId(1)), MapChange::Weight(NodeId(1), 0)] {
             assert_eq!(try_plan(&drained, &change).unwrap_err().code(), "breaks_policy");
