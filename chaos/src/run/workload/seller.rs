@@ -41,7 +41,8 @@ impl Seller {
     ) -> Result<Seller> {
         let api = Api::new(ApiOptions {
             nodes: nodes.into(),
-            attempt: Duration::from_secs(2),
+            // Starting a lot takes several commits in a row, each of which may cross regions.
+            attempt: Duration::from_secs(if show.is_some() { 8 } else { 2 }),
             patience: Duration::from_secs(90),
             seed,
             ..ApiOptions::default()
