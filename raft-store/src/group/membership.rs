@@ -13,7 +13,12 @@ use crate::{
     state::replicated_log::{Leadership, ReplicatedLog},
     types::{LogId, ReplicaNode, TypeConfig},
 };
-use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics, raft::Precondition};
+use openraft::{
+    ChangeMembers,
+    async_runtime::watch::WatchReceiver,
+    metrics::RaftMetrics,
+    raft::{Precondition, TransferLeaderRequest},
+};
 use placement::{GroupOp, NodeId, ObservedGroup, ReplicaId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -250,6 +255,20 @@ impl Group {
             Ok(_) => Ok(()),
             Err(_) => Err("the target replica did not take over in time".into()),
         }
+    }
+
+    /// Removes a transfer request's condition on the log if this replica meets it. openraft compares it with what has
+    /// been flushed since the process started, which is nothing on a restarted follower of an idle shard. A
+    /// transferring leader appends no more entries, so every attempt would fail, and the shard would stay unavailable.
+    pub(crate) fn without_met_condition(
+        &self,
+        request: TransferLeaderRequest<TypeConfig>,
+    ) -> TransferLeaderRequest<TypeConfig> {
+        let last_log = self.raft.data_metrics().borrow_watched().last_log;
+        if last_log.as_ref() < request.last_log_id() {
+            return request;
+        }
+        TransferLeaderRequest::new(*request.from_leader(), *request.to_node_id(), None)
     }
 
     /// The target of the latest transfer, while this replica still leads.

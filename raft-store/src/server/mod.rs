@@ -254,6 +254,7 @@ async fn serve(
         }
         request::Body::Transfer(transfer) => {
             let transfer = raft_proto::transfer_from(transfer).map_err(|error| error.to_string())?;
+            let transfer = group.without_met_condition(transfer);
             let response = tokio::time::timeout(group.lease(), raft.handle_transfer_leader(transfer))
                 .await
                 .map_err(|_| "this replica did not receive the leader's last entry in time")?
