@@ -41,6 +41,11 @@ impl LeaderContact {
 }
 
 impl Group {
+    /// Whether the leader of `vote` has sent an append within its lease.
+    pub(crate) fn has_leader_contact(&self, vote: Vote) -> bool {
+        self.leader_contact.is_within(self.lease(), vote)
+    }
+
     /// The rejection of a vote or pre-vote request while the leader's lease lasts. `None` lets openraft decide.
     pub(crate) async fn reject_within_lease(
         &self,
@@ -50,7 +55,7 @@ impl Group {
             return None;
         }
         let vote = self.raft.server_metrics().borrow_watched().vote;
-        if self.leader_contact.is_within(self.lease(), vote) {
+        if self.has_leader_contact(vote) {
             let last = self.raft.data_metrics().borrow_watched().last_log;
             return Some(VoteResponse::new(vote, last, false));
         }

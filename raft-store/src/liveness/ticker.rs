@@ -546,6 +546,10 @@ fn max_elections(liveness: &NodeLiveness) -> usize {
 /// Campaigns against the leader of `vote`, whose lease has expired.
 async fn campaign(group: &Group, vote: Vote, pre_vote: bool) {
     metrics::campaign();
+    // The timer is reset only after an append's fsync, so it can expire while the leader's appends still arrive.
+    if pre_vote && group.has_leader_contact(vote) {
+        return;
+    }
     tracing::info!(shard = group.shard.0, "starting an election");
     group.end_openraft_lease(vote).await;
     // An error means that the group has stopped, which `group` reports to the host.

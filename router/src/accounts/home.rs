@@ -25,7 +25,9 @@ fn is_taken(problem: &Problem) -> bool {
 /// Runs a sign-in on the record that stands for an identity, and returns that record.
 pub(super) async fn sign_in(state: &AccountsState, identity: &Id, command: AccountOp) -> Result<Arc<Account>, Problem> {
     let home = first_in_market(&state.routes.map(), &state.options.region, home_ids(identity));
+    // An erased account keeps its id. A new one would shed its strikes, ratings and bans by sellers.
     if let Some(home) = home
+        && !commerce::accounts::was_erased(&state.commerce, identity).await?
         && let Err(problem) = state.accounts.command(identity, alias_of(&home)).await
         && !is_taken(&problem)
     {

@@ -33,8 +33,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         percent(unknown, ops) <= 20.0,
         "over 20 % of the operations have an unknown outcome",
     );
-    // C23 judges the coverage of a run that is meant to have no fault.
-    let is_quiet = index.meta().regions.is_some() && index.nemesis.is_empty();
+    let is_quiet = index.meta().regions.is_some() && index.nemesis.is_empty(); // C23 judges such a run's coverage.
     require(overlap > 0 || is_quiet, "no operation ran under a fault");
     for fault in &index.meta().required_faults {
         require(took_effect(index, fault), &format!("{fault} never took effect"));

@@ -94,6 +94,9 @@ mod tests {
             assert_eq!(apply(choose(&second)), Err(AccountError::Taken));
             let record = apply(AccountOp::Read).unwrap();
             assert_eq!((record.home(), record.sessions.len()), (home, sessions));
+            apply(AccountOp::Erase).unwrap();
+            let erased = apply(AccountOp::Read).ok();
+            assert_eq!(erased.as_ref().and_then(|record| record.home()), home);
         }
     }
 }

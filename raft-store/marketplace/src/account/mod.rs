@@ -276,6 +276,8 @@ impl Account {
                     self.sessions.clear();
                 }
             }
+            // A home alias is permanent: without it, the identity could get a second account.
+            AccountOp::Erase if self.home().is_some() => {}
             AccountOp::Erase => {
                 self.erase_links();
                 let (ban_reason, linked) = (self.ban_reason.take(), core::mem::take(&mut self.linked));

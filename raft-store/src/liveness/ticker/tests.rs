@@ -110,7 +110,9 @@ async fn openraft_starts_no_election_by_itself() {
     let nodes = members.iter().zip(1..).map(|(id, node)| (*id, ReplicaNode(node)));
     let members = Membership::new(vec![members.into()], nodes.collect::<BTreeMap<_, _>>()).unwrap();
     send_payload(&group, 5, true, LogPayload::Membership(members)).await;
-    tokio::time::sleep(RaftOptions::default().election_max * 4).await;
+    // openraft's timer would fire after its lease and its election timeout, which are both this long.
+    let longest_lease_ms = RaftOptions::default().lease_ms(placement::rtt::ALLOWANCE_MAX_MS);
+    tokio::time::sleep(Duration::from_millis(3 * longest_lease_ms)).await;
     assert_eq!(term(&group).await, 5);
     host.halt().await;
 }

@@ -34,6 +34,15 @@ pub(crate) fn register(registry: &mut Registry) {
     restored::register(registry);
 }
 
+/// Whether an account with this id was ever erased. Its strikes and ratings are still stored under the id.
+pub async fn was_erased(cx: &Context, account: &Id) -> Result<bool> {
+    if !cx.records.is_available() {
+        return Ok(false);
+    }
+    let status = cx.records.get::<SellerStatus>(account, "").await?;
+    Ok(status.is_some_and(|status| status.value.erased_ms.is_some()))
+}
+
 /// The auctions that the account lists as its own.
 fn own_auctions(account: &Account) -> Vec<AuctionId> {
     let all = account.auctions.iter();

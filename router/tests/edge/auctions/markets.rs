@@ -262,3 +262,17 @@ async fn accounts_with_a_home_can_be_linked_unlinked_and_erased() {
     }
     assert_eq!(authenticate(&us, "other", "").await, "denied");
 }
+
+#[tokio::test]
+async fn an_account_from_before_the_markets_keeps_its_id_after_an_erasure() {
+    let site = Site::with_markets(&[]).await;
+    let edge = site.edge("us").await;
+    let ann = sign_in(&edge, "ann").await;
+    site.fake.set_markets(&MARKETS);
+    ok(&edge, Method::DELETE, "me", &ann, json!({})).await;
+    assert_eq!(
+        sign_in(&edge, "ann").await.id,
+        ann.id,
+        "strikes are stored under the id"
+    );
+}
