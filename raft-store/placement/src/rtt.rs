@@ -16,7 +16,7 @@ pub const ALLOWANCE_MAX_MS: u64 = 400;
 
 const SLOT_MS: u64 = 1_000;
 const WINDOW_SLOTS: usize = 10;
-/// Number of latest samples whose median is the typical round trip.
+/// Number of latest undelayed samples whose median is the typical round trip.
 const RECENT_SAMPLES: usize = 31;
 /// A busy machine can show round trips of up to this length on a LAN for a few seconds, as when it starts.
 const LOAD_MAX_MS: u32 = 60;
@@ -65,6 +65,7 @@ struct Slot {
 pub struct RttEstimator {
     slots: VecDeque<Slot>,
     recent_ms: VecDeque<u32>,
+    samples: usize,
     min_ms: u32,
     latest: RoundTrip,
 }
@@ -83,11 +84,15 @@ impl RttEstimator {
         if self.slots.len() > WINDOW_SLOTS {
             self.slots.pop_front();
         }
-        if self.recent_ms.len() == RECENT_SAMPLES {
+        self.samples = self.samples.saturating_add(1);
+        self.min_ms = self.slots.iter().map(|slot| slot.min_ms).min().unwrap_or(sample_ms);
+        // Anything beyond a quarter of the minimum is queueing or a retransmission, and not jitter.
+        let undelayed = self.min_ms..=self.min_ms.saturating_add(self.min_ms / 4);
+        self.recent_ms.push_back(sample_ms);
+        self.recent_ms.retain(|sample_ms| undelayed.contains(sample_ms));
+        if self.recent_ms.len() > RECENT_SAMPLES {
             self.recent_ms.pop_front();
         }
-        self.recent_ms.push_back(sample_ms);
-        self.min_ms = self.slots.iter().map(|slot| slot.min_ms).min().unwrap_or(sample_ms);
         self.latest = self.compute();
     }
 
@@ -101,10 +106,8 @@ impl RttEstimator {
         }
         let mut sorted: Vec<u32> = self.recent_ms.iter().copied().collect();
         sorted.sort_unstable();
-        let median = sorted.get(sorted.len() / 2).copied().unwrap_or(min);
-        // Anything beyond a quarter of the minimum is queueing and not jitter.
-        let jitter = median.saturating_sub(min).min(min / 4);
-        let typical_ms = min.saturating_add(jitter);
+        let typical_ms = sorted.get(sorted.len() / 2).copied().unwrap_or(min);
+        let jitter = typical_ms - min;
         RoundTrip {
             typical_ms,
             upper_ms: typical_ms.saturating_add(jitter + min / 8 + 5),
@@ -120,7 +123,7 @@ impl RttEstimator {
             min if min <= LOAD_MAX_MS => (NEAR_CONFIRMATION_SLOTS, CONFIRMATION_SAMPLES),
             _ => (FAR_CONFIRMATION_SLOTS, CONFIRMATION_SAMPLES),
         };
-        (self.slots.len() >= slots && self.recent_ms.len() >= samples).then_some(self.latest)
+        (self.slots.len() >= slots && self.samples >= samples).then_some(self.latest)
     }
 
     /// What the first samples suggest, if they are too slow for ordinary load. For callers that lose little by
@@ -193,6 +196,16 @@ mod tests {
             }
         }
         assert!(estimator.estimate().is_some());
+    }
+
+    #[test]
+    fn a_stream_that_is_held_up_for_seconds_changes_nothing() {
+        let mut estimator = RttEstimator::default();
+        feed(&mut estimator, 0..10_000, |n| 300 + n % 7);
+        let before = estimator.estimate().unwrap_or_default();
+        assert_eq!(before.typical_ms, 303);
+        feed(&mut estimator, 10_000..13_000, |_| 800);
+        assert_eq!(estimator.estimate(), Some(before));
     }
 
     #[test]
