@@ -256,6 +256,28 @@ async fn restarted_follower_does_not_disrupt_the_leader() {
     );
 }
 
+/// A follower that has restarted in an idle shard has flushed no entry since, although it has the whole log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_is_transferred_to_a_restarted_follower_of_an_idle_shard() {
+    let mut cluster = cluster_with(1, stable_options()).await;
+    let shard = ShardId(1);
+    wait_until_quiesced(&cluster).await;
+    let leader = cluster.leader_of(shard).unwrap();
+    let target = (1..=3).find(|node| *node != leader).unwrap();
+    cluster.crash(target).await;
+    cluster.start(target).await;
+    cluster
+        .wait_until("the restarted node is ready", |c| c.running[&target].host.ready())
+        .await;
+    wait_until_quiesced(&cluster).await;
+    let host = &cluster.running[&leader].host;
+    let transfer = host.transfer_leadership(shard, NodeId(leader), Some(NodeId(target)));
+    assert_eq!(transfer.await, Ok(()));
+    cluster
+        .wait_until("the restarted node leads", |c| c.leader_of(shard) == Some(target))
+        .await;
+}
+
 /// With pre-vote, a partitioned follower does not increase its term, so the leader stays when it rejoins. The first
 /// round, without pre-vote, shows that the term does increase and measures how long the second round must wait.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

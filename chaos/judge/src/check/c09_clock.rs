@@ -264,7 +264,7 @@ mod tests {
         for (op, ms, ct) in [(1, 1_000, 1_000), (2, 6_000 + lost_ms, 5_000)] {
             let t = ms * 1_000_000;
             records.extend([
-                json!({"k": "inv", "t": t, "p": op, "op": op, "f": "bid", "a": "0"}),
+                json!({"k": "inv", "t": t, "p": op, "op": op, "f": "bid", "a": "0", "idem": op.to_string()}),
                 json!({"k": "ret", "t": t, "p": op, "op": op, "st": "ok", "ct": ct}),
             ]);
         }
