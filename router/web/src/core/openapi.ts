@@ -4524,6 +4524,19 @@ export interface components {
             /** Format: int64 */
             weight?: number;
             zone: string;
+        } | {
+            /** @enum {string} */
+            kind: "leader_region";
+            region: string;
+            survive?: components["schemas"]["SurvivalGoal"];
+        } | {
+            /** @enum {string} */
+            kind: "markets";
+            regions: string[];
+            survive?: components["schemas"]["SurvivalGoal"];
+        } | {
+            /** @enum {string} */
+            kind: "clear_regions";
         };
         /** @description A change to the cluster map, with its options. */
         MapChangeRequest: {
@@ -6237,6 +6250,12 @@ export interface components {
              */
             expires_ms: number;
         };
+        /**
+         * @description The largest failure that every shard must survive. `zone`, the default, keeps all replicas in the leader's region.
+         *     `region` spreads them over three regions.
+         * @enum {string}
+         */
+        SurvivalGoal: "zone" | "region";
         /** @description An order with messages that the caller has not read. */
         UnreadOrder: {
             lot: components["schemas"]["OrderLink"];
@@ -8892,7 +8911,10 @@ export interface operations {
     };
     postAuctions: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description Generate an id on this shard. The default is the seller's home shard, or any shard if the seller has none. */
+                shard?: number;
+            };
             header?: {
                 /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
@@ -8913,6 +8935,15 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Auction"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description Unauthorized */
@@ -16062,7 +16093,10 @@ export interface operations {
     };
     postShows: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description Generate an id on this shard. The default is the seller's home shard, or any shard if the seller has none. */
+                shard?: number;
+            };
             header?: {
                 "Idempotency-Key"?: string;
             };
@@ -16082,6 +16116,15 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Show"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description Unauthorized */
