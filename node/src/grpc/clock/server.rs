@@ -1,4 +1,4 @@
-//! The shard node's end of the clock stream: answers pings, and pushes readings to a peer that asks for that.
+//! The shard node's end of the clock stream: responds to pings, and pushes readings to subscribed peers.
 
 use super::delta::ReadingHistory;
 use crate::grpc::backend::{ClockReading, ShardBackend};
@@ -56,7 +56,7 @@ pub(in crate::grpc) fn serve(source: impl ClockSource, pings: Pings, long_poll: 
     stream::once(pongs).flatten().boxed()
 }
 
-/// Produces a message only when the transport asks for one, so nothing queues up here for a slow peer.
+/// Produces a message only when the transport polls for one, so nothing queues up here for a slow peer.
 struct Pusher<S> {
     source: S,
     pings: Pings,
@@ -89,7 +89,7 @@ impl<S: ClockSource> Pusher<S> {
         }
     }
 
-    /// The pong for ping `n`, or a push. A node without a running shard says so once, and then only answers pings.
+    /// The pong for ping `n`, or a push. A node without a running shard reports that once, and then sends only pongs.
     fn read(&mut self, n: Option<u64>) -> Option<pb::Pong> {
         let began_us = self.now_us();
         let mut readings = match self.source.wakeups() {
@@ -130,7 +130,7 @@ async fn push_due(wakeups: Option<watch::Receiver<u64>>, delay: Duration) {
     sleep(delay).await;
 }
 
-/// Answers each ping of a peer that asks for no pushes. A quiesced node long-polls: it answers when it wakes, or after
+/// Serves a peer that has not subscribed to pushes. A quiesced node long-polls: it responds when it wakes, or after
 /// `delay`, and sends no readings, because the long RTT would make them imprecise.
 ///
 /// A pong is delayed only after one without readings, which tells the peer to extend its liveness timeout.
