@@ -1,10 +1,12 @@
-//! The edge's `Streams` port (WHIP and WHEP sessions), implemented by the local media plane.
+//! The edge's `Streams` port (WHIP and WHEP sessions, and HLS), implemented by the local media plane.
 
 use crate::grpc::SfuBackend;
 use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
-use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams,
+};
 use sfu::{LayerPreference, Media, MediaError};
 
 /// The adapter for this node's media plane.
@@ -16,6 +18,16 @@ fn port_error(error: MediaError) -> PortError {
     match error {
         MediaError::NotFound => PortError::NotFound,
         other => PortError::Refused(format!("{}: {other}", other.code())),
+    }
+}
+
+fn hls_error(error: sfu::hls::HlsError) -> HlsError {
+    match error {
+        sfu::hls::HlsError::NotFound => HlsError::NotFound,
+        sfu::hls::HlsError::BadRequest(why) => HlsError::BadRequest(why),
+        sfu::hls::HlsError::Timeout => HlsError::Timeout,
+        sfu::hls::HlsError::Busy => HlsError::Busy,
+        sfu::hls::HlsError::UnsupportedCodec(why) => HlsError::UnsupportedCodec(why),
     }
 }
 
@@ -91,6 +103,18 @@ impl Streams for StreamAdapter {
             delays_viewers: report.delays_viewers(),
             large_packets: report.large_packets,
             unsupported_audio: report.unsupported_audio,
+            codec_unfit_for_hls: self.media.codec_unfit_for_hls(auction.as_str()),
+            unwatched_layers: self.media.unwatched_layers(auction.as_str()),
+        })
+    }
+
+    async fn hls(&self, auction: &AuctionId, _origin: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {
+        let HlsRequest { file, msn, part } = request;
+        let request = sfu::hls::HlsRequest { file, msn, part };
+        let file = self.media.hls(auction.as_str(), &request).await.map_err(hls_error)?;
+        Ok(HlsFile {
+            body: file.body,
+            max_age: file.max_age,
         })
     }
 

@@ -40,6 +40,8 @@ use tonic::{Code, Request, Status};
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// HTTP/2 keepalive interval and timeout. The timeout covers a round trip of 300 ms and one retransmission.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// Keepalive timeout of the HLS connection, where a pong may wait behind several parts in TCP slow start.
+const HLS_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// HTTP/2 stream window. The connection window is larger, so that a lagging feed cannot block commands.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// Maximum size of a response that lists auctions or orders.
@@ -53,9 +55,11 @@ pub(crate) struct PeerClient {
     pub(super) channel: Channel,
     /// The same connection, for the calls that read or change shards.
     clocked: Clocked<Channel>,
+    /// A second connection, which opens with the first request for an HLS file.
+    pub(super) hls_channel: Channel,
     pub(super) commands: CommandStream,
     pub(super) subscriptions: Multiplexer,
-    limits: GrpcLimits,
+    pub(super) limits: GrpcLimits,
     pub(super) health: Arc<PeerHealth>,
 }
 
@@ -86,6 +90,7 @@ impl PeerClient {
             subscriptions: Multiplexer::new(clocked.clone(), limits.deadline),
             channel,
             clocked,
+            hls_channel: dial.channel(node, &endpoint.keep_alive_timeout(HLS_KEEP_ALIVE_TIMEOUT)),
             commands: link,
             limits,
             health: Arc::default(),

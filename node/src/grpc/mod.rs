@@ -11,7 +11,8 @@
 //! The edge's `routing` picks the node and retries, because it knows which responses are final. A transport failure
 //! yields `Unknown` for a command, which may have been applied, and `Unreachable` for any other call.
 //!
-//! Raft traffic has its own streams in `raft-store`, so that a burst of bids never delays a vote. Media uses the trunk.
+//! Raft traffic has its own streams in `raft-store`, so that a burst of bids never delays a vote. RTP uses the trunk,
+//! and HLS files have a connection of their own.
 
 mod backend;
 mod client;
@@ -21,6 +22,7 @@ mod command_stream;
 mod commerce_server;
 mod convert;
 mod edge_census;
+mod hls;
 mod metered;
 mod peer_media;
 mod pool;

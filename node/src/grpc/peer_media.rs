@@ -1,9 +1,10 @@
 //! Both ends of the `PeerMedia` service: another node's WHIP and WHEP sessions, and the recordings on its disk.
+//! The client of its HLS files is in `hls`.
 //!
 //! Recordings are read in small unary calls. With a gRPC stream, a few slow viewers would fill the flow control window
 //! of the connection, which also carries bids.
 
-use super::{client::PeerClient, propagation::trace};
+use super::{client::PeerClient, hls, propagation::trace};
 use crate::storage::recordings::RecordingStorage;
 use auction::AuctionId;
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use placement::NodeId;
 use proto::shard::v1::peer_media_client::PeerMediaClient;
 use proto::shard::v1::peer_media_server::PeerMedia;
 use proto::shard::v1::{self as pb, select_layer_request::Limit};
-use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{CaptureMapping, EncoderStatus, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams};
 use sfu::record::manifest::{FORMAT, Manifest};
 use std::ops::Range;
 use std::sync::Arc;
@@ -133,6 +134,8 @@ impl PeerClient {
             delays_viewers: reply.delays_viewers,
             large_packets: reply.large_packets,
             unsupported_audio: reply.unsupported_audio,
+            codec_unfit_for_hls: reply.codec_unfit_for_hls,
+            unwatched_layers: u8::try_from(reply.unwatched_layers).unwrap_or(0),
         })
     }
 
@@ -303,6 +306,28 @@ impl PeerMedia for PeerMediaService {
             delays_viewers: status.delays_viewers,
             large_packets: status.large_packets,
             unsupported_audio: status.unsupported_audio,
+            codec_unfit_for_hls: status.codec_unfit_for_hls,
+            unwatched_layers: status.unwatched_layers.into(),
+        }))
+    }
+
+    async fn get_hls_file(
+        &self,
+        request: Request<pb::GetHlsFileRequest>,
+    ) -> Result<Response<pb::GetHlsFileReply>, Status> {
+        let pb::GetHlsFileRequest {
+            auction,
+            origin,
+            file,
+            msn,
+            part,
+        } = request.into_inner();
+        let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
+        let file = sfu.hls(&auction, NodeId(origin), HlsRequest { file, msn, part }).await;
+        let file = file.map_err(hls::encode_error)?;
+        Ok(Response::new(pb::GetHlsFileReply {
+            body: file.body,
+            max_age_ms: file.max_age.as_millis() as u64,
         }))
     }
 

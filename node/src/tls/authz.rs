@@ -186,6 +186,7 @@ mod tests {
             ("/rushroom.cluster.v1.Roster/Attach", true),
             ("/rushroom.cluster.v1.Forwarding/PutRecords", true),
             ("/rushroom.shard.v1.Shards/Commands", true),
+            ("/rushroom.shard.v1.PeerMedia/GetHlsFile", true),
             ("/rushroom.relay.v1.Relay/Subscribe", true),
         ] {
             let outcome = authorize(Some(&Identity::StatelessNode(9)), path);
@@ -205,6 +206,7 @@ mod tests {
             ("/rushroom.cluster.v1.Moves/Store", true, false, false),
             ("/rushroom.shard.v1.Shards/Commands", true, false, false),
             ("/rushroom.shard.v1.PeerMedia/ReadRecording", true, false, false),
+            ("/rushroom.shard.v1.PeerMedia/GetHlsFile", true, false, false),
             ("/rushroom.relay.v1.Relay/Subscribe", true, false, false),
             ("/rushroom.cluster.v1.Cluster/Status", true, true, true),
             ("/rushroom.cluster.v1.Cluster/Stop", true, true, false),
