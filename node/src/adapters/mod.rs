@@ -9,7 +9,9 @@
 //! ```
 //!
 //! An adapter chooses between a local and a remote call, and converts types. `crate::admin` implements the admin port.
+//! `aac` implements the media plane's audio encoder with the sandbox.
 
+pub(crate) mod aac;
 mod chats;
 mod host;
 mod map;
@@ -18,6 +20,7 @@ mod recordings;
 mod session_router;
 mod sfu_ranking;
 mod shards;
+mod spare_capacity;
 mod streams;
 
 pub(crate) use chats::ChatAdapter;

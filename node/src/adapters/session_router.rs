@@ -6,6 +6,7 @@
 //! looked up locally.
 
 use super::sfu_ranking::{Observed, SessionKind, SessionRequest};
+use super::spare_capacity::{self, SfuLoad};
 use super::streams::StreamAdapter;
 use crate::{grpc::PeerPool, metrics};
 use async_trait::async_trait;
@@ -13,7 +14,9 @@ use auction::AuctionId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, roster::Roster};
-use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams,
+};
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
@@ -56,6 +59,8 @@ pub(crate) struct SessionRouter {
     refusals: ExpiringSet<NodeId>,
     placements: ExpiringSet<(AuctionId, NodeId)>,
     capture_fetches: Arc<Semaphore>,
+    /// The share of a region's viewer capacity that spectators may not use.
+    reserve_percent: u32,
 }
 
 /// Splits an id of the form `NODE-REST`.
@@ -81,6 +86,7 @@ impl SessionRouter {
         peers: Arc<PeerPool>,
         map: watch::Receiver<Arc<ClusterMap>>,
         roster: watch::Receiver<Arc<Roster>>,
+        reserve_percent: u32,
     ) -> SessionRouter {
         SessionRouter {
             me,
@@ -91,6 +97,7 @@ impl SessionRouter {
             refusals: ExpiringSet(Mutex::default()),
             placements: ExpiringSet(Mutex::default()),
             capture_fetches: Arc::new(Semaphore::new(CAPTURE_FETCHES_MAX)),
+            reserve_percent,
         }
     }
 
@@ -223,6 +230,34 @@ impl Streams for SessionRouter {
             return self.local()?.encoder_status(auction, origin).await;
         }
         self.peers.get(origin)?.encoder_status(auction, origin).await
+    }
+
+    async fn hls(&self, auction: &AuctionId, origin: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {
+        if origin == self.me {
+            let local = self.local.as_ref().ok_or(HlsError::NotFound)?;
+            return local.hls(auction, origin, request).await;
+        }
+        // The auction names a dead origin for a few seconds more. Its requests would queue for connection attempts.
+        if self.peers.is_down(origin) {
+            return Err(HlsError::Unavailable);
+        }
+        let peer = self.peers.get(origin).map_err(|_| HlsError::Unavailable)?;
+        peer.hls_file(auction, origin, request).await
+    }
+
+    fn has_spare_capacity(&self, region: Option<&str>) -> bool {
+        let roster = self.roster.borrow().clone();
+        let mut sfus = Vec::new();
+        for sfu in roster.sfus().filter(|sfu| !sfu.draining && !self.peers.is_down(sfu.id)) {
+            // The roster is a few seconds old, but this node knows its own load exactly.
+            let own = self.local.as_ref().filter(|_| sfu.id == self.me);
+            sfus.push(SfuLoad {
+                region: &sfu.region,
+                viewers: own.map_or(sfu.viewers, |own| own.media.viewer_load()),
+            });
+        }
+        let own_region = roster.get(self.me).map(|me| me.region.as_str());
+        spare_capacity::has_spare_capacity(&sfus, [region, own_region], self.reserve_percent)
     }
 
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {

@@ -116,8 +116,17 @@ pub(super) async fn media_options(
         viewers_max: limits.viewers as usize,
         publishers_max: limits.publishers as usize,
         record,
+        hls: sfu::hls::HlsOptions {
+            part_target: Duration::from_millis(config.media_hls_part_ms),
+            max_streams: config.media_hls_max_streams as usize,
+            aac: None,
+        },
         ..sfu::Options::default()
     })
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }
 
 pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
@@ -133,6 +142,9 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         proxies: config.http_proxies.clone(),
         origins: split_list(&config.http_origins).map(Into::into).collect(),
         urls: external_urls(config),
+        hls_base_url: non_empty(&config.media_hls_base_url),
+        rtmp_url: non_empty(&config.media_rtmp_url),
+        srt_url: non_empty(&config.media_srt_url),
         signed_url_hours: config.items_signed_url_hours,
         providers: providers(config),
         public_url: config.auth_url.clone(),

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result};
 use archive::{Archive, Outbox};
 use router::RedisState;
 use router::payments::{Direct, Fake, Payments};
+use std::path::PathBuf;
 use std::sync::Arc;
 use stripe_client::Stripe;
 
@@ -76,6 +77,12 @@ fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>) -> Result<Optio
     if let Some(backup) = backup {
         store = store.with_backup(backup);
     }
-    let scratch = std::path::absolute(config.node_dir.join("workshop")).context("node.dir")?;
-    Ok(Some(store.with_scratch_dir(&scratch).context("node.dir")?))
+    Ok(Some(store.with_scratch_dir(&scratch_dir(config)?).context("node.dir")?))
+}
+
+/// Creates the directory for the temporary files of sandboxed programs.
+pub(super) fn scratch_dir(config: &Config) -> Result<PathBuf> {
+    let dir = std::path::absolute(config.node_dir.join("workshop")).context("node.dir")?;
+    std::fs::create_dir_all(&dir).context("node.dir")?;
+    Ok(dir)
 }

@@ -7,10 +7,10 @@ use super::RunningNode;
 use super::cluster::open_membership;
 use super::grpc_server::{self, PeerServices};
 use super::options::{banned_words, edge_options, grpc_limits, media_options, webhooks};
-use super::services::OptionalServices;
+use super::services::{OptionalServices, scratch_dir};
 use crate::adapters::{
     ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
-    StreamAdapter,
+    StreamAdapter, aac,
 };
 use crate::admin::{ActivityMonitor, Forwarder, NodeAdmin, StatelessAdmin};
 use crate::config::Config;
@@ -215,8 +215,15 @@ impl Parts<'_> {
 
     fn ports(&self, membership: &Membership, recordings: RecordingAdapter, admin: Arc<dyn Admin>) -> Ports {
         let (me, map, roster) = (self.shards.me, membership.map(), membership.roster());
-        let peers = self.shards.peers.clone();
-        let sessions = SessionRouter::new(me, self.media.clone(), peers, map.clone(), roster.clone());
+        let (peers, reserve_percent) = (self.shards.peers.clone(), self.config.media_webrtc_reserve_percent);
+        let sessions = SessionRouter::new(
+            me,
+            self.media.clone(),
+            peers,
+            map.clone(),
+            roster.clone(),
+            reserve_percent,
+        );
         let shards = Arc::new(self.shards.clone());
         Ports {
             redis: self.services.redis.clone(),
@@ -310,7 +317,8 @@ async fn start_media(
     let (events, stream_events) = mpsc::channel(STREAM_EVENTS_MAX);
     let (relay_peers_tx, relay_peers) = watch::channel(Vec::new());
     let map = membership.map();
-    let options = media_options(config, recordings.recorder_options(config, shards, &map)).await?;
+    let mut options = media_options(config, recordings.recorder_options(config, shards, &map)).await?;
+    options.hls.aac = Box::pin(aac::detect(&scratch_dir(config)?)).await;
     let control =
         sfu::TonicControl::with_dialer(move |node, endpoint| tls::channel(tls.as_ref(), Some(node), endpoint));
     let media = Media::start(options, relay_peers, events, Arc::new(control)).await;

@@ -26,6 +26,17 @@ pub(super) fn canonical_origin(url: &str) -> Option<String> {
     (url.as_str().strip_suffix('/') == Some(origin.as_str())).then_some(origin)
 }
 
+/// Parses a URL that has one of `schemes`, a host, an optional port and nothing else.
+pub(super) fn server_url(text: &str, schemes: &[&str]) -> Option<Url> {
+    let (scheme, authority) = text.split_once("://")?;
+    let authority = authority.strip_suffix('/').unwrap_or(authority);
+    let is_plain = authority
+        .bytes()
+        .all(|b| b.is_ascii_alphanumeric() || b".-:[]".contains(&b));
+    let url = Url::parse(text).ok()?;
+    (schemes.contains(&scheme) && is_plain && url.has_host()).then_some(url)
+}
+
 pub(super) fn has_path(url: &str) -> bool {
     Url::parse(url).is_ok_and(|url| url.has_host() && url.path().len() > 1)
 }

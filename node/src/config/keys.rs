@@ -135,6 +135,12 @@ keys! {
     media_audio_wait_ms: u64 = "media.audio_wait_ms", "40", "ms", "How long audio may wait for the next video frame, to share its system call, at most 100. Applies to a send thread with 32 viewers or more. 0: audio is sent as it arrives.";
     media_trunk_silence_ms: u64 = "media.trunk_silence_ms", "60", "ms", "Silence after which a relay fails over to its standby parent. Unless set, it grows with the round trip to the parent.";
     media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, or all of them on an SFU-only node.";
+    media_hls_base_url: String = "media.hls_base_url", "", "", "Base URL of a CDN that serves /hls/, with the edges as its origin, such as https://video.example.com. Empty: the edges serve HLS viewers themselves.";
+    media_hls_part_ms: u64 = "media.hls_part_ms", "1000", "ms", "Target duration of a Low-Latency HLS part, from 200 to 2000. Viewers are about three parts behind, and each makes two requests per part.";
+    media_hls_max_streams: u32 = "media.hls_max_streams", "16", "streams", "Maximum streams that this SFU packages as HLS at once. Only a stream with HLS viewers is packaged.";
+    media_webrtc_reserve_percent: u32 = "media.webrtc_reserve_percent", "20", "%", "Share of a region's viewer capacity (limits.viewers) that is reserved for bidders and sellers. Spectators get HLS once no more is free. 100: they always do. It should be identical on all edges.";
+    media_rtmp_url: String = "media.rtmp_url", "", "", "Public address of the gateway for RTMP encoders, shown to sellers: rtmp://HOST[:PORT] or rtmps://HOST[:PORT]. Empty: RTMP is not offered.";
+    media_srt_url: String = "media.srt_url", "", "", "Public address of the gateway for SRT encoders, shown to sellers: srt://HOST:PORT. Empty: SRT is not offered.";
     media_record: bool = "media.record", "false", "", "Records the streams published to this node from their first frame, without transcoding (about 0.7 GB per hour at 1.5 Mbit/s).";
     media_record_to: String = "media.record_to", "", "", "Storage for recordings, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `recordings` in each node's node.dir.";
     media_record_free_bytes: u64 = "media.record_free_bytes", "4294967296", "bytes", "Minimum free space on a local recordings disk. Nothing is recorded below it.";

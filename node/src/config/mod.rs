@@ -402,6 +402,43 @@ mod tests {
     }
 
     #[test]
+    fn hls_and_gateway_settings_are_validated() {
+        for (key, value, is_valid) in [
+            ("hls_base_url", "https://video.example/", true),
+            ("hls_base_url", "http://[::1]:6081", true),
+            ("hls_base_url", "video.example", false),
+            ("hls_base_url", "https://video.example/hls", false),
+            ("hls_base_url", "https://video.example;script-src", false),
+            ("hls_base_url", "https://video.example:99999", false),
+            ("hls_part_ms", "500", true),
+            ("hls_part_ms", "0", false),
+            ("hls_part_ms", "2001", false),
+            ("hls_max_streams", "0", false),
+            ("webrtc_reserve_percent", "0", true),
+            ("webrtc_reserve_percent", "100", true),
+            ("webrtc_reserve_percent", "101", false),
+            ("rtmp_url", "rtmp://ingest.example", true),
+            ("rtmp_url", "rtmps://ingest.example:1936", true),
+            ("rtmp_url", "rtmp://", false),
+            ("rtmp_url", "rtmp://ingest.example/live", false),
+            ("rtmp_url", "rtmp://ann:secret@ingest.example", false),
+            ("rtmp_url", "srt://ingest.example:8890", false),
+            ("srt_url", "srt://ingest.example:8890", true),
+            ("srt_url", "srt://ingest.example", false),
+            ("srt_url", "srt://ingest.example:8890?streamid=a", false),
+        ] {
+            let (setting, error) = (format!("media.{key}={value}"), format!("media.{key} (--set)"));
+            let expected = Vec::from_iter((!is_valid).then_some(error.as_str()));
+            check("", &[setting.as_str()], &expected);
+        }
+        check(
+            "",
+            &["media.hls_base_url=http://video.example", "auth.url=https://a.example"],
+            &["media.hls_base_url (media.hls_base_url: --set, auth.url: --set)"],
+        );
+    }
+
+    #[test]
     fn a_misspelled_variable_is_an_error() {
         let table: &[(&str, &[&str])] = &[
             ("RUSHROOM_NODE_ID", &[]),

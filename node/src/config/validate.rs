@@ -3,7 +3,8 @@
 //! A rule is skipped if one of its keys failed to parse, to avoid follow-on errors. A violation lists the origin of
 //! each key involved, because any of them may be the one to fix.
 
-use super::{Config, ConfigError, PaymentsProvider, address::has_path};
+use super::address::{has_path, server_url};
+use super::{Config, ConfigError, PaymentsProvider};
 use crate::storage::location;
 use placement::MAX_SHARDS;
 use std::collections::BTreeSet;
@@ -281,6 +282,45 @@ const RULES: &[Rule] = &[
         keys: &["media.trunk_silence_ms"],
         is_valid: |c| (40..=1_000).contains(&c.media_trunk_silence_ms),
         message: "must be between 40 and 1000: above the 20 ms between keepalives, and below the 2 s lease",
+    },
+    Rule {
+        keys: &["media.hls_base_url"],
+        is_valid: |c| {
+            c.media_hls_base_url.is_empty() || server_url(&c.media_hls_base_url, &["http", "https"]).is_some()
+        },
+        message: "must be a base URL without a path, such as https://video.example.com",
+    },
+    Rule {
+        keys: &["media.hls_base_url", "auth.url"],
+        is_valid: |c| !c.media_hls_base_url.starts_with("http://") || !c.auth_url.starts_with("https://"),
+        message: "must use https when auth.url does, or browsers block the video as mixed content",
+    },
+    Rule {
+        keys: &["media.hls_part_ms"],
+        is_valid: |c| (200..=2_000).contains(&c.media_hls_part_ms),
+        message: "must be between 200 and 2000",
+    },
+    Rule {
+        keys: &["media.hls_max_streams"],
+        is_valid: |c| c.media_hls_max_streams > 0,
+        message: "must be at least 1, or spectators who overflow to HLS get no video",
+    },
+    Rule {
+        keys: &["media.webrtc_reserve_percent"],
+        is_valid: |c| c.media_webrtc_reserve_percent <= 100,
+        message: "must be at most 100",
+    },
+    Rule {
+        keys: &["media.rtmp_url"],
+        is_valid: |c| c.media_rtmp_url.is_empty() || server_url(&c.media_rtmp_url, &["rtmp", "rtmps"]).is_some(),
+        message: "must be rtmp://HOST[:PORT] or rtmps://HOST[:PORT], without a path",
+    },
+    Rule {
+        keys: &["media.srt_url"],
+        is_valid: |c| {
+            c.media_srt_url.is_empty() || server_url(&c.media_srt_url, &["srt"]).is_some_and(|url| url.port().is_some())
+        },
+        message: "must be srt://HOST:PORT, without a path or a query",
     },
     Rule {
         keys: &["media.record_to"],

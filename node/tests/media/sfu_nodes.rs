@@ -11,8 +11,9 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 /// Under parallel tests a parent can be descheduled for longer than the default 60 ms. Its child would then fail over to
-/// the origin, and draw a second copy into the region.
-const STATELESS_SETTINGS: &str = "media.trunk_silence_ms = 1000\n[limits]\nviewers = 1";
+/// the origin, and draw a second copy into the region. A reserve of 100% makes overflow independent of the roster's lag.
+const STATELESS_SETTINGS: &str =
+    "media.trunk_silence_ms = 1000\nmedia.webrtc_reserve_percent = 100\n[limits]\nviewers = 1";
 
 const FROM_PUBLISHER: &str = "rushroom_media_packets_in_total{way=\"publisher\"}";
 const TRUNK_IN: &str = "rushroom_media_packets_in_total{way=\"trunk\"}";
@@ -204,6 +205,11 @@ async fn a_cascade_of_sfu_nodes_carries_one_copy_into_each_region() {
         "nodes {nodes:?}: from {before:?} to {after:?}"
     );
 
+    // Only the origin knows that the stream is VP8.
+    let playlist = format!("{}/hls/lamp/index.m3u8", video.cluster.nodes[video.edge].http);
+    let refusal: Value = reqwest::get(playlist).await.unwrap().json().await.unwrap();
+    assert_eq!(refusal["code"], "unsupported_codec", "{refusal}");
+
     let line = video.capture_line(viewers[1].session()).await;
     assert_eq!(line["rate"], 90_000, "{line}");
     publisher.stop().await;
@@ -215,11 +221,20 @@ async fn a_full_sfu_passes_viewers_on_until_all_are_full() {
     let video = VideoCluster::start(&["eu", "eu"]).await;
     assert_eq!(video.metric(2, "rushroom_node_limit{name=\"viewers\"}").await, 1.0);
     let (publisher, stream) = video.go_live().await;
-    let (first, second) = (video.watch("").await, video.watch("").await);
+    let (http, first) = (reqwest::Client::new(), video.watch("").await);
+    let spectator = http
+        .post(video.whep_url("?fallback=hls"))
+        .header("content-type", "application/sdp");
+    let overflowed = spectator.body(first.exchange.offer.clone()).send().await.unwrap();
+    assert_eq!(
+        overflowed.json::<Value>().await.unwrap()["code"],
+        "busy",
+        "the other SFU is reserved"
+    );
+    let second = video.watch("").await;
     assert_eq!(stream["node"], first.sfu(), "the origin has the stream already");
     assert_eq!(first.sfu() + second.sfu(), 2 + 3, "each SFU has one viewer");
 
-    let http = reqwest::Client::new();
     let third = http.post(video.whep_url("")).header("content-type", "application/sdp");
     let refused = third.body(first.exchange.offer.clone()).send().await.unwrap();
     assert_eq!(refused.status(), 503);

@@ -152,22 +152,28 @@ fn sysctl(name: &str, wanted: u64, effect: &str) -> Option<Finding> {
 }
 
 pub(super) async fn check_sandbox(config: &Config) -> Vec<Finding> {
-    if !config.node_roles.shard && !config.node_roles.edge {
-        return Vec::new();
-    }
+    let has_item_media = config.node_roles.shard || config.node_roles.edge;
     let finding = |(tool, result): (&str, Result<(), String>)| match result {
         Ok(()) => Finding::ok("sandbox", format!("{tool} runs in the sandbox")),
         Err(why) => {
             let apparmor_label = std::fs::read_to_string("/proc/self/attr/current").unwrap_or_default();
             let fix = sandbox_fix(&why, read_sysctl, apparmor_label.trim());
-            Finding::warning("sandbox", why, format!("{fix}, or item videos and HEIC photos fail"))
+            let effects = [
+                has_item_media.then_some("item videos and HEIC photos fail"),
+                (config.node_roles.sfu && tool == "ffmpeg")
+                    .then_some("HLS audio stays Opus, which Safari may not play"),
+            ];
+            let effects: Vec<&str> = effects.into_iter().flatten().collect();
+            Finding::warning("sandbox", why, format!("{fix}, or {}", effects.join(" and ")))
         }
     };
     let scratch = nearest_existing(&config.node_dir).ok();
     // A stateless node without `node.dir` works in a temporary directory.
     let scratch = scratch.filter(|_| config.node_roles.shard || config.is_set("node.dir"));
     let scratch = scratch.unwrap_or_else(std::env::temp_dir);
-    Box::pin(goods::check_tools(&scratch)).await.map(finding).into()
+    let tools = Box::pin(goods::check_tools(&scratch)).await.into_iter();
+    let needed = tools.filter(|(tool, _)| has_item_media || *tool == "ffmpeg");
+    needed.map(finding).collect()
 }
 
 /// The remedy for the sandbox error `why`. It names the kernel setting that forbids user namespaces, if one does.
