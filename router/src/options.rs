@@ -94,9 +94,15 @@ pub struct Options {
     pub origins: Vec<String>,
     /// Addresses outside the cluster that pages use.
     pub urls: ExternalUrls,
+    /// Base URL of a CDN that fetches `/hls/` from any node. Without it, pages load HLS from the edge.
+    pub hls_base_url: Option<String>,
+    /// The RTMP address of the ingest gateway, which sellers get with a stream key.
+    pub rtmp_url: Option<String>,
+    /// The SRT address of the ingest gateway.
+    pub srt_url: Option<String>,
     /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
     pub signed_url_hours: u32,
-    /// HTTP: maximum connections, excluding WebSockets. Further ones get 503.
+    /// HTTP: maximum connections, excluding WebSockets. Further ones get 503. Held HLS requests may take a quarter.
     pub connections_max: usize,
     /// Maximum HTTP connections and WebSockets together, so that clients cannot use up the file descriptors.
     pub descriptors_max: usize,
@@ -116,7 +122,7 @@ pub struct Options {
     pub backup_bytes_max: u64,
     /// HTTP: request timeout. Longer than `deadline_ms`.
     pub request_timeout_ms: u64,
-    /// HTTP: TTL of cached auction lists and search results.
+    /// HTTP: TTL of cached auction lists, search results and HLS visibility checks.
     pub list_cache_ms: u64,
     /// HTTP: maximum page size.
     pub page_max: usize,
@@ -196,6 +202,11 @@ impl Options {
         std::iter::once(&self.token_secret).chain(old).cloned().collect()
     }
 
+    /// `hls_base_url` without a trailing slash. Empty without a CDN.
+    pub(crate) fn hls_base(&self) -> &str {
+        self.hls_base_url.as_deref().unwrap_or_default().trim_end_matches('/')
+    }
+
     /// How long the home page's list, a snapshot and an item's public media are cached: a second by default.
     pub(crate) fn public_cache_ttl(&self) -> std::time::Duration {
         std::time::Duration::from_millis(self.list_cache_ms.saturating_mul(4))
@@ -227,6 +238,9 @@ impl Default for Options {
             proxies: Proxies::default(),
             origins: Vec::new(),
             urls: ExternalUrls::default(),
+            hls_base_url: None,
+            rtmp_url: None,
+            srt_url: None,
             signed_url_hours: 0,
             connections_max: 4_000,
             descriptors_max: 19_000,

@@ -18,7 +18,7 @@ pub use shards::{
     Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, OutgoingCommand,
     Records, ShardClocks,
 };
-pub use streams::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, Streams};
+pub use streams::{CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, Streams};
 
 use auction::Reason;
 use futures_util::stream::BoxStream;

@@ -3,8 +3,10 @@
 use super::PortError;
 use async_trait::async_trait;
 use auction::AuctionId;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use placement::NodeId;
+use std::time::Duration;
 
 /// The response to a WHIP or WHEP offer.
 #[derive(Clone, Debug)]
@@ -41,6 +43,53 @@ pub struct EncoderStatus {
     pub large_packets: bool,
     /// The audio was rejected for its codec.
     pub unsupported_audio: bool,
+    /// The video is not H.264, so the stream cannot be served as HLS.
+    pub codec_unfit_for_hls: bool,
+    /// The simulcast layers that nobody watches. Bit 0 is the lowest layer.
+    pub unwatched_layers: u8,
+}
+
+/// A request for one file of a live stream's HLS presentation.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct HlsRequest {
+    /// The path after `/hls/{id}/`: `index.m3u8` or `{generation}/{name}`.
+    pub file: String,
+    /// `_HLS_msn`: the media sequence number that a blocking playlist reload waits for.
+    pub msn: Option<u64>,
+    /// `_HLS_part`: the part of that segment.
+    pub part: Option<u32>,
+}
+
+/// A playlist, an initialization segment, a segment or a part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HlsFile {
+    /// The file's contents.
+    pub body: Bytes,
+    /// How long a shared cache may keep the file.
+    pub max_age: Duration,
+}
+
+/// Why a request got no HLS file. The strings are shown to clients.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HlsError {
+    /// The stream, the generation or the file does not exist, or has expired.
+    #[error("the stream has no such file; reload index.m3u8")]
+    NotFound,
+    /// The blocking reload parameters are invalid.
+    #[error("{0}")]
+    BadRequest(String),
+    /// The file was not ready in time.
+    #[error("the stream did not produce the file in time")]
+    Timeout,
+    /// The origin or the edge has reached a limit.
+    #[error("the node has reached its limit of HLS streams or held requests")]
+    Busy,
+    /// The stream's video codec cannot be packaged.
+    #[error("{0}")]
+    UnsupportedCodec(String),
+    /// The origin is unreachable, or runs a release without HLS.
+    #[error("the stream's origin is unreachable or does not support HLS")]
+    Unavailable,
 }
 
 /// A viewer's upper bound on the simulcast layer.
@@ -79,6 +128,14 @@ pub trait Streams: Send + Sync + 'static {
     /// Measurements of the auction's publisher, which is connected to `origin`.
     async fn encoder_status(&self, _auction: &AuctionId, _origin: NodeId) -> Result<EncoderStatus, PortError> {
         Ok(EncoderStatus::default())
+    }
+    /// Fetches an HLS file from `origin`, which may hold the request for up to 10 s until the file exists.
+    async fn hls(&self, _auction: &AuctionId, _origin: NodeId, _request: HlsRequest) -> Result<HlsFile, HlsError> {
+        Err(HlsError::Unavailable)
+    }
+    /// Whether the region's SFUs can take a viewer without using the capacity reserved for bidders. Must not block.
+    fn has_spare_capacity(&self, _region: Option<&str>) -> bool {
+        true
     }
     /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not
     /// block.
