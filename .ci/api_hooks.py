@@ -40,10 +40,11 @@ NEVER = {
     "POST /api/v1/me/payout-account/onboarding": "needs a card processor (router/tests/edge/payments)",
     "POST /api/v1/payments/stripe/webhook": "needs a card processor (router/tests/edge/payments)",
     "GET /api/v1/admin/payments/reconciliation": "needs a card processor (router/tests/edge/payments)",
+    "POST /api/v1/gateway/authorize": "needs a gateway key (router/tests/edge/media/gateway.rs)",
     "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/security/invalid_credentials.rs)",
 }
 # Sessions, and what they record, need a peer that sends (sfu/tests, router/web/tests).
-MEDIA = (" /media/", "/whip/", "/whep/", "/api/v1/auctions/{id}/recordings", "/api/v1/auctions/{id}/receipt")
+MEDIA = (" /media/", "/whip/", "/whep/", "/hls/", "/api/v1/auctions/{id}/recordings", "/api/v1/auctions/{id}/receipt")
 
 
 class Comes(requests.auth.AuthBase):

@@ -29,6 +29,7 @@ use crate::{
     chat::service::ChatService,
     commerce_ports::RoutedCluster,
     history::HistoryState,
+    hls::HlsState,
     http::extract::ExtractorConfig,
     item_media::{ItemMediaState, gallery, lost, worker},
     link_previews::{self, LinkPreviews},
@@ -244,6 +245,7 @@ pub(crate) struct Features {
     export: Arc<ExportState>,
     extractors: ExtractorConfig,
     history: Arc<HistoryState>,
+    hls: Arc<HlsState>,
     link_previews: Arc<LinkPreviews>,
     my_auctions: Arc<MyAuctionsState>,
     orders: Arc<OrdersState>,
@@ -264,6 +266,15 @@ fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
         searches: Default::default(), active_cache: Default::default(),
         scan_permits: Semaphore::new(1),
         closed_bodies: Cache::new(CacheCapacity::of(options.cache_bytes).summaries))
+}
+
+fn video_state(services: &Services, ports: &Ports) -> Arc<VideoState> {
+    let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
+    let (tokens, signer, authorizer) = (&services.tokens, &services.signer, &services.authorizer);
+    let (rooms, streams) = (&services.rooms, &ports.streams);
+    wire!(VideoState:
+        options, routes, limits, tokens, signer, authorizer, rooms, streams;
+        ice_servers: Arc::new(options.ice_servers.clone()).into())
 }
 
 fn after_sale_state(services: &Services) -> Arc<AfterSaleState> {
@@ -323,6 +334,7 @@ impl AppState {
                 proxies: options.proxies.clone(),
                 body_max: options.body_max,
             },
+            hls: Arc::new(HlsState::new(options, rooms.clone(), streams.clone())),
             link_previews: wire!(LinkPreviews:
                 social, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
@@ -334,8 +346,7 @@ impl AppState {
             recordings: wire!(RecordingsState: routes, rooms, recordings, commerce; cache: Default::default()),
             redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
             shows: wire!(ShowsState: auctions, commerce, show_directory),
-            video: wire!(VideoState:
-                options, routes, limits, tokens, authorizer, rooms, streams; ice_servers: Arc::new(options.ice_servers.clone()).into()),
+            video: video_state(&services, &ports),
             ws: wire!(SocketState:
                 options, routes, limits, tokens, authorizer, uptime, rooms, live_updates, show_feeds, submitter, chat,
                 streams, draining;
@@ -434,6 +445,7 @@ substates! {
     ChatService => services.chat,
     ExportState => export,
     HistoryState => history,
+    HlsState => hls,
     ItemMediaState => item_media,
     LinkPreviews => link_previews,
     MyAuctionsState => my_auctions,

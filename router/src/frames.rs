@@ -27,6 +27,12 @@ pub(crate) enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         user: Option<api::User>,
         s: f64,
+        /// The edge's wall clock at `s`, in Unix milliseconds.
+        #[schema(required = false)]
+        unix_ms: u64,
+        /// The base URL for `/hls/`, or empty for this edge's own. Absent from releases without HLS.
+        #[schema(required = false)]
+        hls_base_url: &'a str,
         /// Base URLs of up to three other edges with room, for failover.
         edges: Vec<String>,
         /// Optional client frames that this edge supports.

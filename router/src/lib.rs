@@ -18,9 +18,9 @@
 //! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
 //! 2. `routing`, `commerce_ports`, `auth`, `rate_limits`, `redis_state`, `records`, `audit`, `account_store`,
 //!    `fulfillment`, `webhooks`
-//! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
-//!    `search`, `history`, `orders`, `aftersale`, `payments_api`, `live_updates`, `shows`, `ws`, `public_pages`,
-//!    `accounts`, `admin`, `redis_sync`
+//! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `hls`, `recordings`, `item_media`,
+//!    `push`, `search`, `history`, `orders`, `aftersale`, `payments_api`, `live_updates`, `shows`, `ws`,
+//!    `public_pages`, `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
 mod account_store;
@@ -41,6 +41,7 @@ mod edge;
 mod frames;
 mod fulfillment;
 mod history;
+mod hls;
 mod http;
 mod item_media;
 mod link_previews;

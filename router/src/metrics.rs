@@ -27,6 +27,8 @@ const PUSHES: &str = "rushroom_edge_pushes_total";
 const REDIS_ERRORS: &str = "rushroom_edge_redis_errors_total";
 const MEDIA_JOBS: &str = "rushroom_edge_media_jobs_total";
 const VIDEO_LATENCY: &str = "rushroom_edge_video_latency_seconds";
+const HLS_REQUESTS: &str = "rushroom_edge_hls_requests_total";
+const HLS_OVERFLOWS: &str = "rushroom_edge_hls_overflows_total";
 
 // Handles of the series that every bid updates, because a lookup hashes the name and takes a lock.
 static SENT_FRAMES: LazyLock<Counter> = LazyLock::new(|| counter!(SENT));
@@ -96,8 +98,20 @@ pub fn describe() {
         VIDEO_LATENCY,
         "Video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)"
     );
+    describe_hls();
     describe_background_tasks();
     initialize();
+}
+
+fn describe_hls() {
+    describe_counter!(
+        HLS_REQUESTS,
+        "HLS requests for live streams by source: cache, coalesced (joined a fetch), origin (started a fetch) or shed (too many held)"
+    );
+    describe_counter!(
+        HLS_OVERFLOWS,
+        "WHEP offers refused so that the spectator plays HLS and leaves the reserved SFU capacity to bidders"
+    );
 }
 
 fn describe_background_tasks() {
@@ -129,7 +143,8 @@ fn initialize() {
         counter!(LIMITED, "kind" => kind).increment(0);
     }
     counter!(CLOSES, "code" => "4503").increment(0);
-    for unlabelled in [ENCODED, SENT, LAG_SNAPSHOTS] {
+    counter!(HLS_REQUESTS, "source" => "shed").increment(0);
+    for unlabelled in [ENCODED, SENT, LAG_SNAPSHOTS, HLS_OVERFLOWS] {
         counter!(unlabelled).increment(0);
     }
     gauge!(SOCKETS).set(0.0);
@@ -230,6 +245,14 @@ pub(crate) fn problem(code: &'static str) {
 
 pub(crate) fn video_latency(leg: &'static str, duration: Duration) {
     histogram!(VIDEO_LATENCY, "leg" => leg).record(duration.as_secs_f64());
+}
+
+pub(crate) fn hls_request(source: &'static str) {
+    counter!(HLS_REQUESTS, "source" => source).increment(1);
+}
+
+pub(crate) fn hls_overflow() {
+    counter!(HLS_OVERFLOWS).increment(1);
 }
 
 pub(crate) fn limited(kind: &'static str) {

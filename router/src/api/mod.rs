@@ -17,7 +17,7 @@ use crate::{
     auctions::{bidders, commands, queries, standing},
     bidders_api,
     chat::moderation,
-    history,
+    history, hls,
     http::{
         problem::{EdgeCode, Problem},
         static_files,
@@ -31,7 +31,7 @@ use crate::{
     search,
     shows::{self, lots, stage},
     social::{follows, notifications, profiles, reports, user_directory},
-    video::{encoder, stream_key, whip_whep},
+    video::{encoder, gateway, stream_key, whip_whep},
     ws,
 };
 pub use asyncapi::asyncapi;
@@ -76,6 +76,7 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .layer(middleware::from_fn(rate_limit_headers))
         .merge(backup_routes(&state))
         .merge(upload_routes(&state))
+        .merge(hls_routes(&state))
         .layer(middleware::from_fn_with_state(state, common_headers))
 }
 
@@ -141,6 +142,16 @@ fn upload_routes(state: &AppState) -> Router {
         )
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
         .route_layer(middleware::from_fn(tus::check_version))
+        .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
+        .with_state(state.clone())
+}
+
+/// HLS routes, which hold requests and have their own timeout.
+fn hls_routes(state: &AppState) -> Router {
+    Router::new()
+        .route("/hls/{id}/index.m3u8", get(hls::handlers::index))
+        .route("/hls/{id}/{generation}/{file}", get(hls::handlers::file))
+        .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
         .with_state(state.clone())
 }
@@ -341,6 +352,7 @@ fn video_routes() -> Router<AppState> {
     Router::new()
         .route("/api/v1/auctions/{id}/stream-key", post(stream_key::create))
         .route("/api/v1/auctions/{id}/encoder", get(encoder::status))
+        .route("/api/v1/gateway/authorize", post(gateway::authorize_client))
         .route(
             "/whip/{id}",
             endpoint().get(whip_whep::get_whip).post(whip_whep::publish),
@@ -435,6 +447,7 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
         "/.well-known/",
         "/whip/",
         "/whep/",
+        "/hls/",
         "/media/",
         "/item-media/",
         "/goods/",
@@ -473,7 +486,8 @@ const CORS: [(HeaderName, &str); 4] = [
     ),
     (
         header::ACCESS_CONTROL_EXPOSE_HEADERS,
-        "accept-post, location, link, retry-after, etag, ratelimit, ratelimit-policy, tus-resumable, upload-length, upload-metadata, upload-offset",
+        // HLS players use a CDN's `Age` to find the live edge.
+        "accept-post, age, location, link, retry-after, etag, ratelimit, ratelimit-policy, tus-resumable, upload-length, upload-metadata, upload-offset",
     ),
 ];
 
@@ -526,7 +540,7 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
     response
 }
 
-/// Other origins that pages load from: the CDN and the cluster's nodes. Behind one public URL the nodes' own addresses
+/// Other origins that pages load from: the CDNs and the cluster's nodes. Behind one public URL the nodes' own addresses
 /// are internal, so they are listed only if pages need them: in the demo, and for item media in per-node stores.
 fn extra_origins(state: &AppState) -> Vec<String> {
     // Proxies limit the size of a response's head, nginx to 4 KiB.
@@ -544,6 +558,9 @@ fn extra_origins(state: &AppState) -> Vec<String> {
     }
     origins.truncate(LISTED_MAX);
     origins.extend(Some(options.urls.media_cdn.clone()).filter(|url| !url.is_empty()));
+    // Without the path, which as a CSP source would match only itself.
+    let hls_origin: Vec<&str> = options.hls_base().split('/').take(3).collect();
+    origins.extend(Some(hls_origin.join("/")).filter(|url| !url.is_empty()));
     origins
 }
 

@@ -13,6 +13,7 @@ use crate::{
     chat::moderation as house,
     frames::ServerFrame,
     history::handlers as notes,
+    hls::handlers as hls,
     item_media::{handlers as goods, jobs as work, tus as uploads},
     orders::{
         actions as order_actions, checkout, details as order_details, export as order_export, guests as order_guests,
@@ -25,7 +26,7 @@ use crate::{
     search::handlers as search,
     shows::{handlers as shows, lots, stage},
     social::{follows, notifications, profiles, reports, user_directory},
-    video::{stream_key, whip_whep as media},
+    video::{gateway, stream_key, whip_whep as media},
 };
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -69,7 +70,7 @@ use utoipa::{
         stage::create_stream_key, stage::encoder_status, stage::chat, stage::chat_settings, stage::moderate, stage::set_bidder_status,
         media::publish, media::watch, media::patch, media::select_layer, media::end,
         media::get_whip, media::get_whep, media::get_session,
-        stream_key::create, crate::video::encoder::status,
+        stream_key::create, crate::video::encoder::status, gateway::authorize_client, hls::index, hls::file,
         recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
         cluster::status, cluster::activity, cluster::add, cluster::start, cluster::stop,
         admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
@@ -243,7 +244,7 @@ fn operation_id(method: &str, path: &str) -> String {
     let named = parts.iter().enumerate().filter(|(_, part)| !part.starts_with('{'));
     let values = named.flat_map(|(at, part)| {
         let is_item = parts.get(at + 1).is_some_and(|next| next.starts_with('{'));
-        let part = if is_item {
+        let part = if is_item && *part != "hls" {
             part.strip_suffix('s').unwrap_or(part)
         } else {
             part
@@ -308,8 +309,9 @@ fn add_error_responses(path: &str, operation: &mut Value) {
             response["content"] = content.clone();
         }
     }
-    // The auth endpoints take a refresh token and need no bearer token.
-    let signed = responses.contains_key("401") && !path.starts_with("/api/v1/auth/");
+    // These endpoints take a refresh token or a gateway key in the body, and need no bearer token.
+    let has_own_credential = path.starts_with("/api/v1/auth/") || path.starts_with("/api/v1/gateway/");
+    let signed = responses.contains_key("401") && !has_own_credential;
     let other = json!({"description": "Any other error, identified by `code`.", "content": content});
     responses.insert("default".into(), other);
     if signed {

@@ -40,6 +40,7 @@ use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use signing_key::SigningKey;
 use std::sync::Arc;
+pub(crate) use stream_key::gateway_key;
 
 /// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
 const AUDIENCE: &str = "rushroom";

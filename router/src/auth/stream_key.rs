@@ -2,8 +2,11 @@
 //!
 //! An encoder keeps its credential in its settings, where a seller's access token would expose all of the seller's
 //! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
+//!
+//! A JWT can exceed the 512 bytes of an SRT stream ID, and hardware encoders' fields are shorter still. RTMP and SRT
+//! encoders therefore get a gateway key with the same rights: `SELLER.EXPIRY.HMAC`, signed for one auction.
 
-use super::{TokenError, Tokens, User, VerifiedToken};
+use super::{TokenError, Tokens, User, VerifiedToken, signer::Signer};
 use crate::util::time::wall_ms;
 use auction::{AuctionId, Id, Rights};
 
@@ -11,7 +14,42 @@ pub(super) const AUDIENCE: &str = "rushroom-publish";
 /// A key is pasted into an encoder's settings, where it may leak.
 const MAX_LIFETIME_MS: u64 = 12 * 3_600_000;
 
+fn gateway_purpose(auction: &AuctionId) -> String {
+    format!("gateway key {auction}")
+}
+
+/// Issues a gateway key, which consists of `[A-Za-z0-9._-]`.
+pub(crate) fn gateway_key(signer: &Signer, seller: &Id, auction: &AuctionId, expires_ms: u64) -> String {
+    signer.sign(&gateway_purpose(auction), &format!("{seller}.{expires_ms}"))
+}
+
 impl Tokens {
+    /// Verifies a gateway key. Any other text, including another auction's key, fails with `Signature`.
+    pub(crate) fn verify_gateway_key(
+        &self,
+        signer: &Signer,
+        auction: &AuctionId,
+        key: &str,
+    ) -> Result<VerifiedToken, TokenError> {
+        let signed = signer.verify(&gateway_purpose(auction), key);
+        let text = signed.ok_or(TokenError::Signature)?.text;
+        let (seller, expiry) = text.split_once('.').ok_or(TokenError::Malformed)?;
+        let token = VerifiedToken {
+            id: Id::parse(seller).ok_or(TokenError::Malformed)?,
+            name: String::new(),
+            claimed: Rights::SELLER,
+            standing: 0,
+            expires_at_ms: expiry.parse().map_err(|_| TokenError::Malformed)?,
+        };
+        if token.expires_at_ms <= wall_ms() {
+            return Err(TokenError::Expired);
+        }
+        if self.revocations.contains(&token.id, token.expires_at_ms) {
+            return Err(TokenError::Denied);
+        }
+        Ok(token)
+    }
+
     /// Issues a stream key and returns it with its expiry in Unix milliseconds. `None` only if signing fails.
     pub(crate) fn mint_stream_key(&self, seller: &User, auction: &AuctionId) -> Option<(String, u64)> {
         let publisher = VerifiedToken {
@@ -58,6 +96,25 @@ mod tests {
             .unwrap();
         assert!(guest.expires_at_ms > wall_ms() + 29 * 86_400_000);
         assert!(key_expiry_ms <= wall_ms() + 12 * 3_600_000);
+    }
+
+    #[test]
+    fn a_gateway_key_is_valid_for_one_auction_until_it_expires_or_is_revoked() {
+        let options = Options::default();
+        let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
+        let [ann, tea, cup] = ["ann", "tea", "cup"].map(|text| Id::parse(text).unwrap());
+        let verify = |auction: &Id, key: &str| tokens.verify_gateway_key(&signer, auction, key);
+        let expires_ms = wall_ms() + 3_600_000;
+        let key = gateway_key(&signer, &ann, &tea, expires_ms);
+        let token = verify(&tea, &key).unwrap();
+        assert_eq!((&token.id, token.claimed), (&ann, Rights::SELLER));
+        assert_eq!(verify(&cup, &key), Err(TokenError::Signature));
+        assert_eq!(verify(&tea, &key.replacen("ann", "bob", 1)), Err(TokenError::Signature));
+        let expired = gateway_key(&signer, &ann, &tea, wall_ms());
+        assert_eq!(verify(&tea, &expired), Err(TokenError::Expired));
+        assert!(tokens.verify(&key).is_err(), "it is no access token");
+        tokens.revoke(&ann, expires_ms);
+        assert_eq!(verify(&tea, &key), Err(TokenError::Denied));
     }
 
     #[test]

@@ -40,6 +40,10 @@ pub(crate) struct EncoderBody {
     keyframe_interval_ms: u64,
     /// Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval.
     ignores_keyframe_requests: bool,
+    /// Whether the video is not H.264, so that the stream cannot be served as HLS.
+    codec_unfit_for_hls: bool,
+    /// A bit mask of the simulcast layers that nobody watches, which the encoder may pause. Bit 0 is the lowest layer.
+    unwatched_layers: u8,
 }
 
 impl From<EncoderStatus> for EncoderBody {
@@ -54,6 +58,8 @@ impl From<EncoderStatus> for EncoderBody {
             warnings: warnings.into_iter().flatten().collect(),
             keyframe_interval_ms: status.keyframe_interval_ms,
             ignores_keyframe_requests: status.ignores_keyframe_requests,
+            codec_unfit_for_hls: status.codec_unfit_for_hls,
+            unwatched_layers: status.unwatched_layers,
         }
     }
 }

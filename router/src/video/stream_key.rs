@@ -1,8 +1,8 @@
 //! The endpoint that issues stream keys, which a seller enters in an encoder such as OBS instead of an access token.
 
-use super::{VideoState, whip_whep::authorize};
+use super::{VideoState, gateway::APPLICATION, whip_whep::authorize};
 use crate::{
-    auth::{AuthUser, visibility::authorize_read},
+    auth::{AuthUser, gateway_key, visibility::authorize_read},
     http::{
         AuctionPath,
         problem::{EdgeCode, Problem},
@@ -25,6 +25,15 @@ pub(crate) struct StreamKeyBody {
     token: String,
     /// Expiry in Unix milliseconds. A stream that has already started continues.
     expires_ms: u64,
+    /// The server URL for an RTMP encoder. Absent unless the operator runs an RTMP gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rtmp_url: Option<String>,
+    /// The secret stream key for `rtmp_url`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rtmp_key: Option<String>,
+    /// The URL for an SRT encoder, which contains the secret key. Absent unless the operator runs an SRT gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    srt_url: Option<String>,
 }
 
 /// Create a stream key for an auction.
@@ -43,5 +52,15 @@ pub(crate) async fn create(
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");
     let url = format!("{}/whip/{auction}", state.routes.public_url(&state.options.public_url));
-    Ok(axum::Json(StreamKeyBody { url, token, expires_ms }))
+    let key = gateway_key(&state.signer, &user.id, &auction, expires_ms);
+    let [rtmp, srt] = [&state.options.rtmp_url, &state.options.srt_url]
+        .map(|base| base.as_deref().map(|base| base.trim_end_matches('/')));
+    Ok(axum::Json(StreamKeyBody {
+        url,
+        token,
+        expires_ms,
+        rtmp_url: rtmp.map(|base| format!("{base}/{APPLICATION}")),
+        rtmp_key: rtmp.map(|_| format!("{auction}?key={key}")),
+        srt_url: srt.map(|base| format!("{base}?streamid=publish:{APPLICATION}/{auction}:key={key}")),
+    }))
 }

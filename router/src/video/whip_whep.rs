@@ -3,11 +3,13 @@
 //! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
 //! may watch only once it is public. A closed auction allows neither.
 //! A show's id addresses its stage, which anyone may watch until the show ends.
+//!
+//! A spectator who can play HLS is refused when the SFUs near capacity, which reserves the rest for bidders.
 
 use super::{VideoState, ice_session};
 use crate::{
     auth::{
-        Caller, User,
+        Caller, TokenError, User,
         extract::{bearer, missing_token},
         invalid_token,
         visibility::authorize_read,
@@ -17,6 +19,7 @@ use crate::{
         extract::{body, has_content_type, query, trace_parent},
         problem::{EdgeCode, Problem},
     },
+    metrics,
     ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
     util::time::wall_ms,
 };
@@ -35,7 +38,7 @@ use std::{net::IpAddr, sync::Arc};
 use tracing::{Instrument as _, field::Empty};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
-/// A publisher to the auction in the path, authenticated by an access token or by a stream key for that auction.
+/// A publisher to the auction in the path, authenticated by an access token, or by its stream key or gateway key.
 pub(crate) struct Publisher(pub(crate) User);
 
 impl<S: Send + Sync> FromRequestParts<S> for Publisher
@@ -48,7 +51,11 @@ where
         let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
         let state = Arc::<VideoState>::from_ref(state);
         let token = bearer(&parts.headers)?.ok_or_else(missing_token)?;
-        let (token, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
+        let verified = match state.tokens.verify_gateway_key(&state.signer, &auction, token) {
+            Err(TokenError::Signature) => state.tokens.verify_publisher(token),
+            gateway_key => gateway_key.map(|token| (token, None)),
+        };
+        let (token, scope) = verified.map_err(invalid_token)?;
         if scope.is_some_and(|scope| scope != auction) {
             return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
         }
@@ -76,6 +83,22 @@ pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access)
 struct OfferQuery {
     /// The client's media region. An SFU there is preferred if it has room. The default is the edge's region.
     region: Option<String>,
+}
+
+/// A protocol that a viewer can play instead of WebRTC.
+#[derive(serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Fallback {
+    Hls,
+}
+
+/// The part of an offer's query that only viewers send.
+#[derive(serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ViewerQuery {
+    /// Marks a spectator who can play HLS, and who gets `busy` when the SFUs near capacity. Bidders omit it.
+    #[param(inline)]
+    fallback: Option<Fallback>,
 }
 
 /// Handles a WHIP or WHEP offer. Starts a trace, or continues the caller's.
@@ -114,6 +137,10 @@ async fn negotiate(
 ) -> Result<Response, Problem> {
     state.limits.check_offer(peer)?;
     let OfferQuery { region } = query(Query::try_from_uri(request.uri()))?;
+    let ViewerQuery { fallback } = match action {
+        Access::Watch => query(Query::try_from_uri(request.uri()))?,
+        _ => ViewerQuery { fallback: None },
+    };
     let sdp = text(state, request, "application/sdp").await?;
     let check = |view: &AuctionView| authorize(view, user, action);
     let view = if action == Access::Publish {
@@ -127,6 +154,14 @@ async fn negotiate(
         streams.publish(auction, region.as_deref(), sdp).await
     } else {
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
+        let is_spectator = fallback.is_some() && user.is_none_or(|user| user.id != view.definition.seller);
+        if is_spectator && origin.is_some() && !streams.has_spare_capacity(region.as_deref()) {
+            metrics::hls_overflow();
+            return Err(Problem {
+                retry_after_s: Some(1),
+                ..Problem::edge(EdgeCode::Busy).with_detail("the remaining capacity is reserved for bidders; play HLS")
+            });
+        }
         streams.watch(auction, origin, region.as_deref(), sdp).await
     };
     let who = user.map_or("anyone", |user| user.id.as_str());
@@ -201,10 +236,10 @@ pub(crate) async fn publish(
 }
 
 /// Watch a stream (WHEP).
-#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path), OfferQuery),
+#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path), OfferQuery, ViewerQuery),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
-        (status = 415, body = Problem)))]
+        (status = 415, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn watch(
     State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,

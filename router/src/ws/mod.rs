@@ -221,6 +221,8 @@ impl Session {
             region: &self.state.options.region,
             user: self.user.as_ref().map(api::User::from),
             s: self.state.uptime.fractional_ms(),
+            unix_ms: wall_ms(),
+            hls_base_url: self.state.options.hls_base(),
             edges: self.state.routes.suggested_edges(&self.state.options.region),
             capabilities: latency::CAPABILITIES,
             hears: latency::CAPABILITIES,

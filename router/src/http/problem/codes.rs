@@ -37,6 +37,7 @@ codes! {
     NoSuchPath = NOT_FOUND, "no_such_path", "This path does not exist.", "요청한 주소가 없습니다.", "No operation has this path.", FixRequest;
     Method = METHOD_NOT_ALLOWED, "method", "This method is not allowed.", "허용되지 않는 방식입니다.", "The path exists but does not support this method.", FixRequest;
     NoRecording = NOT_FOUND, "no_recording", "There is no such recording here.", "해당 녹화 영상이 없습니다.", "This node has no such recording. Without a shared store, another node may have it.", CheckState;
+    UnsupportedCodec = CONFLICT, "unsupported_codec", "This stream can't be played over HLS.", "이 방송은 HLS로 재생할 수 없습니다.", "HLS needs H.264 video. Watch this stream with WHEP.", CheckState;
     NotSold = NOT_FOUND, "not_sold", "This auction wasn't sold, or not to you.", "낙찰되지 않았거나 볼 수 없는 거래입니다.", "The auction did not sell, or the caller is not a party to the sale.", CheckState;
     NoSuchRange = RANGE_NOT_SATISFIABLE, "no_such_range", "The requested range is outside the file.", "파일에 해당 범위가 없습니다.", "`Range` starts beyond the end of the file.", FixRequest;
     SessionEnded = UNAUTHORIZED, "session_ended", "You were signed out. Please sign in again.", "로그아웃되었습니다. 다시 로그인해 주세요.", "The refresh token is invalid, was already used, or its session has ended.", SignIn;

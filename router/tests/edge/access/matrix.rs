@@ -106,8 +106,9 @@ impl Rule {
     }
 
     fn expected(&self, role: Role, since: Since) -> char {
-        // The session endpoints take a refresh token instead.
-        let needs_token = outcome_of(self.outcomes, Role::Anonymous) == '1' && !self.path.starts_with("/api/v1/auth/");
+        // The session endpoints take a refresh token instead, and the gateway's takes a gateway key.
+        let has_own_credential = self.path.starts_with("/api/v1/auth/") || self.path.starts_with("/api/v1/gateway/");
+        let needs_token = outcome_of(self.outcomes, Role::Anonymous) == '1' && !has_own_credential;
         match since {
             Since::Unchanged => outcome_of(self.outcomes, role),
             _ if TOKEN_ONLY.contains(&self.operation) => outcome_without_staff_role(self.outcomes, role),

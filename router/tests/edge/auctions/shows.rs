@@ -537,3 +537,19 @@ async fn the_show_of_a_banned_seller_stops() {
     assert_eq!(ended["show"]["phase"], "ended");
     assert_eq!(show.phase("b"), Phase::Draft);
 }
+
+#[tokio::test]
+async fn a_shows_hls_url_stays_valid_across_lots() {
+    let show = TestShow::with_lots(&["tea", "cup"]).await;
+    show.stream("camera", true);
+    let path = format!("/hls/{}/index.m3u8", show.id);
+    let expected = json!(format!("{} 2 index.m3u8 None None", show.id));
+    assert_eq!(show.kit.get(&path).await.1, expected, "before the first lot");
+    for lot in ["tea", "cup"] {
+        show.next(None).await;
+        assert_eq!(show.phase(lot), Phase::Live);
+        assert_eq!(show.kit.get(&path).await.1, expected, "during {lot}");
+        show.close_lot();
+        assert_eq!(show.kit.get(&path).await.1, expected, "after {lot}");
+    }
+}

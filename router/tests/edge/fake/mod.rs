@@ -101,6 +101,7 @@ pub(crate) struct Fake {
     pub(crate) traffic: Arc<traffic::Traffic>,
     pub(crate) accounts: Arc<FakeAccounts>,
     pub(crate) media: Arc<media::FakeMedia>,
+    pub(crate) sfu: Arc<streams::FakeSfu>,
 }
 
 fn id(text: &str) -> Id {
@@ -167,6 +168,7 @@ impl Fake {
             traffic: Arc::default(),
             accounts: Arc::default(),
             media: Arc::default(),
+            sfu: Arc::default(),
         };
         fake.set_version(5);
         fake

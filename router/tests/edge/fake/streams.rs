@@ -3,8 +3,41 @@
 use super::Fake;
 use async_trait::async_trait;
 use auction::AuctionId;
+use parking_lot::Mutex;
 use placement::NodeId;
-use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams,
+};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The SFU's test controls.
+#[derive(Default)]
+pub(crate) struct FakeSfu {
+    hls_requests: watch::Sender<usize>,
+    is_holding_hls: watch::Sender<bool>,
+    full_region: Mutex<Option<String>>,
+}
+
+impl FakeSfu {
+    pub(crate) fn hls_requests(&self) -> usize {
+        *self.hls_requests.borrow()
+    }
+
+    pub(crate) async fn wait_for_hls_requests(&self, count: usize) {
+        let mut requests = self.hls_requests.subscribe();
+        requests.wait_for(|requests| *requests >= count).await.unwrap();
+    }
+
+    pub(crate) fn hold_hls(&self, is_holding: bool) {
+        self.is_holding_hls.send_replace(is_holding);
+    }
+
+    /// Leaves the region only its reserved capacity.
+    pub(crate) fn fill_region(&self, region: &str) {
+        *self.full_region.lock() = Some(region.to_owned());
+    }
+}
 
 #[async_trait]
 impl Streams for Fake {
@@ -67,6 +100,42 @@ impl Streams for Fake {
         } else {
             Err(PortError::NotFound)
         }
+    }
+
+    async fn encoder_status(&self, _: &AuctionId, _: NodeId) -> Result<EncoderStatus, PortError> {
+        Ok(EncoderStatus {
+            codec_unfit_for_hls: true,
+            unwatched_layers: 0b110,
+            ..EncoderStatus::default()
+        })
+    }
+
+    /// The file's name selects the outcome, and the body describes the request.
+    async fn hls(&self, auction: &AuctionId, origin: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {
+        self.sfu.hls_requests.send_modify(|count| *count += 1);
+        let mut is_holding = self.sfu.is_holding_hls.subscribe();
+        is_holding.wait_for(|is_holding| !*is_holding).await.unwrap();
+        let HlsRequest { file, msn, part } = request;
+        let max_age_s = match (file.as_str(), msn, part) {
+            ("g/expired.m4s", ..) => return Err(HlsError::NotFound),
+            ("g/late.m4s", ..) => return Err(HlsError::Timeout),
+            ("g/busy.m4s", ..) => return Err(HlsError::Busy),
+            ("g/unreachable.m4s", ..) => return Err(HlsError::Unavailable),
+            ("g/vp8.m3u8", ..) => return Err(HlsError::UnsupportedCodec("VP8".into())),
+            (_, None, Some(_)) => return Err(HlsError::BadRequest("_HLS_part needs _HLS_msn".into())),
+            (_, Some(_), _) => 12,
+            ("index.m3u8", ..) => 1,
+            ("g/v.m3u8", ..) => 0,
+            _ => 60,
+        };
+        Ok(HlsFile {
+            body: format!("{auction} {} {file} {msn:?} {part:?}", origin.0).into(),
+            max_age: Duration::from_secs(max_age_s),
+        })
+    }
+
+    fn has_spare_capacity(&self, region: Option<&str>) -> bool {
+        region.is_none() || self.sfu.full_region.lock().as_deref() != region
     }
 
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {

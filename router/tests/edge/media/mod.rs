@@ -1,5 +1,7 @@
 //! Live video, recordings, and item images and videos.
 
+mod gateway;
+mod hls;
 pub(crate) mod image_formats;
 pub(crate) mod latency;
 pub(crate) mod media_jobs;
