@@ -8,7 +8,7 @@
 //! Uploaded bytes are never served. Every rendition is re-encoded from decoded pixels, which defeats polyglot files and
 //! strips metadata such as GPS positions. An image's decoding cost is checked from its headers before memory is
 //! allocated (`decode`, `decode_cost`). Decoders that are not memory-safe run in a `sandbox`: ffmpeg for videos, and
-//! `vips` for HEIC, AVIF, CMYK and very large images.
+//! `vips` for HEIC, AVIF, CMYK and very large images. [`spawn_ffmpeg`] offers the same sandbox for live audio.
 //!
 //! An upload's only state is its stored chunks, so it can resume after any failure on any node that shares the store.
 //!
@@ -30,6 +30,7 @@ mod vips;
 
 pub use decode::IMAGE_BYTES_MAX;
 pub use jpeg::ensure_jpeg;
+pub use sandbox::streaming::{StreamingProcess, spawn_ffmpeg};
 pub use store::{Backup, MediaStore, UploadMeta, content_type};
 
 use serde::{Deserialize, Serialize};
@@ -60,6 +61,14 @@ pub async fn check_tools(scratch: &std::path::Path) -> [(&'static str, Result<()
         ("ffmpeg", sandbox::FFMPEG.ready(scratch).await),
         ("vips", sandbox::VIPS.ready(scratch).await),
     ]
+}
+
+/// Like [`check_tools`], for ffmpeg alone.
+///
+/// # Errors
+/// The reason why ffmpeg does not run in the sandbox.
+pub async fn check_ffmpeg(scratch: &std::path::Path) -> Result<(), String> {
+    sandbox::FFMPEG.ready(scratch).await
 }
 
 /// Why an upload could not be processed. Shown to the seller.

@@ -8,6 +8,7 @@
 //! permanent `too_large`. Wall-clock time depends on the machine's load, so a timeout is transient.
 
 mod seccomp;
+pub(crate) mod streaming;
 
 use crate::ProcessError;
 use bytes::Bytes;
@@ -84,15 +85,28 @@ impl Limits {
     }
 }
 
-/// Builds the command that runs `program` in the sandbox, with `dir` mounted at `/work`.
-fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -> io::Result<Command> {
-    // Stdin is the only descriptor that can be reliably passed to the child. The shell moves it to fd 3, where `bwrap`
-    // reads the seccomp filter, and gives the program /dev/null instead.
+/// How a sandboxed process exchanges data with the node.
+#[derive(Clone, Copy, Debug)]
+enum Mode<'a> {
+    /// A background job on the files of this directory, which is mounted at `/work`.
+    Batch(&'a Path),
+    /// A live conversion without any writable directory. The caller must set stdout to a socket, which is also stdin.
+    Streaming,
+}
+
+/// Builds the command that runs `program` in the sandbox.
+fn sandbox_command(mode: Mode<'_>, limits: Limits, program: &str, args: &[String]) -> io::Result<Command> {
+    // Only the standard descriptors can be reliably passed to the child. The shell moves stdin to fd 3, where `bwrap`
+    // reads the seccomp filter, and gives the program another stdin.
     let (filter, mut writer) = io::pipe()?;
     writer.write_all(&seccomp::program().map_err(io::Error::other)?)?;
+    let (script, niceness) = match mode {
+        Mode::Batch(_) => ("exec \"$@\" 3<&0 </dev/null", "10"),
+        Mode::Streaming => ("exec \"$@\" 3<&0 <&1", "0"),
+    };
     let mut command = Command::new("sh");
     command
-        .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh"])
+        .args(["-c", script, "sh"])
         // The systemd unit grants this capability for port 443, and `bwrap` refuses to start with any.
         .args(["setpriv", "--ambient-caps=-net_bind_service", "prlimit"])
         .args([
@@ -102,7 +116,7 @@ fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -
             format!("--nofile={OPEN_MAX}"),
             "--core=0".into(),
         ])
-        .args(["nice", "-n", "10", "bwrap", "--seccomp", "3"])
+        .args(["nice", "-n", niceness, "bwrap", "--seccomp", "3"])
         .args(["--unshare-all", "--die-with-parent", "--new-session"])
         .args(["--clearenv", "--cap-drop", "ALL"]);
     for path in READ_ONLY_MOUNTS {
@@ -111,15 +125,18 @@ fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -
     for (name, value) in ENVIRONMENT {
         command.args(["--setenv", name, value]);
     }
+    command.args(["--proc", "/proc", "--dev", "/dev"]);
+    if let Mode::Batch(dir) = mode {
+        command
+            .arg("--bind")
+            .arg(dir)
+            .args(["/work", "--ro-bind-try"])
+            .arg(dir.join("in"))
+            .args(["/work/in", "--chdir", "/work"]);
+    }
     command
-        .args(["--proc", "/proc", "--dev", "/dev", "--bind"])
-        .arg(dir)
-        .args(["/work", "--ro-bind-try"])
-        .arg(dir.join("in"))
-        .arg("/work/in")
         // Both are tmpfs mounts, which could otherwise grow to half of the machine's memory.
-        .args(["--remount-ro", "/dev", "--remount-ro", "/"])
-        .args(["--chdir", "/work", "--", program])
+        .args(["--remount-ro", "/dev", "--remount-ro", "/", "--", program])
         .args(args)
         .stdin(filter)
         .stdout(Stdio::piped())
@@ -240,7 +257,7 @@ pub(crate) async fn run(
     on_line: impl FnMut(&str),
 ) -> Result<(), ProcessError> {
     let limit = disk_usage(dir, u64::MAX).await.saturating_add(limits.disk_bytes);
-    let child = sandbox_command(dir, limits, program, args).and_then(|mut command| command.spawn());
+    let child = sandbox_command(Mode::Batch(dir), limits, program, args).and_then(|mut command| command.spawn());
     let mut child = child.map_err(|error| ProcessError::transient(format!("cannot start the sandbox: {error}")))?;
     let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
         return Err(ProcessError::transient("the sandbox has no stdout or stderr pipe"));
@@ -322,7 +339,7 @@ impl Tool {
         let probe = async {
             let dir = tempfile::tempdir_in(scratch)?;
             let version = [self.version_flag.to_owned()];
-            sandbox_command(dir.path(), limits, self.program, &version)?
+            sandbox_command(Mode::Batch(dir.path()), limits, self.program, &version)?
                 .output()
                 .await
         };

@@ -16,6 +16,7 @@ use std::{
     },
     thread,
 };
+use tokio::io::AsyncWriteExt;
 
 /// Runs a program in the sandbox. Returns its result and its stdout lines.
 async fn run_sandboxed(
@@ -327,4 +328,36 @@ async fn only_regular_output_files_are_read() {
             "{name}"
         );
     }
+}
+
+/// Echoes one line, then fails to create a file, a process and a socket.
+const ECHO_AND_TRY_ESCAPES: &str = "
+import os, socket, sys
+print(input().upper(), flush=True)
+for escape in lambda: open('new', 'w'), lambda: open('/dev/new', 'w'), os.fork, socket.socket:
+    try: escape()
+    except OSError: continue
+    print('escaped', flush=True)
+sys.exit('done')
+";
+
+#[tokio::test]
+async fn a_streaming_process_is_confined_and_reports_its_exit() {
+    let mut process = streaming::spawn("python3", &["-c".into(), ECHO_AND_TRY_ESCAPES.into()]).unwrap();
+    process.input.write_all(b"going once\n").await.unwrap();
+    assert_eq!(process.exit.await, "exit status: 1, stderr \"done\"");
+    let mut output = String::new();
+    process.output.read_to_string(&mut output).await.unwrap();
+    assert_eq!(output, "GOING ONCE\n");
+}
+
+#[tokio::test]
+async fn dropping_a_streaming_process_kills_it() {
+    let script = "import time; print(end='!', flush=True); time.sleep(600)";
+    let mut process = streaming::spawn("python3", &["-c".into(), script.into()]).unwrap();
+    assert_eq!(process.output.read_u8().await.unwrap(), b'!');
+    drop(process.exit);
+    // The socket closes only when every process in the sandbox has exited.
+    let closed = time::timeout(Duration::from_secs(60), process.output.read_u8()).await;
+    assert_eq!(closed.unwrap().unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
 }
