@@ -1,18 +1,48 @@
 //! Reports on the encoder of a publisher that is connected to this node.
 
 use crate::Media;
-use crate::stream::Track;
+use crate::stream::{LiveStream, StreamHub, Track};
+use forward::Codec;
 use forward::stream::encoder::EncoderReport;
 use std::sync::Arc;
 
 impl Media {
+    /// The auction's hub and stream, if this node is the stream's origin.
+    fn ingested_stream(&self, auction: &str) -> Option<(Arc<StreamHub>, Arc<LiveStream>)> {
+        let hub = self.inner.hubs.lock().get(auction).cloned()?;
+        let live = hub.live.load_full().filter(|live| live.origin)?;
+        Some((hub, live))
+    }
+
+    /// The simulcast layers that the publisher may pause, with bit 0 for the lowest. 0 unless this node is the origin.
+    ///
+    /// Each call samples the demand. A layer is included once the calls have found it unwanted for 10 s.
+    pub fn unwatched_layers(&self, auction: &str) -> u8 {
+        let Some((hub, live)) = self.ingested_stream(auction) else {
+            return 0;
+        };
+        let now = self.inner.clock.ms();
+        let tracks = live.tracks.load_full();
+        let layers = tracks.iter().filter(|track| !track.layer.is_empty());
+        let mut heights: Vec<u16> = layers.map(|track| track.layer_status(now).height).collect();
+        heights.sort_unstable();
+        // The recorder takes the highest layer, and needs the next one at once if the publisher drops it.
+        let needs_all = self.inner.options.record.is_some() || self.is_packaging(auction);
+        hub.demand.lock().poll_unwatched_layers(&heights, needs_all, now)
+    }
+
+    /// Whether this node is the origin of video that cannot be served as HLS.
+    pub fn codec_unfit_for_hls(&self, auction: &str) -> bool {
+        let video = self.ingested_stream(auction).and_then(|(_, live)| live.video());
+        video.is_some_and(|track| track.codec != Codec::H264)
+    }
+
     /// The findings for the auction's encoder, with the timing of its worst video track. `None` unless this node is the
     /// origin of its stream.
     ///
     /// If keyframes are rare, this requests one to learn whether the encoder responds, a few times per stream.
     pub fn encoder_report(&self, auction: &str) -> Option<EncoderReport> {
-        let hub = self.inner.hubs.lock().get(auction).cloned()?;
-        let live = hub.live.load_full().filter(|live| live.origin)?;
+        let (hub, live) = self.ingested_stream(auction)?;
         let tracks = live.tracks.load_full();
         let report = |track: &Arc<Track>| {
             let (report, needs_probe) = track.read(|state| (state.encoder.report(), state.encoder.needs_probe()));

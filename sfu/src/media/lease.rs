@@ -43,7 +43,11 @@ impl Inner {
             .issue_key(request.node, request.instance, request.known_key, remote);
         let (key, secret) = issued.ok_or_else(|| unavailable("cannot create a trunk key"))?;
         let (hub, (fresh, _)) = self.hub(&request.auction, |hub| {
-            hub.demand(|demand| demand.lease(request.node, until, request.depth))
+            hub.demand(|demand| {
+                let granted = demand.lease(request.node, until, request.depth);
+                demand.set_child_height(request.node, request.max_height);
+                granted
+            })
         })?;
         hub.set_child_tracks(request.node, TrackSet::from_request(request.tracks));
         if hub.status.borrow().origin.is_none() && request.origin != 0 {
@@ -129,6 +133,29 @@ mod tests {
         assert!(key.is_some(), "the parent already encrypts with this key");
         let renewal = media.subscribe(request(key.unwrap())).now_or_never();
         assert!(renewal.is_none(), "a renewal waits");
+        media.shutdown().await;
+    }
+
+    #[tokio::test]
+    async fn a_lease_carries_the_height_that_the_child_wants() {
+        let (peers, events) = (watch::channel(Vec::new()).1, mpsc::channel(8).0);
+        let control = Arc::new(TonicControl::plain());
+        let media = Media::start(Options::default(), peers, events, control).await.unwrap();
+        let child = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        // An older node sends no height.
+        for (max_height, expect) in [(360, 360), (0, u16::MAX)] {
+            let request = SubscribeRequest {
+                auction: "lamp".into(),
+                node: 2,
+                trunk: child.local_addr().unwrap().to_string(),
+                lease_ms: 10_000,
+                max_height,
+                ..SubscribeRequest::default()
+            };
+            media.subscribe(request).await.unwrap();
+            let hub = media.inner.hubs.lock().get("lamp").cloned().unwrap();
+            assert_eq!(hub.demand.lock().max_height(), expect);
+        }
         media.shutdown().await;
     }
 }

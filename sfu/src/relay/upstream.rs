@@ -325,6 +325,7 @@ impl Upstream {
             .filter(|(node, _)| is_parent && *node == peer.node);
         let is_first = known_key == 0 || reported.is_none();
         let (known_stream, known_tracks) = reported.and_then(|(_, reported)| reported.clone()).unwrap_or_default();
+        let max_height = u32::from(self.hub.demand.lock().max_height());
         let request = SubscribeRequest {
             auction: self.hub.auction.clone(),
             node: self.context.options.node,
@@ -342,6 +343,7 @@ impl Upstream {
             known_tracks,
             instance: relay.instance(),
             tracks: self.hub.status.borrow().tracks.bits(),
+            max_height,
         };
         let began = relay.clock.ms();
         let reply = self.context.control.subscribe(peer, request).await;

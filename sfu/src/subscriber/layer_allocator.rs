@@ -5,6 +5,7 @@
 
 use crate::stream::{LiveStream, MediaClock};
 use forward::congestion::bandwidth::{BandwidthEstimator, Estimate};
+use forward::congestion::dynacast::UNLIMITED_HEIGHT;
 use forward::congestion::simulcast::{Layer, LayerSelector, MaxLayer};
 use forward::congestion::twcc::TwccFeedback;
 
@@ -61,6 +62,19 @@ impl LayerAllocator {
                 let named = tracks.iter().find(|track| track.layer == *name);
                 // An unknown RID sets no limit.
                 named.map_or(MaxLayer::Unlimited, |track| MaxLayer::Track(track.number))
+            }
+        }
+    }
+
+    /// The frame height that the viewer asks for, regardless of its bandwidth and of the layers being sent.
+    pub(crate) fn wanted_height(&self, live: &LiveStream, now: u64) -> u16 {
+        match self.limit(live) {
+            MaxLayer::Unlimited => UNLIMITED_HEIGHT,
+            MaxLayer::Height(height) => height,
+            MaxLayer::Track(number) => {
+                // A relay does not know the height of a layer that has been paused since it subscribed.
+                let height = live.track(number).map(|track| track.layer_status(now).height);
+                height.filter(|height| *height > 0).unwrap_or(UNLIMITED_HEIGHT)
             }
         }
     }

@@ -140,18 +140,32 @@ pub(crate) struct Viewer {
 /// its parent during the handshake.
 pub(crate) struct ViewerGuard {
     hub: Arc<StreamHub>,
+    /// The frame height that the viewer wants. 0 until its first layer selection, so that a small screen's preference
+    /// usually arrives before the viewer resumes any layer.
+    height: u16,
 }
 
 impl ViewerGuard {
     pub(crate) fn new(hub: &Arc<StreamHub>) -> ViewerGuard {
         hub.demand(|demand| demand.add_viewer());
         metrics::viewers(1.0);
-        ViewerGuard { hub: hub.clone() }
+        ViewerGuard {
+            hub: hub.clone(),
+            height: 0,
+        }
+    }
+
+    fn set_height(&mut self, height: u16) {
+        let before = std::mem::replace(&mut self.height, height);
+        if before != height {
+            self.hub.demand.lock().change_viewer_height(before, height);
+        }
     }
 }
 
 impl Drop for ViewerGuard {
     fn drop(&mut self) {
+        self.set_height(0);
         self.hub.demand(|demand| demand.remove_viewer());
         metrics::viewers(-1.0);
     }
@@ -335,8 +349,12 @@ impl Viewer {
         self.allocator.shed_layers = layers;
     }
 
-    /// Selects the viewer's layer and starts switching to it.
+    /// Selects the viewer's layer, starts switching to it, and updates the hub's demand for layers.
     pub(crate) fn select_layer(&mut self, clock: MediaClock) {
+        let has_video = self.downtracks.iter().any(|downtrack| downtrack.negotiated.video);
+        if let Some(live) = self.live.as_ref().filter(|_| has_video) {
+            self.guard.set_height(self.allocator.wanted_height(live, clock.ms()));
+        }
         self.update_target(&self.layers(clock), clock);
     }
 
@@ -471,4 +489,38 @@ impl Viewer {
 fn ntp_now() -> Option<u64> {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
     Some(((wall.as_secs() + NTP_EPOCH) << 32) | ((u64::from(wall.subsec_nanos()) << 32) / 1_000_000_000))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::testing::fixtures::{hub_with_layer, viewer};
+    use crate::transport::ice_lite::DtlsIdentity;
+    use forward::Codec;
+
+    #[test]
+    fn demand_follows_the_preference_while_the_layer_is_not_sent() {
+        let (hub, live, ..) = hub_with_layer("q");
+        let paused = Track::new(1, Codec::Vp8, String::new(), 64, 0).with_layer("f");
+        paused.set_parent_stats(0, 720);
+        live.add(Arc::new(paused));
+        let (identity, clock) = (Arc::new(DtlsIdentity::generate().unwrap()), MediaClock(Instant::now()));
+        let mut viewer = viewer(1, &hub, &identity, "127.0.0.1:9".parse().unwrap());
+        let wanted = || hub.demand.lock().max_height();
+        assert_eq!(wanted(), 1, "nothing is wanted during the handshake");
+        viewer.bind_tracks(clock);
+        for (preference, expect) in [
+            (LayerPreference::Best, u16::MAX),
+            (LayerPreference::MaxHeight(200), 200),
+            (LayerPreference::Layer("f".into()), 720),
+            // This layer's height is unknown.
+            (LayerPreference::Layer("q".into()), u16::MAX),
+        ] {
+            viewer.set_layer_preference(preference.clone(), clock);
+            assert_eq!(wanted(), expect, "{preference:?}");
+        }
+        drop(viewer);
+        assert_eq!(wanted(), 1);
+    }
 }

@@ -46,10 +46,13 @@ impl BitrateMeter {
         const WINDOW_MS: u64 = 500;
         if now >= self.window_start + WINDOW_MS {
             let sample = self.bytes * 8_000 / (now - self.window_start);
-            // Smooth the samples: one keyframe can be as large as a second of delta frames.
             self.rate = if self.rate == 0 {
                 sample
+            } else if now > self.last_packet_at + INACTIVE_AFTER_MS {
+                // A paused layer returns at its previous rate. Averaging in the pause would weaken probes for it.
+                self.rate
             } else {
+                // Smooth the samples: one keyframe can be as large as a second of delta frames.
                 (self.rate * 3 + sample) / 4
             };
             (self.window_start, self.bytes) = (now, 0);
@@ -441,6 +444,22 @@ mod tests {
             meter.packet(1_000, 10_000 + frame * 33);
         }
         assert!((230_000..250_000).contains(&meter.rate()), "{}", meter.rate());
+    }
+
+    #[test]
+    fn a_pause_does_not_lower_the_bitrate() {
+        let mut meter = BitrateMeter::default();
+        for frame in 0..120 {
+            meter.packet(1_000, frame * 33);
+        }
+        for frame in 0..120 {
+            meter.packet(1_000, 60_000 + frame * 33);
+            assert!(
+                (230_000..250_000).contains(&meter.rate()),
+                "{} at frame {frame}",
+                meter.rate()
+            );
+        }
     }
 
     proptest! {

@@ -5,6 +5,7 @@
 //! A child's lease only entitles it to request packets. None are sent until it does. A child can therefore hold a lease
 //! at a standby parent, which keeps the stream ready for a failover.
 
+use crate::congestion::dynacast::{LayerPauser, UNLIMITED_HEIGHT};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -28,13 +29,18 @@ struct Lease {
     last_request: Option<u32>,
     /// Whether live packets are forwarded to the child.
     is_forwarding: bool,
+    /// The greatest frame height wanted in the child's subtree.
+    max_height: u16,
 }
 
 /// The local viewers and child nodes of one auction's stream.
 #[derive(Clone, Debug, Default)]
 pub struct Demand {
     viewers: u64,
+    /// Number of local viewers by the frame height that they want. Those that want none are left out.
+    viewers_by_height: BTreeMap<u16, u64>,
     leases: BTreeMap<u64, Lease>,
+    pauser: LayerPauser,
 }
 
 impl Demand {
@@ -60,6 +66,38 @@ impl Demand {
             .1
     }
 
+    /// Records that a local viewer wants another frame height. A viewer starts at 0, and must return to 0 to leave.
+    pub fn change_viewer_height(&mut self, before: u16, after: u16) {
+        if let Some(count) = self.viewers_by_height.remove(&before).filter(|count| *count > 1) {
+            self.viewers_by_height.insert(before, count - 1);
+        }
+        if after > 0 {
+            *self.viewers_by_height.entry(after).or_default() += 1;
+        }
+    }
+
+    /// Records the greatest frame height wanted in a child's subtree. A child that reports 0 wants every layer, because
+    /// older nodes do not send the field.
+    pub fn set_child_height(&mut self, node: u64, reported: u32) {
+        if let Some(lease) = self.leases.get_mut(&node) {
+            let height = u16::try_from(reported).ok().filter(|height| *height > 0);
+            lease.max_height = height.unwrap_or(UNLIMITED_HEIGHT);
+        }
+    }
+
+    /// The greatest frame height wanted at or below this node. At least 1, so that a parent can tell it from no report.
+    pub fn max_height(&self) -> u16 {
+        let local = self.viewers_by_height.last_key_value().map_or(1, |(height, _)| *height);
+        self.leases.values().map(|lease| lease.max_height).fold(local, u16::max)
+    }
+
+    /// The simulcast layers that the publisher may pause (see [`LayerPauser::poll`]). `needs_all` is whether a consumer
+    /// other than viewers and children needs every layer.
+    pub fn poll_unwatched_layers(&mut self, heights: &[u16], needs_all: bool, now_ms: u64) -> u8 {
+        let wanted_height = if needs_all { UNLIMITED_HEIGHT } else { self.max_height() };
+        self.pauser.poll(heights, wanted_height, now_ms)
+    }
+
     /// Grants or renews a child's lease. `depth` is the number of hops below this node through that child. The boolean
     /// is true for a new lease.
     pub fn lease(&mut self, node: u64, expires_at: u64, depth: u32) -> (bool, Option<UpstreamAction>) {
@@ -70,6 +108,7 @@ impl Demand {
                 depth,
                 last_request: before.and_then(|lease| lease.last_request),
                 is_forwarding: before.is_some_and(|lease| lease.is_forwarding),
+                max_height: before.map_or(UNLIMITED_HEIGHT, |lease| lease.max_height),
             };
             demand.leases.insert(node, lease).is_none()
         })
@@ -89,8 +128,9 @@ impl Demand {
         lease.map(|lease| lease.is_forwarding = true).is_some()
     }
 
-    /// Resets the children's requests when a new stream replaces the old one. Their leases stay.
+    /// Resets the children's requests and the paused layers when a new stream replaces the old one. The leases stay.
     pub fn reset_stream(&mut self) {
+        self.pauser = LayerPauser::default();
         for lease in self.leases.values_mut() {
             (lease.last_request, lease.is_forwarding) = (None, false);
         }
@@ -210,6 +250,59 @@ mod tests {
         demand.release(7);
         demand.lease(7, 6_000, 1);
         assert_eq!((demand.forwarding_to().count(), demand.has_requested(7)), (0, false));
+    }
+
+    #[test]
+    fn max_height_follows_the_most_demanding_viewer() {
+        let mut demand = Demand::default();
+        for (before, after, expect) in [
+            (0, 0, 1),
+            (0, 720, 720),
+            (0, 720, 720),
+            (720, 200, 720),
+            (720, 0, 200),
+            (200, 0, 1),
+        ] {
+            demand.change_viewer_height(before, after);
+            assert_eq!(demand.max_height(), expect, "{before} to {after}");
+        }
+    }
+
+    #[test]
+    fn a_child_wants_every_layer_unless_it_reports_a_height() {
+        let mut demand = Demand::default();
+        demand.change_viewer_height(0, 200);
+        demand.lease(7, 2_000, 1);
+        assert_eq!(demand.max_height(), UNLIMITED_HEIGHT);
+        for (reported, expect) in [(1, 200), (0, UNLIMITED_HEIGHT), (65_537, UNLIMITED_HEIGHT), (400, 400)] {
+            demand.set_child_height(7, reported);
+            assert_eq!(demand.max_height(), expect, "{reported}");
+        }
+        demand.lease(7, 3_000, 1);
+        demand.set_child_height(8, 900);
+        assert_eq!(demand.max_height(), 400, "a renewal keeps it, and node 8 has no lease");
+        demand.expire(3_000);
+        assert_eq!(demand.max_height(), 200);
+    }
+
+    #[test]
+    fn another_consumer_or_a_new_stream_resumes_every_layer() {
+        let mut demand = Demand::default();
+        demand.change_viewer_height(0, 200);
+        let poll = |demand: &mut Demand, needs_all: bool, now_ms: u64| {
+            demand.poll_unwatched_layers(&[180, 360, 720], needs_all, now_ms)
+        };
+        for (needs_all, now_ms, expect) in [
+            (false, 0, 0),
+            (false, 10_000, 0b100),
+            (true, 11_000, 0),
+            (false, 12_000, 0),
+            (false, 22_000, 0b100),
+        ] {
+            assert_eq!(poll(&mut demand, needs_all, now_ms), expect, "at {now_ms}");
+        }
+        demand.reset_stream();
+        assert_eq!(poll(&mut demand, false, 23_000), 0);
     }
 
     #[test]
