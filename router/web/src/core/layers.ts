@@ -12,6 +12,11 @@ export function encodings(width: number): RTCRtpEncodingParameters[] {
   return names.map((rid, at) => ({ rid, scaleResolutionDownBy: 2 ** (names.length - 1 - at) }));
 }
 
+/** Deactivates the layers whose bit is set in `unwatched`, and activates the others. The lowest layer is always active. */
+export function activeLayers(layers: RTCRtpEncodingParameters[], unwatched: number): RTCRtpEncodingParameters[] {
+  return layers.map((layer, index) => ({ ...layer, active: index === 0 || (unwatched & (1 << index)) === 0 }));
+}
+
 export interface Sent { kbps: number; fps: number; width: number; height: number }
 
 /** What is sent of all sizes together: their bytes, and the largest picture of those that move. */

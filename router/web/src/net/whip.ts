@@ -6,6 +6,7 @@ import { signal } from '@preact/signals';
 import { encodings, type Sent, together } from '../core/layers';
 import { bytesIn } from '../core/stats';
 import { captureTrack, type DeviceChoice, isMissingDevice, openCamera, type TrackKind } from './capture';
+import { LayerPauser, pollEncoder } from './encoder';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
 import { testPicture } from './testpicture';
@@ -36,7 +37,12 @@ export class Broadcaster {
   readonly stats = signal<Sent | undefined>(undefined);
   readonly code = signal<string | undefined>(undefined);
   readonly isMuted = signal(false);
+  readonly hasPausedLayers = signal(false);
+  readonly isUnfitForHls = signal(false);
+  #auction: string;
   #path: string;
+  /** The session whose encoder status is being polled. */
+  #polling: { session: MediaSession; stop: () => void } | undefined;
   #isSwitching = false;
   #taken: Taken | undefined;
   #session: MediaSession | undefined;
@@ -50,6 +56,7 @@ export class Broadcaster {
   #heard = { bytes: 0, at: 0 };
 
   constructor(auction: string) {
+    this.#auction = auction;
     this.#path = `/whip/${encodeURIComponent(auction)}`;
     window.addEventListener('pagehide', this.stop);
   }
@@ -165,6 +172,10 @@ export class Broadcaster {
 
   #drop(): void {
     window.clearTimeout(this.#timer);
+    this.#polling?.stop();
+    this.#polling = undefined;
+    this.hasPausedLayers.value = false;
+    this.isUnfitForHls.value = false;
     this.#next?.end();
     this.#session?.end();
     this.#session = undefined;
@@ -215,6 +226,7 @@ export class Broadcaster {
       this.#failures = 0;
       this.#heard = { bytes: 0, at: performance.now() };
       this.onAir.value = 'live';
+      this.#pollEncoder(session);
       this.#look(session);
     } else if (session.pc.connectionState === 'failed') {
       this.#again();
@@ -222,6 +234,20 @@ export class Broadcaster {
       this.onAir.value = 'retrying';
       this.#timer = window.setTimeout(() => !session.isOver && this.#again(), PATIENCE_MS);
     }
+  }
+
+  /** A failed poll resumes every layer, because a viewer may be waiting for one. */
+  #pollEncoder(session: MediaSession): void {
+    if (this.#polling?.session === session) return;
+    this.#polling?.stop();
+    const pauser = new LayerPauser(session.pc);
+    const stop = pollEncoder(this.#auction, async (status) => {
+      if (status) this.isUnfitForHls.value = status.codec_unfit_for_hls ?? false;
+      const isPaused = await pauser.apply(status?.unwatched_layers ?? 0);
+      if (session === this.#session) this.hasPausedLayers.value = isPaused;
+      return isPaused;
+    });
+    this.#polling = { session, stop };
   }
 
   #again(): void {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { encodings, together } from '../layers';
+import { activeLayers, encodings, together } from '../layers';
 
 test('a picture goes out in as many sizes as a browser sends', () => {
   expect(encodings(1280)).toEqual([
@@ -9,6 +9,12 @@ test('a picture goes out in as many sizes as a browser sends', () => {
   ]);
   expect(encodings(640).map((e) => e.scaleResolutionDownBy)).toEqual([2, 1]);
   expect(encodings(320)).toEqual([]);
+});
+
+test('unwatched layers are deactivated, but never the lowest', () => {
+  const active = (unwatched: number) => activeLayers(encodings(1280), unwatched).map((layer) => layer.active);
+  expect([0, 0b100, 0xff].map(active)).toEqual([[true, true, true], [true, true, false], [true, false, false]]);
+  expect(activeLayers([{ rid: 'f', maxBitrate: 9, active: false }], 0)).toEqual([{ rid: 'f', maxBitrate: 9, active: true }]);
 });
 
 test('what is sent is the sum of all sizes, and the largest that moves', () => {

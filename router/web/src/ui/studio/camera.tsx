@@ -77,6 +77,8 @@ export function CameraStage(props: CameraProps): VNode {
         {state !== 'preview' && <p class="camera-note" data-testid="audience">{audience}</p>}
         {hasAudio && broadcaster.isMuted.value && <p class="camera-note alert" role="status">{t('studio.muted')}</p>}
         {broadcaster.source === 'camera' && !hasAudio && <p class="camera-note alert" role="status">{t('studio.noMicrophone')}</p>}
+        {broadcaster.hasPausedLayers.value && <p class="camera-note" data-testid="layers-paused">{t('studio.layersPaused')}</p>}
+        {broadcaster.isUnfitForHls.value && <p class="banner warn" role="alert" data-warning="codec_unfit_for_hls">{t('studio.warning.browserCodec')}</p>}
         {isExternal && <EncoderWarnings id={id} />}
       </div>
       {!isOver && !isSending && <GoLive {...props} isExternal={isExternal} />}

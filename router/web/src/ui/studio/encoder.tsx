@@ -3,38 +3,24 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../core/types';
 import { reason, t, when } from '../../i18n';
 import { call, Refused } from '../../net/api';
+import { type EncoderStatus, pollEncoder } from '../../net/encoder';
 import { origin } from '../../net/origins';
 
-interface StreamKey { url: string; token: string; expires_ms: number }
+/** The RTMP and SRT fields are present only if the operator runs a gateway. `srt_url` contains the key. */
+interface StreamKey { url: string; token: string; expires_ms: number; rtmp_url?: string; rtmp_key?: string; srt_url?: string }
 
 const OBS_SETTINGS = ['service', 'video', 'keyframes', 'bFrames'] as const;
-
-interface EncoderStatus { warnings: ('b_frames' | 'long_keyframe_interval' | 'large_packets' | 'unsupported_audio')[] }
-
-const STATUS_POLL_MS = 2_000;
 
 /** Tells the seller which settings to change. Mount it only while an external encoder is publishing. */
 export function EncoderWarnings({ id }: { id: string }) {
   const [status, setStatus] = useState<EncoderStatus | undefined>(undefined);
-  useEffect(() => {
-    const abort = new AbortController();
-    let timer = 0;
-    const poll = async () => {
-      try {
-        const response = await call(`/api/v1/auctions/${encodeURIComponent(id)}/encoder`, { hat: 'seller', signal: abort.signal });
-        setStatus((await response.json()) as EncoderStatus);
-      } catch {
-        // The warnings stay as they are until a later poll succeeds.
-      }
-      if (!abort.signal.aborted) timer = window.setTimeout(poll, STATUS_POLL_MS);
-    };
-    void poll();
-    return () => {
-      abort.abort();
-      window.clearTimeout(timer);
-    };
-  }, [id]);
-  return <>{status?.warnings.map((warning) => <p key={warning} class="banner warn" role="alert" data-warning={warning}>{t(`studio.warning.${warning}`)}</p>)}</>;
+  useEffect(() => pollEncoder(id, (latest) => {
+    // After a failed poll, the warnings stay as they are.
+    if (latest) setStatus(latest);
+    return false;
+  }), [id]);
+  const warnings = [...(status?.warnings ?? []), ...(status?.codec_unfit_for_hls ? ['codec_unfit_for_hls' as const] : [])];
+  return <>{warnings.map((warning) => <p key={warning} class="banner warn" role="alert" data-warning={warning}>{t(`studio.warning.${warning}`)}</p>)}</>;
 }
 
 export function Encoder({ id }: { id: string }) {
@@ -56,6 +42,10 @@ export function Encoder({ id }: { id: string }) {
         <div class="stack">
           <Copied id="encoder-url" label={t('studio.encoder.url')} text={new URL(key.url, origin()).href} />
           <Copied id="encoder-key" label={t('studio.encoder.key')} text={key.token} secret />
+          {key.rtmp_url && <Copied id="encoder-rtmp-url" label={t('studio.encoder.rtmpUrl')} text={key.rtmp_url} />}
+          {key.rtmp_key && <Copied id="encoder-rtmp-key" label={t('studio.encoder.rtmpKey')} text={key.rtmp_key} secret />}
+          {key.srt_url && <Copied id="encoder-srt-url" label={t('studio.encoder.srtUrl')} text={key.srt_url} secret />}
+          {(key.rtmp_url || key.srt_url) && <p class="hint">{t('studio.encoder.gatewayHint')}</p>}
           <p class="hint">{t('studio.encoder.hint', { when: when(key.expires_ms) })}</p>
           <div class="field" data-testid="encoder-settings">
             <h3>{t('studio.obs')}</h3>

@@ -1,0 +1,57 @@
+/** Polls the origin's report on the seller's encoder, and pauses the simulcast layers that it reports as unwatched. */
+import { activeLayers } from '../core/layers';
+import { call } from './api';
+
+export interface EncoderStatus {
+  warnings: ('b_frames' | 'long_keyframe_interval' | 'large_packets' | 'unsupported_audio')[];
+  /** Older nodes omit this field and the next. */
+  codec_unfit_for_hls?: boolean;
+  /** A bit mask, with bit 0 for the lowest layer. */
+  unwatched_layers?: number;
+}
+
+const POLL_MS = 2_000;
+/** While a layer is paused, a viewer may be waiting for it. */
+const PAUSED_POLL_MS = 1_000;
+const TIMEOUT_MS = 2_000;
+
+/** Polls until the returned function is called. `onStatus` gets `undefined` for a failed poll, and returns whether a layer is paused. */
+export function pollEncoder(id: string, onStatus: (status: EncoderStatus | undefined) => boolean | Promise<boolean>): () => void {
+  const abort = new AbortController();
+  let timer = 0;
+  const poll = async (): Promise<void> => {
+    const status = await call(`/api/v1/auctions/${encodeURIComponent(id)}/encoder`, { hat: 'seller', signal: abort.signal, once: true, ms: TIMEOUT_MS })
+      .then((response) => response.json() as Promise<EncoderStatus>)
+      .catch(() => undefined);
+    if (abort.signal.aborted) return;
+    const isPaused = await onStatus(status);
+    if (!abort.signal.aborted) timer = window.setTimeout(poll, isPaused ? PAUSED_POLL_MS : POLL_MS);
+  };
+  void poll();
+  return () => {
+    abort.abort();
+    window.clearTimeout(timer);
+  };
+}
+
+/** Pauses and resumes the simulcast layers of one connection. */
+export class LayerPauser {
+  #applied = 0;
+
+  constructor(readonly pc: Pick<RTCPeerConnection, 'getSenders'>) {}
+
+  /** Applies a mask of unwatched layers if it has changed. Returns whether a layer is paused. */
+  async apply(unwatched: number): Promise<boolean> {
+    const sender = unwatched === this.#applied ? undefined : this.pc.getSenders().find(({ track }) => track?.kind === 'video');
+    try {
+      if (sender) {
+        const parameters = sender.getParameters();
+        await sender.setParameters({ ...parameters, encodings: activeLayers(parameters.encodings, unwatched) });
+        this.#applied = unwatched;
+      }
+    } catch {
+      // The layers stay as they are, and the next poll tries again.
+    }
+    return this.#applied !== 0;
+  }
+}
