@@ -46,3 +46,6 @@ export function judgePlayback({ age, decodedFrame, receivedFrame, audioPacket, p
   const isAlive = packet <= DEAD_MS || isWithin(confirmation, CONFIRMATION_VALID_MS);
   return age > (isAlive ? KEYFRAME_MS : FIRST_FRAME_MS) ? 'lost' : 'silent';
 }
+
+/** How long a viewer waits for WebRTC before HLS starts. A stall gets longer, because a failover takes a few seconds. */
+export const fallbackDelayMs = (hasPlayed: boolean): number => (hasPlayed ? 8_000 : FIRST_FRAME_MS);
