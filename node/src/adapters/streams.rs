@@ -27,7 +27,7 @@ fn hls_error(error: sfu::hls::HlsError) -> HlsError {
         sfu::hls::HlsError::BadRequest(why) => HlsError::BadRequest(why),
         sfu::hls::HlsError::Timeout => HlsError::Timeout,
         sfu::hls::HlsError::Busy => HlsError::Busy,
-        sfu::hls::HlsError::UnsupportedCodec(why) => HlsError::UnsupportedCodec(why),
+        codec @ sfu::hls::HlsError::UnsupportedCodec(_) => HlsError::UnsupportedCodec(codec.to_string()),
     }
 }
 
