@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 /// Under parallel tests a parent can be descheduled for longer than the default 60 ms. Its child would then fail over to
-/// the origin, and draw a second copy into the region. A reserve of 100% makes overflow independent of the roster's lag.
+/// the origin, and draw a second copy into the region. With a reserve of 100%, overflow does not wait for the roster.
 const STATELESS_SETTINGS: &str =
     "media.trunk_silence_ms = 1000\nmedia.webrtc_reserve_percent = 100\n[limits]\nviewers = 1";
 
