@@ -17,6 +17,7 @@ mod tests;
 
 pub use encoder::{AacEncoder, AacPipes};
 pub use frame_queue::AacFrame;
+pub(crate) use opus::packet_samples;
 
 use frame_queue::FrameQueue;
 use opus::OpusPacket;
@@ -73,7 +74,7 @@ impl AacConverter {
 
     /// Adds an Opus packet that starts at `ticks` (48 kHz). Drops it if it is malformed or overlaps earlier audio.
     pub fn push(&mut self, ticks: u64, packet: &[u8]) {
-        let Some(samples) = opus::packet_samples(packet) else {
+        let Some(samples) = packet_samples(packet) else {
             return;
         };
         self.advance(ticks);

@@ -16,7 +16,7 @@ pub(super) struct OpusPacket {
 }
 
 /// A packet's duration at 48 kHz (RFC 6716, section 3.1). `None` if the duration is invalid or the packet too large.
-pub(super) fn packet_samples(packet: &[u8]) -> Option<u64> {
+pub(crate) fn packet_samples(packet: &[u8]) -> Option<u64> {
     let toc = *packet.first()?;
     let config = usize::from(toc >> 3);
     let frame_samples: u64 = match config {
