@@ -17,6 +17,7 @@ export default defineConfig({
       '/api': proxied,
       '/whip': proxied,
       '/whep': proxied,
+      '/hls': proxied,
       '/media': proxied,
       '/ws': { ...proxied, ws: true },
     },

@@ -10,9 +10,11 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** Features that a supported browser lacks, by key or key prefix, and the files that work without them. */
 const OPTIONAL: Record<string, string[]> = {
   // Each of these files tests for the feature first.
+  'api.Document.exitFullscreen': ['src/ui/room/overflow.tsx'],
+  'api.Document.fullscreenElement': ['src/ui/room/overflow.tsx'],
   'api.Element.requestFullscreen': ['src/ui/platform.ts'],
-  'api.HTMLVideoElement.cancelVideoFrameCallback': ['src/net/delay.ts'],
-  'api.HTMLVideoElement.requestVideoFrameCallback': ['src/net/delay.ts'],
+  'api.HTMLVideoElement.cancelVideoFrameCallback': ['src/net/delay.ts', 'src/state/overflow.ts'],
+  'api.HTMLVideoElement.requestVideoFrameCallback': ['src/net/delay.ts', 'src/state/overflow.ts'],
   'api.MediaDevices.getDisplayMedia': ['src/net/whip.ts'],
   'api.MediaSource': ['src/net/replay.ts'],
   'api.Navigator.share': ['src/ui/kit/share.tsx'],

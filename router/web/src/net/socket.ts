@@ -62,8 +62,12 @@ export class Connection {
   /** Counts the nodes that asked us to go elsewhere since they are about to end. */
   readonly moves = signal(0);
   readonly clock = new OffsetEstimator();
+  /** From the latest `hello`. */
+  hlsBaseUrl: string | undefined;
   /** Absent until the edge has sent `hello`. */
   #hears: Set<string> | undefined;
+  /** The edge's wall clock less its monotonic clock. Edges without HLS do not send it. */
+  #unixOffsetMs: number | undefined;
   #socket: WebSocket | undefined;
   #subscribers = new Set<Subscriber>();
   #holds = new Map<string, number>();
@@ -147,6 +151,12 @@ export class Connection {
     return this.isOpen ? this.clock.edgeTime(performance.now()) : undefined;
   }
 
+  /** The edge's wall clock now, in Unix milliseconds. The device's own may be minutes off. */
+  unixTime(): number | undefined {
+    const now = this.edgeTime();
+    return now === undefined || this.#unixOffsetMs === undefined || !this.isGreeted ? undefined : now + this.#unixOffsetMs;
+  }
+
   /** Whether this edge understands a message that not every edge does. */
   hears(t: string): boolean {
     return this.isOpen && this.#hears?.has(t) === true;
@@ -223,6 +233,8 @@ export class Connection {
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
       this.#hears = new Set(message.hears ?? []);
+      this.hlsBaseUrl = message.hls_base_url;
+      this.#unixOffsetMs = message.unix_ms === undefined ? undefined : message.unix_ms - message.s;
     }
     const messages = message.t === 'batch' ? (message.frames as unknown as ServerMessage[]) : [message];
     batch(() => messages.forEach((each) => this.#each((one) => one.message(each))));

@@ -8,6 +8,7 @@
 import { signal } from '@preact/signals';
 import { FIRST_FRAME_MS, judgePlayback } from '../core/playback';
 import { bytesIn } from '../core/stats';
+import { Refused } from './api';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
 
@@ -40,7 +41,16 @@ export class Watcher {
   readonly media = new MediaStream();
   /** The audio track alone. A media element plays nothing while its video track has no frame. */
   readonly sound = new MediaStream();
+  /** An offer was refused for lack of capacity, and the watcher has suspended itself. */
+  readonly isBusy = signal(false);
+  /** Whether a spectator may be sent to HLS. */
+  canUseHls = true;
+  /** The session was not offered as a spectator's, so it may occupy capacity that is reserved for bidders. */
+  hasPriority = false;
   #path: string;
+  #isSpectator: () => boolean;
+  #hasFallback = true;
+  #isSuspended = false;
   #session: MediaSession | undefined;
   /** The one that is to take over. */
   #next: MediaSession | undefined;
@@ -60,7 +70,8 @@ export class Watcher {
   #telling = 0;
   #ended = false;
 
-  constructor(auction: string) {
+  constructor(auction: string, isSpectator = () => false) {
+    this.#isSpectator = isSpectator;
     this.#path = `/whep/${encodeURIComponent(auction)}`;
   }
 
@@ -87,7 +98,7 @@ export class Watcher {
   async move(): Promise<void> {
     const old = this.#session;
     if (this.#ended || !old || this.#next) return;
-    const next = this.#make();
+    const next = this.createSession();
     this.#next = next;
     const isShown = await next.open().then(() => hasMedia(next, this.picture.value === 'audio')).catch(() => false);
     this.#next = undefined;
@@ -100,6 +111,20 @@ export class Watcher {
     for (const { track } of next.pc.getReceivers()) this.#show(track);
     old.end();
     this.#look(next);
+  }
+
+  /** Ends the session and makes no other while suspended. */
+  suspend(isSuspended: boolean): void {
+    this.#isSuspended = isSuspended;
+    this.isBusy.value = false;
+    this.#connect();
+  }
+
+  /** The page could not load its HLS fallback, so the watcher retries a `busy` offer by itself. */
+  forgoHls(): void {
+    this.canUseHls = false;
+    this.#hasFallback = false;
+    if (this.#isSuspended) this.suspend(false);
   }
 
   /** The picture is shown with so many rows. */
@@ -132,7 +157,11 @@ export class Watcher {
   #connect(): void {
     this.#drop();
     if (this.#ended) return;
-    const session = this.#make();
+    if (this.#isSuspended) {
+      this.picture.value = this.#expected ? 'connecting' : 'waiting';
+      return;
+    }
+    const session = this.createSession();
     this.#take(session);
     if (this.picture.value !== 'stalled' && this.picture.value !== 'unsupported') this.picture.value = 'connecting';
     session.pc.ontrack = ({ track }) => this.#show(track);
@@ -144,6 +173,12 @@ export class Watcher {
       (error: unknown) => {
         if (session.isOver) return;
         if (this.#expected && isCodecRefusal(error)) return this.#unsupported();
+        // Another offer at once would add to the overload, so the page decides when to resume.
+        if (error instanceof Refused && error.problem.code === 'busy' && this.#hasFallback) {
+          this.suspend(true);
+          this.isBusy.value = true;
+          return;
+        }
         if (this.#failures >= 1) elsewhere();
         this.#again();
       },
@@ -164,7 +199,7 @@ export class Watcher {
     this.#hasProbed = true;
     const offer = session.pc.localDescription?.sdp ?? '';
     if (CODECS.every((codec) => offer.includes(` ${codec}/90000`))) return;
-    const probe = this.#make();
+    const probe = this.createSession();
     const isRefused = await probe.open().then(() => false, isCodecRefusal);
     probe.end();
     if (isRefused && this.#expected && session === this.#session) this.#unsupported();
@@ -179,8 +214,8 @@ export class Watcher {
   }
 
   /** A session that isn't shown yet. */
-  #make(): MediaSession {
-    const session = new MediaSession(this.#path, 'bidder');
+  createSession(): MediaSession {
+    const session = new MediaSession(this.canUseHls && this.#isSpectator() ? `${this.#path}?fallback=hls` : this.#path, 'bidder');
     const { pc } = session;
     pc.addTransceiver('video', { direction: 'recvonly' });
     pc.addTransceiver('audio', { direction: 'recvonly' });
@@ -196,6 +231,7 @@ export class Watcher {
   /** From now on this session is the one that is judged. */
   #take(session: MediaSession): void {
     this.#session = session;
+    this.hasPriority = session.path === this.#path;
     this.#counters = NO_COUNTERS;
     this.#bytes = 0;
     this.#begin();

@@ -47,7 +47,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   useWinOrders(wins, me);
   const showLink = show && <a class="link" href={href({ page: 'show', id: show.id })}>{t('room.toShow', { title: show.title })}</a>;
   const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={auction.title} />
-    : <Video room={room} title={auction.title} cover={cover} isUp={auction.stream != null && !isClosed && auction.phase !== 'draft'} />;
+    : <Video room={room} title={auction.title} cover={cover} stream={isClosed || auction.phase === 'draft' ? undefined : auction.stream?.id} />;
   const dock = isClosed ? (
     <div class="dock-stack">
       <Result key={me} room={room} auction={auction} />

@@ -49,7 +49,9 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   useEffect(() => current && announce(t('say.lot', { title: current.title })), [current?.auction]);
 
   const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={show.title} />
-    : <Video room={room} title={show.title} cover={current?.cover ?? show.cover} isUp={show.stream != null && !isEnded}>{show.phase === 'upcoming' && <Lobby show={show} />}</Video>;
+    : <Video room={room} title={show.title} cover={current?.cover ?? show.cover} stream={isEnded ? undefined : show.stream?.id} isBetweenLots={show.current == null}>
+      {show.phase === 'upcoming' && <Lobby show={show} />}
+    </Video>;
   const dock = isEnded ? <Ended show={show} wins={wins} onLots={openLots}><ReplayButtons found={found} watched={watched} onWatch={watch} /></Ended>
     : lot && current && auction?.id === current.auction ? (
       <LotDock key={lot.id} room={lot} auction={auction} terms={terms} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={href({ page: 'studioShow', id: show.id })}

@@ -6,6 +6,7 @@ import { isFarAbove } from '../../core/standing';
 import { increment, rushCut } from '../../core/terms';
 import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
+import { startBidding } from '../../state/bidding';
 import type { Room } from '../../state/room';
 import { AmountInput } from '../amount';
 import { Bolt, Check, Close } from '../icons';
@@ -72,6 +73,8 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const isLeading = room.standing.value.is === 'leading';
   const isTyped = custom.text !== '';
   const isOpen = isCustomOpen || isTyped;
+  const isEngaged = isOpen || unconfirmed !== undefined || room.latest.value !== undefined || room.ownBids.value.hasBid;
+  useEffect(() => (isEngaged ? startBidding() : undefined), [isEngaged]);
   const closeCustom = () => {
     custom.edit('');
     setCustomOpen(false);

@@ -1,10 +1,13 @@
 /** The seller's live video in its own aspect ratio, or a cover image and the reason why there is no video. */
 import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { fallbackDelayMs } from '../../core/playback';
 import { t } from '../../i18n';
 import { DelayMeter } from '../../net/delay';
 import { Watcher } from '../../net/whep';
+import { isBidding } from '../../state/bidding';
 import type { Channel } from '../../state/channel';
+import type { Overflow, Scene } from '../../state/overflow';
 import { Full, Sound } from '../icons';
 import { enterFullscreen } from '../platform';
 import { DelayOverlay, useDelayKey } from './delay';
@@ -17,21 +20,27 @@ const ROWS_MAX = 65_535;
 interface VideoProps {
   room: Channel;
   title: string;
-  isUp: boolean;
+  /** The id of the seller's stream, while one is up. */
+  stream: string | undefined;
+  isBetweenLots?: boolean;
   cover: string | null | undefined;
   /** Replaces the status line while there is no stream. */
   children?: ComponentChildren;
 }
 
-export function Video({ room, title, isUp, cover, children }: VideoProps): VNode {
-  const watcher = useMemo(() => new Watcher(room.id), [room]);
+export function Video({ room, title, stream, isBetweenLots = false, cover, children }: VideoProps): VNode {
+  const watcher = useMemo(() => new Watcher(room.id, () => !isBidding() && room.me.peek()?.id !== room.seller.peek()), [room]);
   const meter = useMemo(() => new DelayMeter(room.connection, () => watcher.session), [room, watcher]);
   const video = useRef<HTMLVideoElement>(null);
   const [isMuted, setMuted] = useState(true);
-  const picture = watcher.picture.value;
-  const source = picture === 'audio' ? watcher.sound : watcher.media;
+  const lazy = useOverflow(room, watcher, video, { stream, isBetweenLots });
+  const hls = lazy?.overflow.picture.value === undefined ? undefined : lazy;
+  const shown = hls?.overflow.element ?? video;
+  const isUp = stream !== undefined;
+  const webrtcPicture = watcher.picture.value;
+  const source = webrtcPicture === 'audio' ? watcher.sound : watcher.media;
   const moves = room.moves.value;
-  const fit = useFit(video, watcher);
+  const fit = useFit(shown, watcher);
   useDelayKey(meter);
   useEffect(() => {
     if (video.current) video.current.srcObject = source;
@@ -51,39 +60,77 @@ export function Video({ room, title, isUp, cover, children }: VideoProps): VNode
   }, [room, meter]);
   // Stalled video may be the first sign that the edge is gone.
   useEffect(() => {
-    if (picture === 'stalled') room.connection.probe();
-  }, [room, picture]);
+    if (webrtcPicture === 'stalled') room.connection.probe();
+  }, [room, webrtcPicture]);
   const toggleSound = () => {
     setMuted(!isMuted);
-    void video.current?.play().catch(() => setMuted(true));
+    void shown.current?.play().catch(() => setMuted(true));
   };
   const isOver = room.isOver.value;
+  const picture = hls?.overflow.picture.value ?? webrtcPicture;
   const isPlaying = picture === 'playing' && !isOver;
   const { frames, width, height } = watcher.stats.value;
+  const hasFrame = hls ? hls.overflow.shape.value !== undefined : frames > 0;
+  const isPortrait = hls ? hls.overflow.shape.value === 'portrait' : height > width;
+  const label = t('video.label', { title });
   const status = isOver ? 'ended' : picture === 'playing' ? undefined : picture;
   return (
-    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit} data-portrait={height > width}>
-      {fit === 'whole' && <Glow video={video} isOn={isPlaying} />}
-      {frames === 0 && cover && <img class="video-backdrop" src={cover} alt="" />}
-      <video ref={video} autoPlay playsInline muted={isMuted} aria-label={t('video.label', { title })} data-testid="video" />
+    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit} data-portrait={isPortrait} data-transport={hls && 'hls'}>
+      {fit === 'whole' && <Glow video={shown} isOn={isPlaying} />}
+      {!hasFrame && cover && <img class="video-backdrop" src={cover} alt="" />}
+      <video ref={video} autoPlay playsInline muted={isMuted || hls !== undefined} aria-label={label} aria-hidden={hls && true} data-testid="video" />
+      {lazy && <lazy.HlsVideo overflow={lazy.overflow} webrtc={video} label={label} isMuted={isMuted} onMuted={() => setMuted(true)} />}
       {status && (
         <div class="veil">
-          {frames === 0 && cover && <img class="video-cover" src={cover} alt="" />}
+          {!hasFrame && cover && <img class="video-cover" src={cover} alt="" />}
           {(!isUp && children) || <p class="veil-status" role="status">{(status === 'connecting' || status === 'stalled') && <span class="spinner" aria-hidden="true" />}{t(`video.${status}`)}</p>}
         </div>
       )}
-      <DelayOverlay meter={meter} />
+      {!hls && <DelayOverlay meter={meter} />}
       {isUp && (
         <div class="video-tools">
-          {isPlaying && <span class="badge live"><span class="live-dot" aria-hidden="true" />{t('video.live')}</span>}
+          {isPlaying && (hls ? <hls.DelayBadge overflow={hls.overflow} /> : <span class="badge live"><span class="live-dot" aria-hidden="true" />{t('video.live')}</span>)}
           <button type="button" class={isMuted ? 'button small glass' : 'icon-button glass'} data-testid="sound" onClick={toggleSound}>
             <Sound on={!isMuted} /><span class={isMuted ? '' : 'quiet'}>{t(isMuted ? 'video.unmute' : 'video.mute')}</span>
           </button>
-          <button type="button" class="icon-button glass" aria-label={t('video.full')} onClick={() => video.current && void enterFullscreen(video.current)}><Full /></button>
+          <button type="button" class="icon-button glass" aria-label={t('video.full')} onClick={() => shown.current && void enterFullscreen(shown.current)}><Full /></button>
         </div>
       )}
     </div>
   );
+}
+
+type LoadedOverflow = typeof import('./overflow') & { overflow: Overflow };
+
+/** Loads the HLS fallback once this viewer may need it. From then on it decides which transport runs. */
+function useOverflow(room: Channel, watcher: Watcher, video: RefObject<HTMLVideoElement | null>, scene: Scene): LoadedOverflow | undefined {
+  const [isWanted, setWanted] = useState(false);
+  const [loaded, setLoaded] = useState<LoadedOverflow | undefined>(undefined);
+  const latestScene = useRef(scene);
+  latestScene.current = scene;
+  const picture = watcher.picture.value;
+  const isWorking = picture === 'playing' || picture === 'audio';
+  const isDue = watcher.isBusy.value || (isWorking && scene.isBetweenLots && watcher.hasPriority && !isBidding());
+  useEffect(() => {
+    if (!isDue && (isWorking || scene.stream === undefined)) return undefined;
+    const timer = window.setTimeout(() => setWanted(true), isDue ? 0 : fallbackDelayMs(watcher.picture.peek() === 'stalled'));
+    return () => window.clearTimeout(timer);
+  }, [watcher, isDue, isWorking, scene.stream]);
+  useEffect(() => {
+    if (!isWanted) return undefined;
+    let overflow: Overflow | undefined;
+    let isCurrent = true;
+    import('./overflow').then((chunk) => {
+      if (!isCurrent || !video.current) return;
+      overflow = new chunk.Overflow(room, watcher, video.current, () => latestScene.current);
+      setLoaded({ ...chunk, overflow });
+    }, () => watcher.forgoHls());
+    return () => {
+      isCurrent = false;
+      overflow?.end();
+    };
+  }, [room, watcher, video, isWanted]);
+  return loaded;
 }
 
 /** Chooses how the stream fits its element, and asks for the simulcast layer that matches the height it is drawn at. */
