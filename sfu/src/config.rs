@@ -1,5 +1,6 @@
 //! The SFU's configuration. Every option has a default, and every queue in the crate has its limit here.
 
+use crate::hls::HlsOptions;
 use crate::record::RecordingOptions;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -73,6 +74,8 @@ pub struct Options {
     pub socket_buffer: usize,
     /// Recording of streams published to this node. `None` disables it.
     pub record: Option<RecordingOptions>,
+    /// HLS packaging of streams published to this node.
+    pub hls: HlsOptions,
 }
 
 impl Default for Options {
@@ -109,6 +112,7 @@ impl Default for Options {
             adapt_trunk_silence: true,
             socket_buffer: 4 << 20,
             record: None,
+            hls: HlsOptions::default(),
         }
     }
 }

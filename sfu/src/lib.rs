@@ -21,6 +21,7 @@
 //! | `worker` | threads that own viewers and sockets, and the routes between them |
 //! | `subscriber` | per-viewer forwarding: downtracks, simulcast layers, RTCP |
 //! | `transport` | per-viewer ICE-lite, DTLS and SRTP |
+//! | `hls` | Low-Latency HLS, packaged on demand |
 //! | `record` | remuxing to fragmented MP4 |
 //! | `stream` | tracks and their ring buffers |
 //! | `signaling`, `net` | SDP; sockets |
@@ -33,6 +34,7 @@ mod config;
 mod error;
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod hls;
 mod media;
 pub mod metrics;
 mod net;

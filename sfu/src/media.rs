@@ -1,11 +1,13 @@
 //! `Media`, the SFU's public handle. It starts the sockets, workers and relay, and owns the table of stream hubs.
 
 mod encoder;
+mod hls;
 mod ingest;
 mod lease;
 pub(crate) mod relay_service;
 
 use crate::error::unavailable;
+use crate::hls::origin::HlsOrigin;
 use crate::media::relay_service::RelayServer;
 use crate::net::udp::Socket;
 use crate::publisher::port_pool::PortPool;
@@ -115,6 +117,7 @@ pub(crate) struct Inner {
     pub(crate) tasks: TaskTracker,
     pub(crate) clock: MediaClock,
     identity: Arc<DtlsIdentity>,
+    hls: HlsOrigin,
     mux: Arc<ViewerMux>,
     wakers: Arc<Vec<WorkerWaker>>,
     upstream_context: Arc<UpstreamContext>,
@@ -173,6 +176,7 @@ impl Media {
             .map_or(1, |wall| wall.as_secs() as u32);
         let inner = Arc::new(Inner {
             identity: Arc::new(DtlsIdentity::generate()?),
+            hls: HlsOrigin::new(options.hls.clone(), clock, tasks.clone(), stop.clone()),
             options,
             relay,
             publishers: Mutex::default(),

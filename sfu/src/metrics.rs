@@ -20,6 +20,7 @@ const TRUNK_ROUND_TRIP: &str = "rushroom_media_trunk_round_trip_seconds";
 const DELAY: &str = "rushroom_media_delay_seconds";
 const LAYER_CHANGES: &str = "rushroom_media_layer_changes_total";
 const SHED_LAYERS: &str = "rushroom_media_shed_layers";
+const HLS_STREAMS: &str = "rushroom_media_hls_streams";
 const RECORDED: &str = "rushroom_media_recorded_segments_total";
 
 /// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
@@ -60,6 +61,7 @@ fn describe_packets() {
 fn describe_sessions() {
     describe_gauge!(VIEWERS, "Viewers connected to this node");
     describe_gauge!(PUBLISHERS, "Publishers connected to this node");
+    describe_gauge!(HLS_STREAMS, "Streams that this node is packaging for HLS");
     describe_counter!(REFUSED, "Media requests refused, by code");
     describe_histogram!(JOIN, "Time from a viewer's offer to the end of its DTLS handshake");
     describe_histogram!(
@@ -105,6 +107,7 @@ fn initialize() {
     counter!(PARENT_FAILOVERS).increment(0);
     viewers(0.0);
     publishers(0.0);
+    hls_streams(0.0);
     let _ = histogram!(JOIN);
     let _ = histogram!(RESIDENCE);
 }
@@ -204,6 +207,10 @@ pub(crate) fn viewers(change: f64) {
 
 pub(crate) fn publishers(change: f64) {
     gauge!(PUBLISHERS).increment(change);
+}
+
+pub(crate) fn hls_streams(change: f64) {
+    gauge!(HLS_STREAMS).increment(change);
 }
 
 pub(crate) fn refused(code: &'static str) {

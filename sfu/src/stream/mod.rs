@@ -93,6 +93,8 @@ pub(crate) struct Track {
     /// Local downtracks that receive this track or are switching to it.
     guards: AtomicU64,
     pub(crate) capture: CaptureTiming,
+    /// Set while this node packages the track for HLS.
+    pub(crate) hls_tap: ArcSwapOption<Tap>,
     /// FEC encoder for children behind long, lossy links.
     pub(crate) fec: Mutex<FecEncoder>,
     pub(crate) packets: AtomicU64,
@@ -120,6 +122,7 @@ impl Track {
             parent_rate: AtomicU64::new(0),
             guards: AtomicU64::new(0),
             capture: CaptureTiming::default(),
+            hls_tap: ArcSwapOption::empty(),
             fec: Mutex::default(),
             packets: AtomicU64::new(0),
             frames: AtomicU64::new(0),
@@ -444,7 +447,7 @@ impl StreamHub {
         })
     }
 
-    /// Caches an incoming packet and fans it out to the recorder, child relays and workers.
+    /// Caches an incoming packet and fans it out to the recorder, the HLS packager, child relays and workers.
     pub(crate) fn push(self: &Arc<StreamHub>, live: &Arc<LiveStream>, track: &Track, sequence: u64, raw: Bytes) {
         let Ok(header) = Header::parse(&raw) else {
             metrics::dropped("malformed");
@@ -460,6 +463,9 @@ impl StreamHub {
             return;
         }
         if let Some(tap) = live.tap.get() {
+            tap.offer(track.number, sequence, &stored);
+        }
+        if let Some(tap) = track.hls_tap.load().as_ref() {
             tap.offer(track.number, sequence, &stored);
         }
         if stored.header.marker && track.codec.is_video() {

@@ -1,0 +1,150 @@
+//! Writes the multivariant playlist and the media playlists of a window.
+
+use crate::hls::MS;
+use crate::hls::resource::Resource;
+use crate::hls::window::{LISTED, Segment, Window};
+use std::fmt::{self, Display, Formatter};
+
+/// `EXT-X-TARGETDURATION`. No segment's duration rounds to more.
+pub(super) const TARGET_DURATION_S: u64 = 2;
+/// Parts are listed for three target durations.
+const PARTS_LISTED: u64 = 3 * TARGET_DURATION_S * 1_000 * MS;
+/// Allowance for audio and the container in `BANDWIDTH`.
+const AUDIO_BITRATE: u64 = 160_000;
+const HEADER: &str = "#EXTM3U\n#EXT-X-VERSION:9";
+
+/// The multivariant playlist of a generation.
+pub(super) struct MultivariantPlaylist<'a> {
+    pub(super) window: &'a Window,
+    pub(super) generation: &'a str,
+}
+
+impl Display for MultivariantPlaylist<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{HEADER}")?;
+        for (rendition, variant) in self.window.variants.iter().enumerate() {
+            let Some(init) = self.window.segments.back().and_then(|open| open.init(rendition)) else {
+                continue;
+            };
+            let (format, height) = (&init.format, u64::from(variant.height));
+            // The rendition may be carrying another layer, which has the same aspect ratio.
+            let width = u64::from(format.width) * height / u64::from(format.height.max(1));
+            // Players read this once, possibly while the layer is paused or ramping up. The floor is a usual bitrate.
+            let bandwidth = (variant.bitrate * 5 / 4).max(width * height * 27 / 16) + AUDIO_BITRATE;
+            let codecs = format!("{},{}", format.name(), self.window.audio.name());
+            write!(f, "#EXT-X-STREAM-INF:BANDWIDTH={bandwidth},CODECS=\"{codecs}\"")?;
+            writeln!(f, ",RESOLUTION={width}x{height}")?;
+            writeln!(f, "{}/{}", self.generation, Resource::Playlist(rendition))?;
+        }
+        Ok(())
+    }
+}
+
+/// The media playlist of one rendition.
+pub(super) struct MediaPlaylist<'a> {
+    pub(super) window: &'a Window,
+    pub(super) rendition: usize,
+}
+
+impl MediaPlaylist<'_> {
+    fn write_header(&self, f: &mut Formatter<'_>, first: &Segment) -> fmt::Result {
+        let part_target = self.window.part_target;
+        let hold_back = seconds(3 * part_target);
+        writeln!(f, "{HEADER}\n#EXT-X-TARGETDURATION:{TARGET_DURATION_S}")?;
+        writeln!(
+            f,
+            "#EXT-X-SERVER-CONTROL:CAN-BLOCK-RELOAD=YES,PART-HOLD-BACK={hold_back}"
+        )?;
+        writeln!(f, "#EXT-X-PART-INF:PART-TARGET={}", seconds(part_target))?;
+        writeln!(f, "#EXT-X-MEDIA-SEQUENCE:{}", first.msn)?;
+        writeln!(f, "#EXT-X-DISCONTINUITY-SEQUENCE:{}", first.discontinuity)
+    }
+
+    fn write_segment_tags(&self, f: &mut Formatter<'_>, segment: &Segment, previous: Option<&Segment>) -> fmt::Result {
+        let is_continued = previous.is_some_and(|previous| previous.discontinuity == segment.discontinuity);
+        if previous.is_some() && !is_continued {
+            writeln!(f, "#EXT-X-DISCONTINUITY")?;
+        }
+        if !is_continued && let Some(init) = segment.init(self.rendition) {
+            writeln!(f, "#EXT-X-MAP:URI=\"{}\"", Resource::Init(init.number))?;
+        }
+        let date = date_time(self.window.zero_unix_ms + segment.start / MS);
+        writeln!(f, "#EXT-X-PROGRAM-DATE-TIME:{date}")
+    }
+
+    fn write_parts(&self, f: &mut Formatter<'_>, segment: &Segment) -> fmt::Result {
+        for part in &segment.parts {
+            let flag = match part.fragment(self.rendition) {
+                Some(fragment) if fragment.is_independent => ",INDEPENDENT=YES",
+                Some(_) => "",
+                None => ",GAP=YES",
+            };
+            let (duration, uri) = (seconds(part.duration), Resource::Part(self.rendition, part.number));
+            writeln!(f, "#EXT-X-PART:DURATION={duration},URI=\"{uri}\"{flag}")?;
+        }
+        Ok(())
+    }
+
+    fn write_footer(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let hint = Resource::Part(self.rendition, self.window.next_part);
+        writeln!(f, "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"{hint}\"")?;
+        let (msn, part) = self.window.last_part().unwrap_or_default();
+        for other in (0..self.window.variants.len()).filter(|other| *other != self.rendition) {
+            let uri = Resource::Playlist(other);
+            writeln!(
+                f,
+                "#EXT-X-RENDITION-REPORT:URI=\"{uri}\",LAST-MSN={msn},LAST-PART={part}"
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl Display for MediaPlaylist<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let segments = &self.window.segments;
+        let Some(open) = segments.back() else { return Ok(()) };
+        let mut previous: Option<&Segment> = None;
+        for segment in segments.iter().filter(|segment| segment.end + LISTED > open.end) {
+            if previous.is_none() {
+                self.write_header(f, segment)?;
+            }
+            self.write_segment_tags(f, segment, previous)?;
+            if segment.end + PARTS_LISTED > open.end {
+                self.write_parts(f, segment)?;
+            }
+            if segment.msn < open.msn {
+                if segment.size(self.rendition) == 0 {
+                    writeln!(f, "#EXT-X-GAP")?;
+                }
+                let uri = Resource::Segment(self.rendition, segment.msn);
+                writeln!(f, "#EXTINF:{},\n{uri}", seconds(segment.end - segment.start))?;
+            }
+            previous = Some(segment);
+        }
+        self.write_footer(f)
+    }
+}
+
+fn seconds(duration: u64) -> String {
+    format!("{:.5}", duration as f64 / (1_000 * MS) as f64)
+}
+
+/// Formats Unix time as in RFC 3339.
+pub(super) fn date_time(unix_ms: u64) -> String {
+    let is_leap = |year: u64| year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+    let (mut year, mut month, mut days) = (1970, 1, unix_ms / 86_400_000);
+    while days >= 365 + u64::from(is_leap(year)) {
+        days -= 365 + u64::from(is_leap(year));
+        year += 1;
+    }
+    for length in [31, 28 + u64::from(is_leap(year)), 31, 30, 31, 30, 31, 31, 30, 31, 30] {
+        if days < length {
+            break;
+        }
+        (days, month) = (days - length, month + 1);
+    }
+    let (day, ms) = (days + 1, unix_ms % 86_400_000);
+    let (hour, minute, second, ms) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60, ms % 1_000);
+    format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
+}
