@@ -93,16 +93,26 @@ impl Depacketizer {
 
     /// Accepts a packet in any order and returns the frames that it completes.
     pub fn push(&mut self, packet: Packet) -> Vec<Frame> {
-        let mut frames = Vec::new();
         if self.next.is_some_and(|next| packet.sequence < next) {
-            return frames;
+            return Vec::new();
         }
         self.buffered.entry(packet.sequence).or_insert(packet);
+        self.skip_to(0)
+    }
+
+    /// Whether packets are buffered behind a missing one.
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.buffered.is_empty()
+    }
+
+    /// Stops waiting for the packets before `sequence`, and returns the frames that are complete without them.
+    pub(crate) fn skip_to(&mut self, sequence: u64) -> Vec<Frame> {
+        let mut frames = Vec::new();
         while let Some((&first, _)) = self.buffered.first_key_value() {
             let next = *self.next.get_or_insert(first);
             let newest = self.buffered.last_key_value().map_or(first, |(newest, _)| *newest);
             if first != next {
-                if newest - next < self.window {
+                if first > sequence && newest - next < self.window {
                     break;
                 }
                 self.lost += first - next;

@@ -21,7 +21,7 @@ pub struct ParameterSets {
 
 impl ParameterSets {
     /// Prepends the sets to a frame of length-prefixed NAL units.
-    pub(super) fn prepend_to(&self, frame: &[u8]) -> Vec<u8> {
+    pub(crate) fn prepend_to(&self, frame: &[u8]) -> Vec<u8> {
         let length = |unit: &[u8]| (unit.len() as u32).to_be_bytes();
         [&length(&self.sps), &self.sps[..], &length(&self.pps), &self.pps, frame].concat()
     }

@@ -14,9 +14,9 @@ pub mod mp4;
 mod recorder;
 pub mod segment;
 pub(crate) mod setup;
-mod stall;
+pub(crate) mod stall;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod writer;
 
 pub use setup::{AuctionClock, RecordingOptions};

@@ -5,10 +5,11 @@
 use crate::record::h264;
 use crate::stream::sps;
 use forward::Codec;
+use mp4_atom::esds::{DecoderConfig, DecoderSpecific, EsDescriptor};
 use mp4_atom::{
-    Audio, Avc1, Avc3, Avcc, Codec as Entry, Dinf, Dops, Dref, DrefEntry, Encode as _, FourCC, Ftyp, Hdlr, Mdat, Mdhd,
-    Mdia, Mfhd, Minf, Moof, Moov, Mvex, Mvhd, Opus, Smhd, Stbl, Stco, Stsd, Tfdt, Tfhd, Tkhd, Traf, Trak, Trex, Trun,
-    TrunEntry, TrunSamples, Url, Visual, Vmhd, Vp08, Vp09, VpcC,
+    Audio, Avc1, Avc3, Avcc, Codec as Entry, Dinf, Dops, Dref, DrefEntry, Encode as _, Esds, FourCC, Ftyp, Hdlr, Mdat,
+    Mdhd, Mdia, Mfhd, Minf, Moof, Moov, Mp4a, Mvex, Mvhd, Opus, Smhd, Stbl, Stco, Stsd, Tfdt, Tfhd, Tkhd, Traf, Trak,
+    Trex, Trun, TrunEntry, TrunSamples, Url, Visual, Vmhd, Vp08, Vp09, VpcC,
 };
 
 /// Id of the video track.
@@ -139,6 +140,73 @@ fn vp9_size(key: &[u8]) -> Option<(u16, u16)> {
     Some((size.0.checked_add(1)?, size.1.checked_add(1)?))
 }
 
+/// The codec of an audio track, which is always stereo at 48 kHz.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AudioCodec {
+    Opus,
+    /// AAC-LC.
+    Aac,
+}
+
+impl AudioCodec {
+    /// The codecs string for an HLS playlist (RFC 6381).
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            AudioCodec::Opus => "opus",
+            AudioCodec::Aac => "mp4a.40.2",
+        }
+    }
+
+    fn entry(self) -> Entry {
+        let audio = Audio {
+            data_reference_index: 1,
+            channel_count: 2,
+            sample_size: 16,
+            sample_rate: 48_000.into(),
+        };
+        match self {
+            AudioCodec::Opus => Entry::Opus(Opus {
+                audio,
+                dops: Dops {
+                    output_channel_count: 2,
+                    pre_skip: 0,
+                    input_sample_rate: 48_000,
+                    output_gain: 0,
+                    channel_mapping: None,
+                },
+                btrt: None,
+            }),
+            AudioCodec::Aac => Entry::Mp4a(Mp4a {
+                audio,
+                esds: aac_descriptor(),
+                btrt: None,
+                taic: None,
+            }),
+        }
+    }
+}
+
+/// Describes MPEG-4 audio (ISO/IEC 14496-1, 7.2.6.6): AAC-LC at 48 kHz in stereo (ISO/IEC 14496-3, 1.6.2.1).
+fn aac_descriptor() -> Esds {
+    let dec_config = DecoderConfig {
+        object_type_indication: 0x40,
+        stream_type: 5,
+        dec_specific: Some(DecoderSpecific {
+            profile: 2,
+            freq_index: 3,
+            chan_conf: 2,
+            raw: Vec::new(),
+        }),
+        ..DecoderConfig::default()
+    };
+    Esds {
+        es_desc: EsDescriptor {
+            dec_config,
+            ..EsDescriptor::default()
+        },
+    }
+}
+
 /// The tracks of an initialization segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tracks {
@@ -207,36 +275,25 @@ fn minf(entry: Entry) -> Minf {
     }
 }
 
-/// Encodes the initialization segment.
+/// Encodes a recording's initialization segment.
 pub fn init(tracks: &Tracks) -> Result<Vec<u8>, BoxError> {
+    init_with(tracks.video.as_ref(), tracks.audio.then_some(AudioCodec::Opus))
+}
+
+/// Encodes an initialization segment.
+pub(crate) fn init_with(video: Option<&Video>, audio: Option<AudioCodec>) -> Result<Vec<u8>, BoxError> {
     let mut trak = Vec::new();
-    if let Some(video) = &tracks.video {
+    if let Some(video) = video {
         let minf = Minf {
             vmhd: Some(Vmhd::default()),
             ..minf(video.entry()?)
         };
         trak.push(track(VIDEO, 90_000, b"vide", minf, (video.width, video.height)));
     }
-    if tracks.audio {
-        let entry = Entry::Opus(Opus {
-            audio: Audio {
-                data_reference_index: 1,
-                channel_count: 2,
-                sample_size: 16,
-                sample_rate: 48_000.into(),
-            },
-            dops: Dops {
-                output_channel_count: 2,
-                pre_skip: 0,
-                input_sample_rate: 48_000,
-                output_gain: 0,
-                channel_mapping: None,
-            },
-            btrt: None,
-        });
+    if let Some(audio) = audio {
         let minf = Minf {
             smhd: Some(Smhd::default()),
-            ..minf(entry)
+            ..minf(audio.entry())
         };
         trak.push(track(AUDIO, 48_000, b"soun", minf, (0, 0)));
     }

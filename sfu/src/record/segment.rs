@@ -21,8 +21,8 @@ use std::fmt::Write as _;
 /// The most frames that a B-frame can overtake, which is the size of H.264's decoded picture buffer.
 const REORDER_MAX: usize = 16;
 /// An Opus packet of silence, and its duration of 20 ms.
-const SILENCE: [u8; 3] = [0xf8, 0xff, 0xfe];
-const SILENCE_TICKS: u32 = 960;
+pub(crate) const SILENCE: [u8; 3] = [0xf8, 0xff, 0xfe];
+pub(crate) const SILENCE_TICKS: u32 = 960;
 /// Most packets of silence for one stall. The start of a longer stall stays empty.
 const SILENCE_PACKETS_MAX: u64 = 500;
 
@@ -89,6 +89,23 @@ pub fn sha256(bytes: &[u8]) -> String {
         })
 }
 
+/// Appends a sample without a duration. RTP carries no decode times, so the presentation times in ascending order serve
+/// as such.
+pub(crate) fn push_in_decode_order(samples: &mut Vec<Sample>, presented_at: u64, key: bool, data: Vec<u8>) {
+    let position = samples.partition_point(|sample| sample.at < presented_at);
+    let mut at = presented_at;
+    for sample in &mut samples[position..] {
+        at = std::mem::replace(&mut sample.at, at);
+    }
+    samples.push(Sample {
+        at,
+        presented_at,
+        duration: 0,
+        key,
+        data,
+    });
+}
+
 /// One track's samples that are not in a segment yet.
 #[derive(Debug, Default)]
 struct TrackBuffer {
@@ -134,18 +151,7 @@ impl TrackBuffer {
             return false;
         }
         self.bytes += data.len();
-        // RTP carries no decode times. The presentation times in ascending order serve as such.
-        let mut at = presented_at;
-        for sample in &mut self.samples[position..] {
-            at = std::mem::replace(&mut sample.at, at);
-        }
-        self.samples.push(Sample {
-            at,
-            presented_at,
-            duration: 0,
-            key,
-            data,
-        });
+        push_in_decode_order(&mut self.samples, presented_at, key, data);
         for index in position.saturating_sub(1)..self.samples.len() {
             if let Some(next) = self.samples.get(index + 1) {
                 self.last_duration = u32::try_from(next.at - self.samples[index].at).unwrap_or(u32::MAX);
@@ -219,15 +225,16 @@ pub struct Segmenter {
     is_switching: bool,
 }
 
-const VIDEO_RATE: u64 = 90_000;
-const AUDIO_RATE: u64 = 48_000;
+/// Timescales of the tracks.
+pub(crate) const VIDEO_RATE: u64 = 90_000;
+pub(crate) const AUDIO_RATE: u64 = 48_000;
 
-fn us(ticks: u64, rate: u64) -> u64 {
+pub(crate) fn us(ticks: u64, rate: u64) -> u64 {
     (u128::from(ticks) * 1_000_000 / u128::from(rate)) as u64
 }
 
 /// The inverse of `us`.
-fn ticks(us: u64, rate: u64) -> u64 {
+pub(crate) fn ticks(us: u64, rate: u64) -> u64 {
     (u128::from(us) * u128::from(rate)).div_ceil(1_000_000) as u64
 }
 

@@ -57,7 +57,7 @@ pub(crate) struct RecordingSource<'a> {
 /// Spawns the recorder and writer tasks, unless the stream is already being recorded.
 pub(crate) fn start(options: &RecordingOptions, source: RecordingSource<'_>, clock: MediaClock, tasks: &TaskTracker) {
     let (packets, queue) = mpsc::channel(options.packets.max(16));
-    if source.live.tap.set(Tap(packets)).is_err() {
+    if source.live.tap.set(Tap::new(packets, "record")).is_err() {
         return;
     }
     let recorder = Recorder::new(options, &source, clock);

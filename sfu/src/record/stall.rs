@@ -15,10 +15,10 @@ const JITTER_US: u64 = 100_000;
 
 /// A gap that is missing from the audio's timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stall {
+pub(crate) struct Stall {
     /// Position of the first frame after the gap.
     pub(super) at_us: u64,
-    pub(super) duration_us: u64,
+    pub(crate) duration_us: u64,
 }
 
 /// The shortest time between a track's position in the recording and its arrival.
@@ -60,7 +60,7 @@ impl Window {
 
 /// Compares the arrival of audio and video frames with their positions in the recording.
 #[derive(Debug, Default)]
-pub(super) struct StallDetector {
+pub(crate) struct StallDetector {
     audio: BestDelay,
     video: BestDelay,
     video_lag_us: u64,
@@ -68,7 +68,7 @@ pub(super) struct StallDetector {
 }
 
 impl StallDetector {
-    pub(super) fn on_video(&mut self, at_us: u64, arrived_us: u64) {
+    pub(crate) fn on_video(&mut self, at_us: u64, arrived_us: u64) {
         let lag_us = self.video.lag_us(at_us, arrived_us);
         self.video_lag_us = lag_us;
         if let Some(window) = &mut self.window {
@@ -77,7 +77,7 @@ impl StallDetector {
     }
 
     /// Returns a stall once it is certain. The caller must then move the audio that follows it.
-    pub(super) fn on_audio(&mut self, at_us: u64, arrived_us: u64) -> Option<Stall> {
+    pub(crate) fn on_audio(&mut self, at_us: u64, arrived_us: u64) -> Option<Stall> {
         let lag_us = self.audio.lag_us(at_us, arrived_us);
         let Some(mut window) = self.window.take().filter(|_| lag_us >= STALL_MIN_US) else {
             let is_lagging = lag_us.saturating_sub(self.video_lag_us) >= STALL_MIN_US;

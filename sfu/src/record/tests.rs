@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 #[cfg(feature = "ffmpeg")]
-mod ffmpeg;
+pub(crate) mod ffmpeg;
 mod track_changes;
 
 use super::depacketizer::{Depacketizer, Frame, Packet};

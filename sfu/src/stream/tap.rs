@@ -1,11 +1,12 @@
-//! The bounded queue through which a hub passes packets to the recorder without blocking the packet path.
+//! The bounded queue through which a hub passes packets to the recorder or the HLS packager without blocking the packet
+//! path.
 
 use crate::metrics;
 use crate::stream::StoredPacket;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// A packet queued for the recorder.
+/// A packet queued in a tap.
 #[derive(Debug)]
 pub(crate) struct TappedPacket {
     pub(crate) track: u8,
@@ -13,11 +14,19 @@ pub(crate) struct TappedPacket {
     pub(crate) stored: Arc<StoredPacket>,
 }
 
-/// The sending end of the recorder's queue.
+/// The sending end of the queue.
 #[derive(Debug)]
-pub(crate) struct Tap(pub(crate) mpsc::Sender<TappedPacket>);
+pub(crate) struct Tap {
+    packets: mpsc::Sender<TappedPacket>,
+    /// Labels the metric of dropped packets.
+    consumer: &'static str,
+}
 
 impl Tap {
+    pub(crate) fn new(packets: mpsc::Sender<TappedPacket>, consumer: &'static str) -> Tap {
+        Tap { packets, consumer }
+    }
+
     /// Queues a packet, or drops it if the queue is full.
     pub(crate) fn offer(&self, track: u8, sequence: u64, stored: &Arc<StoredPacket>) {
         let stored = stored.clone();
@@ -26,8 +35,8 @@ impl Tap {
             sequence,
             stored,
         };
-        if let Err(mpsc::error::TrySendError::Full(_)) = self.0.try_send(packet) {
-            metrics::dropped("record");
+        if let Err(mpsc::error::TrySendError::Full(_)) = self.packets.try_send(packet) {
+            metrics::dropped(self.consumer);
         }
     }
 }

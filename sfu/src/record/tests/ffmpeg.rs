@@ -10,7 +10,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 /// Runs ffmpeg, asserts that it reports no error, and returns its output.
-fn ffmpeg(arguments: &str, input: Vec<u8>) -> Vec<u8> {
+pub(crate) fn ffmpeg(arguments: &str, input: Vec<u8>) -> Vec<u8> {
     let mut command = Command::new("ffmpeg");
     command.args(["-v", "error", "-xerror"]).args(arguments.split(' '));
     command
@@ -28,7 +28,7 @@ fn ffmpeg(arguments: &str, input: Vec<u8>) -> Vec<u8> {
 }
 
 /// The checksum of each decoded frame.
-fn decode(file: Vec<u8>) -> Vec<String> {
+pub(crate) fn decode(file: Vec<u8>) -> Vec<String> {
     let lines = ffmpeg("-i - -an -autoscale 0 -fps_mode passthrough -f framecrc -", file);
     let lines = String::from_utf8(lines).unwrap();
     let frames = lines.lines().filter(|line| !line.starts_with('#'));
@@ -44,7 +44,7 @@ fn join(segments: &[Segment]) -> Vec<u8> {
 }
 
 /// Three seconds of H.264 in Annex B format, frame by frame.
-fn encode(profile: &str, size: &str) -> Vec<Bytes> {
+pub(crate) fn encode(profile: &str, size: &str) -> Vec<Bytes> {
     let arguments = format!(
         "-f lavfi -i testsrc=size={size}:rate=30 -frames:v 90 -pix_fmt yuv420p -c:v libx264 -profile:v {profile} \
          -tune zerolatency -g 30 -bf 0 -x264-params aud=1:sliced-threads=0 -f h264 -"
