@@ -47,6 +47,16 @@ test('systemd accepts the units, and rates the node\'s exposure at most 3.5 of 1
   run(['systemd-analyze', 'security', '--offline=true', '--threshold=35', unit]);
 });
 
+test('the gateway\'s unit is valid and confined, and its launcher names a missing setting', () => {
+  const unit = '/usr/lib/systemd/system/rushroom-gateway.service';
+  const verified = attempt(['systemd-analyze', 'verify', '--man=no', '--recursive-errors=no', unit]);
+  assert.deepEqual([verified.status, verified.output], [0, '']);
+  run(['systemd-analyze', 'security', '--offline=true', '--threshold=20', unit]);
+  const { status, output } = attempt(['env', '-u', 'RUSHROOM_URL', '/usr/share/rushroom/gateway/rushroom-gateway']);
+  assert.equal(status, 78);
+  assert.match(output, /set RUSHROOM_URL/);
+});
+
 test('the AppArmor profile is installed only for AppArmor 4, and is removed with the package', () => {
   const [profile, install] = ['/etc/apparmor.d/rushroom', shell('dpkg --no-triggers --install dist/*.deb')];
   run(shell(`rm -f ${profile} /etc/apparmor.d/abi/4.0`));
