@@ -28,7 +28,8 @@ export const isFarBehind = (positionS: number, livePositionS: number): boolean =
 /** What a refused request for `index.m3u8` means, by its problem code. A CDN's own error page has none. */
 export function refusalStatus(code: unknown): HlsStatus {
   if (code === 'unsupported_codec') return 'unsupported';
-  return code === 'unavailable' ? 'unavailable' : 'failed';
+  // The origin has no playlist for a stream without video.
+  return code === 'unavailable' || code === 'not_found' ? 'unavailable' : 'failed';
 }
 
 /**

@@ -114,7 +114,7 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   if (webrtcWorks) state.fallbackAt = now + fallbackDelayMs(true);
   const isUnsupported = state.hlsFailure === 'unsupported';
   const isOutage = now >= state.outageAt;
-  // An origin of an older release never serves HLS. A CDN's failure, in contrast, must not let spectators take the reserve.
+  // An older origin or an audio-only stream never gets HLS. A CDN's failure, in contrast, must not open the reserve.
   state.canUseHls = !isUnsupported && !(isOutage && state.hlsFailure === 'unavailable');
 
   const mayMoveDown = state.shown === 'webrtc' && webrtc === 'playing' && inputs.hasPriority && !inputs.isBidding && inputs.isBetweenLots && !isUnsupported;

@@ -167,6 +167,13 @@ it.each([['a VP8 stream', { hlsBaseUrl: '' }, 1], ['an edge without HLS', {}, 0]
   expect([offers(), watcher.picture.value, overflow.picture.value, playlistRequests.length]).toEqual([[AS_SPECTATOR, AS_BIDDER], 'playing', undefined, requests]);
 });
 
+it.each([['not_found', AS_BIDDER], ['unavailable', AS_BIDDER], ['busy', AS_SPECTATOR]])('after a lasting `%s` for the playlist, offers %s', async (code, offer) => {
+  playlistRefusal = { status: 503, code };
+  await overflowed();
+  await vi.advanceTimersByTimeAsync(11_000);
+  expect(offers()).toEqual([AS_SPECTATOR, offer]);
+});
+
 it('returns to WebRTC without the spectator mark if the fallback cannot be downloaded', async () => {
   const watcher = new Watcher('lamp', () => true);
   watcher.expect(true);
