@@ -44,6 +44,10 @@ sub vcl_recv {
 sub vcl_backend_response {
     # A stale playlist would add delay.
     set beresp.grace = 0s;
+    # A playlist without blocking parameters must be current (max-age=0), but concurrent requests can share one fetch.
+    if (beresp.status == 200 && beresp.ttl <= 0s) {
+        set beresp.ttl = 1ms;
+    }
 }
 
 sub vcl_backend_error {
