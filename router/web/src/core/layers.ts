@@ -12,9 +12,13 @@ export function encodings(width: number): RTCRtpEncodingParameters[] {
   return names.map((rid, at) => ({ rid, scaleResolutionDownBy: 2 ** (names.length - 1 - at) }));
 }
 
-/** Deactivates the layers whose bit is set in `unwatched`, and activates the others. The lowest layer is always active. */
+/**
+ * Deactivates the first layer whose bit is set in `unwatched` and all above it, which the origin may not have seen yet, and
+ * activates the others. The lowest layer is always active.
+ */
 export function activeLayers(layers: RTCRtpEncodingParameters[], unwatched: number): RTCRtpEncodingParameters[] {
-  return layers.map((layer, index) => ({ ...layer, active: index === 0 || (unwatched & (1 << index)) === 0 }));
+  const first = layers.findIndex((_, index) => index > 0 && (unwatched & (1 << index)) !== 0);
+  return layers.map((layer, index) => ({ ...layer, active: first < 0 || index < first }));
 }
 
 export interface Sent { kbps: number; fps: number; width: number; height: number }

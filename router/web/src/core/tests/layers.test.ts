@@ -17,6 +17,10 @@ test('unwatched layers are deactivated, but never the lowest', () => {
   expect(activeLayers([{ rid: 'f', maxBitrate: 9, active: false }], 0)).toEqual([{ rid: 'f', maxBitrate: 9, active: true }]);
 });
 
+test('a layer that the origin has not seen is deactivated with the one below it', () => {
+  expect(activeLayers(encodings(1280), 0b010).map((layer) => layer.active)).toEqual([true, false, false]);
+});
+
 test('what is sent is the sum of all sizes, and the largest that moves', () => {
   const row = (bytesSent: number, framesPerSecond: number, frameWidth: number) =>
     ({ type: 'outbound-rtp', kind: 'video', bytesSent, framesPerSecond, frameWidth, frameHeight: frameWidth / 2 }) as RTCOutboundRtpStreamStats;
