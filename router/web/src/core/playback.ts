@@ -47,5 +47,8 @@ export function judgePlayback({ age, decodedFrame, receivedFrame, audioPacket, p
   return age > (isAlive ? KEYFRAME_MS : FIRST_FRAME_MS) ? 'lost' : 'silent';
 }
 
-/** How long a viewer waits for WebRTC before HLS starts. A stall gets longer, because a failover takes a few seconds. */
-export const fallbackDelayMs = (hasPlayed: boolean): number => (hasPlayed ? 8_000 : FIRST_FRAME_MS);
+/**
+ * How long WebRTC may stall before HLS starts. It outlasts a failover. A stall at the seller hits the whole room at once,
+ * so `random`, in [0, 1), spreads the starts: 1,000 viewers a second, within 30 s.
+ */
+export const stallFallbackMs = (viewers: number, random: number): number => 8_000 + random * Math.min(30_000, viewers);

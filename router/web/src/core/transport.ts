@@ -3,9 +3,9 @@
  * what both players report, and returns which should run and which is shown. A player is shown only once it has a frame,
  * and the other runs until then, so a switch never blanks the video.
  */
-import { fallbackDelayMs } from './playback';
+import { FIRST_FRAME_MS, stallFallbackMs } from './playback';
 
-/** `playing`: a frame has been presented. */
+/** `playing`: a frame has been presented. `busy`: only the bidders' reserve is free. */
 export type WebRtcStatus = 'connecting' | 'audio' | 'playing' | 'busy';
 /** `unavailable`: the edge cannot get HLS from the origin. `unsupported`: retrying with this stream is pointless. */
 export type HlsStatus = 'loading' | 'paused' | 'playing' | 'failed' | 'unavailable' | 'unsupported';
@@ -111,7 +111,7 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   }
   if (hlsWorks) state.hlsFailure = undefined;
   if (hlsWorks || webrtcWorks) state.outageAt = outageDeadline(inputs, now, random);
-  if (webrtcWorks) state.fallbackAt = now + fallbackDelayMs(true);
+  if (webrtcWorks) state.fallbackAt = now + stallFallbackMs(inputs.viewers, random);
   const isUnsupported = state.hlsFailure === 'unsupported';
   const isOutage = now >= state.outageAt;
   // An older origin or an audio-only stream never gets HLS. A CDN's failure, in contrast, must not open the reserve.
@@ -139,5 +139,5 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
 /** The old stream's URLs are gone, and its failures say nothing about the new one. Every viewer stays on their transport. */
 function changeStream(before: Transport, inputs: Inputs, now: number, random: number): Transport {
   const state = { ...begin(inputs, now, random), shown: before.shown, hls: stopped(now + hlsBackoffMs(0, inputs.viewers, random)) };
-  return isRunning(before.webrtc) ? { ...state, fallbackAt: now + fallbackDelayMs(false) } : { ...state, webrtc: stopped(now) };
+  return isRunning(before.webrtc) ? { ...state, fallbackAt: now + FIRST_FRAME_MS } : { ...state, webrtc: stopped(now) };
 }

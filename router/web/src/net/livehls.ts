@@ -20,6 +20,10 @@ function hlsConfig(): Partial<HlsConfig> {
   };
 }
 
+/** From a native player that has shown no frame, this means that it lacks a codec, such as Opus. */
+const isFormatError = (error: MediaError | null): boolean =>
+  !!error && (error.code === error.MEDIA_ERR_DECODE || error.code === error.MEDIA_ERR_SRC_NOT_SUPPORTED);
+
 export class HlsPlayer {
   #video: NativeVideo;
   #hls: Hls | undefined;
@@ -50,6 +54,7 @@ export class HlsPlayer {
   /** Reports the status, and returns to the live edge if playback has fallen behind. */
   poll(): HlsStatus {
     const video = this.#video;
+    if (!this.#hls && this.#advancedAt === undefined && isFormatError(video.error)) this.#fail('unsupported');
     if (video.error || video.ended) this.#fail('failed');
     if (this.#failure) return this.#failure;
     const now = performance.now();

@@ -41,7 +41,7 @@ export class Watcher {
   readonly media = new MediaStream();
   /** The audio track alone. A media element plays nothing while its video track has no frame. */
   readonly sound = new MediaStream();
-  /** An offer was refused for lack of capacity, and the watcher has suspended itself. */
+  /** An offer was refused because only the bidders' reserve is free, and the watcher has suspended itself. */
   readonly isBusy = signal(false);
   /** Whether a spectator may be sent to HLS. */
   canUseHls = true;
@@ -49,7 +49,6 @@ export class Watcher {
   hasPriority = false;
   #path: string;
   #isSpectator: () => boolean;
-  #hasFallback = true;
   #isSuspended = false;
   #session: MediaSession | undefined;
   /** The one that is to take over. */
@@ -120,10 +119,9 @@ export class Watcher {
     this.#connect();
   }
 
-  /** The page could not load its HLS fallback, so the watcher retries a `busy` offer by itself. */
+  /** The page could not load its HLS fallback, so the watcher no longer offers as a spectator. */
   forgoHls(): void {
     this.canUseHls = false;
-    this.#hasFallback = false;
     if (this.#isSuspended) this.suspend(false);
   }
 
@@ -173,8 +171,8 @@ export class Watcher {
       (error: unknown) => {
         if (session.isOver) return;
         if (this.#expected && isCodecRefusal(error)) return this.#unsupported();
-        // Another offer at once would add to the overload, so the page decides when to resume.
-        if (error instanceof Refused && error.problem.code === 'busy' && this.#hasFallback) {
+        // Another offer would be refused too, so the page decides when to resume.
+        if (isReserveRefusal(error) && this.canUseHls) {
           this.suspend(true);
           this.isBusy.value = true;
           return;
@@ -321,6 +319,10 @@ export class Watcher {
 
 /** The node rejects an offer that lacks the stream's codec, such as H.264 in a Firefox without OpenH264. */
 const isCodecRefusal = (error: unknown): boolean => finalRefusal(error)?.code === 'bad_request';
+
+/** Only the detail tells the edge's refusal of a spectator from an SFU's `busy`, which may be a momentarily full queue. */
+export const isReserveRefusal = (error: unknown): boolean =>
+  error instanceof Refused && error.problem.code === 'busy' && (error.problem.detail ?? '').includes('reserved for bidders');
 
 function countersOf(report: RTCStatsReport): Counters {
   const rows = [...report.values() as Iterable<RTCInboundRtpStreamStats>].filter((row) => row.type === 'inbound-rtp');

@@ -2,9 +2,8 @@
 import { batch, signal } from '@preact/signals';
 import { delaySeconds } from '../core/livehls';
 import { begin, type Inputs, isRunning, step, type Transport, type WebRtcStatus } from '../core/transport';
-import { problemOf } from '../net/api';
 import { HlsPlayer } from '../net/livehls';
-import type { Picture, Watcher } from '../net/whep';
+import { isReserveRefusal, type Picture, type Watcher } from '../net/whep';
 import { isBidding } from './bidding';
 import type { Channel } from './channel';
 
@@ -107,7 +106,7 @@ export class Overflow {
       // A spectator would be admitted too, so this viewer is no longer in anyone's way.
       this.#watcher.hasPriority = false;
     } catch (error) {
-      probe.isCapacityShort = problemOf(error).code === 'busy';
+      probe.isCapacityShort = isReserveRefusal(error);
     } finally {
       offer.end();
     }

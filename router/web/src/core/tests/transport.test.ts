@@ -78,6 +78,15 @@ describe('moving to HLS', () => {
     expect(viewer.run({}, 2_000)).toBe('webrtc: webrtc hls');
   });
 
+  it.each([[10, [8, 8, 8]], [10_000, [8, 13, 18]], [1_000_000, [8, 23, 38]]])('spreads the starts of %d stalled viewers', (viewers, seconds) => {
+    const starts = [0, 0.5, 0.999].map((random) => {
+      const viewer = new Viewer({ webrtc: 'playing', viewers }, random);
+      viewer.run({ webrtc: 'connecting' }, 40_000);
+      return Math.round((viewer.starts.hls[0] ?? NaN) / 1_000);
+    });
+    expect(starts).toEqual(seconds);
+  });
+
   it('leaves an audio-only stream on WebRTC', () => {
     expect(new Viewer({ webrtc: 'audio' }).run({}, 60_000)).toBe('webrtc: webrtc');
   });

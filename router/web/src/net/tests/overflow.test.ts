@@ -14,9 +14,11 @@ vi.mock('../origins', () => ({ origin: () => 'http://node.test', elsewhere: () =
 
 const [AS_SPECTATOR, AS_BIDDER] = ['/whep/lamp?fallback=hls', '/whep/lamp'];
 const DELAY_MS = 4_000;
+const MEDIA_ERRORS = { MEDIA_ERR_NETWORK: 2, MEDIA_ERR_DECODE: 3, MEDIA_ERR_SRC_NOT_SUPPORTED: 4 };
 
 let isCapacityShort: boolean;
 let playlistRefusal: { status: number; code: string } | undefined;
+let mediaErrorCode: number | undefined;
 let playlistRequests: string[];
 let connections: FakeConnection[];
 let scene: Scene;
@@ -50,6 +52,7 @@ class FakeVideo extends EventTarget {
   presentFrame: (() => void) | undefined;
   readonly seekable = { length: 1, end: (): number => this.liveEdgeS };
   set src(_url: string) { this.loadedAt = Date.now(); }
+  get error(): object | null { return this.loadedAt === undefined || mediaErrorCode === undefined ? null : { ...MEDIA_ERRORS, code: mediaErrorCode }; }
   get readyState(): number { return this.loadedAt === undefined ? 0 : 4; }
   get currentTime(): number { return this.skippedS + ((this.frozenAt ?? Date.now()) - (this.loadedAt ?? 0)) / 1_000; }
   set currentTime(positionS: number) { this.skippedS += positionS - this.currentTime; }
@@ -64,6 +67,7 @@ class FakeVideo extends EventTarget {
 }
 
 const asElement = (video: FakeVideo): HTMLVideoElement => video as unknown as HTMLVideoElement;
+const busy = (detail: string): Refused => new Refused({ status: 503, code: 'busy', title: 'Busy', detail } as Problem);
 const offers = (): string[] => post.mock.calls.map(([path]) => path as string);
 const openConnections = (): number => connections.filter((one) => one.connectionState !== 'closed').length;
 
@@ -86,11 +90,12 @@ async function overflowed(connection: { hlsBaseUrl?: string } = { hlsBaseUrl: 'h
 
 beforeEach(() => {
   [isCapacityShort, playlistRefusal, playlistRequests, connections] = [true, undefined, [], []];
+  mediaErrorCode = undefined;
   scene = { stream: 's1', isBetweenLots: false };
   vi.useFakeTimers();
   vi.spyOn(Math, 'random').mockReturnValue(0.5);
   post.mockReset().mockImplementation(async (path: string) => {
-    if (isCapacityShort && path === AS_SPECTATOR) throw new Refused({ status: 503, code: 'busy', title: 'Busy' } as Problem);
+    if (isCapacityShort && path === AS_SPECTATOR) throw busy('the remaining capacity is reserved for bidders; play HLS');
     return { headers: new Headers(), text: async () => 'v=0' };
   });
   vi.stubGlobal('fetch', async (url: string) => {
@@ -116,6 +121,15 @@ it.each([['https://cdn.test', 'https://cdn.test'], ['', 'http://node.test']])('p
   await vi.advanceTimersByTimeAsync(60_000);
   expect([overflow.picture.value, overflow.delayS.value]).toEqual(['playing', DELAY_MS / 1_000]);
   expect([offers(), playlistRequests, openConnections()]).toEqual([[AS_SPECTATOR], [`${base}/hls/lamp/index.m3u8`], 0]);
+});
+
+it("retries an SFU's momentary `busy` instead of leaving WebRTC", async () => {
+  isCapacityShort = false;
+  for (let i = 0; i < 3; i += 1) post.mockRejectedValueOnce(busy('handshake queue'));
+  const watcher = new Watcher('lamp', () => true);
+  watcher.expect(true);
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect([offers().length, watcher.isBusy.value, watcher.picture.value]).toEqual([4, false, 'playing']);
 });
 
 it('keeps HLS for a bidder until a WebRTC frame is presented, not merely decoded', async () => {
@@ -165,6 +179,25 @@ it.each([['a VP8 stream', { hlsBaseUrl: '' }, 1], ['an edge without HLS', {}, 0]
   playlistRefusal = { status: 409, code: 'unsupported_codec' };
   const { overflow, watcher } = await overflowed(connection);
   expect([offers(), watcher.picture.value, overflow.picture.value, playlistRequests.length]).toEqual([[AS_SPECTATOR, AS_BIDDER], 'playing', undefined, requests]);
+});
+
+it.each([
+  ['MEDIA_ERR_SRC_NOT_SUPPORTED', [AS_SPECTATOR, AS_BIDDER]],
+  ['MEDIA_ERR_DECODE', [AS_SPECTATOR, AS_BIDDER]],
+  ['MEDIA_ERR_NETWORK', [AS_SPECTATOR]],
+] as const)('after %s from a native player without a frame, has offered %j', async (name, expected) => {
+  mediaErrorCode = MEDIA_ERRORS[name];
+  await overflowed();
+  expect(offers()).toEqual(expected);
+});
+
+it('reloads a native player that fails to decode after it has played', async () => {
+  const { overflow } = await overflowed();
+  mediaErrorCode = MEDIA_ERRORS.MEDIA_ERR_DECODE;
+  await vi.advanceTimersByTimeAsync(200);
+  mediaErrorCode = undefined;
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect([overflow.picture.value, offers(), playlistRequests.length]).toEqual(['playing', [AS_SPECTATOR], 2]);
 });
 
 it.each([['not_found', AS_BIDDER], ['unavailable', AS_BIDDER], ['busy', AS_SPECTATOR]])('after a lasting `%s` for the playlist, offers %s', async (code, offer) => {

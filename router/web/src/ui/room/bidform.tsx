@@ -66,6 +66,7 @@ function useCustomBid(room: Room, auction: Auction): CustomBid {
 
 export function BidForm({ room, auction }: LotProps): VNode {
   const [isCustomOpen, setCustomOpen] = useState(false);
+  const [hasFocus, setHasFocus] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<Offer | undefined>(undefined);
   const custom = useCustomBid(room, auction);
   const { least, buy_now: buyNow, currency } = auction;
@@ -73,7 +74,8 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const isLeading = room.standing.value.is === 'leading';
   const isTyped = custom.text !== '';
   const isOpen = isCustomOpen || isTyped;
-  const isEngaged = isOpen || unconfirmed !== undefined || room.latest.value !== undefined || room.ownBids.value.hasBid;
+  // A desktop always shows the custom bid panel, so nothing opens it. Safari does not focus a checkbox on a click.
+  const isEngaged = isOpen || hasFocus || custom.isMax || unconfirmed !== undefined || room.latest.value !== undefined || room.ownBids.value.hasBid;
   useEffect(() => (isEngaged ? startBidding() : undefined), [isEngaged]);
   const closeCustom = () => {
     custom.edit('');
@@ -92,7 +94,7 @@ export function BidForm({ room, auction }: LotProps): VNode {
   };
   const submitCustom = () => submit(custom.validate());
   return (
-    <div class="bid-form" data-custom={isOpen}>
+    <div class="bid-form" data-custom={isOpen} onFocusIn={() => setHasFocus(true)} onFocusOut={() => setHasFocus(false)}>
       <div class="bid-row">
         <button type="button" class="button soft custom-toggle" aria-expanded={isOpen} data-testid="custom-bid" onClick={() => (isOpen ? closeCustom() : setCustomOpen(true))}>
           {isOpen ? <><Close /><span class="quiet">{t('ui.close')}</span></> : t(isLeading ? 'room.maxShort' : 'room.custom')}

@@ -1,7 +1,7 @@
 /** The seller's live video in its own aspect ratio, or a cover image and the reason why there is no video. */
 import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { fallbackDelayMs } from '../../core/playback';
+import { FIRST_FRAME_MS, stallFallbackMs } from '../../core/playback';
 import { t } from '../../i18n';
 import { DelayMeter } from '../../net/delay';
 import { Watcher } from '../../net/whep';
@@ -113,9 +113,10 @@ function useOverflow(room: Channel, watcher: Watcher, video: RefObject<HTMLVideo
   const isDue = watcher.isBusy.value || (isWorking && scene.isBetweenLots && watcher.hasPriority && !isBidding());
   useEffect(() => {
     if (!isDue && (isWorking || scene.stream === undefined)) return undefined;
-    const timer = window.setTimeout(() => setWanted(true), isDue ? 0 : fallbackDelayMs(watcher.picture.peek() === 'stalled'));
+    const delayMs = watcher.picture.peek() === 'stalled' ? stallFallbackMs(room.feed.peek().viewers, Math.random()) : FIRST_FRAME_MS;
+    const timer = window.setTimeout(() => setWanted(true), isDue ? 0 : delayMs);
     return () => window.clearTimeout(timer);
-  }, [watcher, isDue, isWorking, scene.stream]);
+  }, [room, watcher, isDue, isWorking, scene.stream]);
   useEffect(() => {
     if (!isWanted) return undefined;
     let overflow: Overflow | undefined;
