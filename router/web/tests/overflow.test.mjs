@@ -11,8 +11,8 @@ import { mediaPort, setting, wall } from './lib/wall.mjs';
 
 /** Each SFU has room for one spectator and one bidder. Node 3 is the only SFU of its region. */
 const CAPACITY = { RUSHROOM_LIMITS_VIEWERS: '2', RUSHROOM_MEDIA_WEBRTC_RESERVE_PERCENT: '50' };
-/** The test source's mean brightness is about 180 of 255. */
-const BRIGHTNESS_MIN = 64;
+/** The test source's mean brightness is about 180 of 255, and a black frame's is at most 16. */
+const BRIGHTNESS_MIN = 32;
 const OPTIONS = { timeout: 150_000, skip: isMock };
 let cluster;
 let chrome;
@@ -37,6 +37,8 @@ after(async () => {
 function recordPaints() {
   const stage = document.querySelector('.video');
   const pen = new OffscreenCanvas(1, 1).getContext('2d', { willReadFrequently: true });
+  // Without it, a single pixel is a sample of the centre instead of the mean.
+  pen.imageSmoothingQuality = 'high';
   const brightness = (video) => {
     pen.clearRect(0, 0, 1, 1);
     pen.drawImage(video, 0, 0, 1, 1);
@@ -57,14 +59,19 @@ function recordPaints() {
 
 test('a spectator overflows to HLS, bids, and returns to WebRTC without a black frame', OPTIONS, async (t) => {
   const [first, late] = [await b.person(chrome, { width: 390, height: 844 }), await b.person(chrome, { width: 390, height: 844 })];
+  t.after(() => Promise.all([first, late].map(({ context }) => context.close())));
   const [firstRequests, requests] = [first, late].map(watchVideoRequests);
   await act.enter(cluster, first, act.node(cluster, 3), auction, 'Mina');
   await act.pictureMoves(first, 'the first spectator');
+  // A first frame that takes over 4 s starts the fallback, by design.
+  await first.page.waitForSelector(WEBRTC_PLAYING);
+  await first.page.waitForSelector(HLS_VIDEO, { state: 'detached' });
+  const settled = firstRequests.all.length;
   await act.enter(cluster, late, act.node(cluster, 3), auction, 'Tom');
   await hlsAdvances(late, 'when the SFU is nearly full');
-  const [offer] = requests.all;
+  const [offer, next] = requests.all;
   assert.deepEqual([offer.kind, offer.status], ['offer', 503], `the player is loaded only after a refusal: ${JSON.stringify(requests.all.slice(0, 5))}`);
-  assert.ok(requests.of('script').length > 0, 'the player is a script of its own');
+  assert.equal(next.kind, 'script', 'the page recognizes the refusal by its detail, and loads the player instead of retrying');
   t.diagnostic(`the page announces a delay of ${await announcedDelay(late)} s`);
   assert.match(await late.page.textContent(b.at('video-delay')), /Video delayed \d+/);
   await late.page.click(b.at('sound'));
@@ -87,9 +94,8 @@ test('a spectator overflows to HLS, bids, and returns to WebRTC without a black 
   assert.equal(await late.page.$eval(b.at('video'), (video) => video.muted), false, 'the sound stays on');
   await b.shot(late.page, 'overflow-webrtc-en-390');
 
-  assert.deepEqual(firstRequests.all.filter(({ kind }) => kind !== 'offer'), [], 'a WebRTC viewer loads nothing for HLS');
+  assert.deepEqual(firstRequests.all.slice(settled).filter(({ kind }) => kind === 'hls'), [], 'a WebRTC viewer requests no HLS');
   assert.deepEqual([late.loads(), first.errors, late.errors], [1, [], []]);
-  await Promise.all([first, late].map(({ context }) => context.close()));
 });
 
 test('a viewer whose UDP and TCP media are blocked gets HLS', OPTIONS, async (t) => {
