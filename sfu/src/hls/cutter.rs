@@ -13,7 +13,8 @@ use crate::record::mp4::{self, BoxError, Sample, Video};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A segment ends at the first keyframe after this. It is half of `SEGMENT_MAX`, so that short GOPs always fit.
+/// A segment ends at the first keyframe after this that all active layers share. It is half of `SEGMENT_MAX`, so that
+/// short GOPs always fit.
 const SEGMENT_MIN: u64 = 1_200 * MS;
 /// Without a keyframe, a segment ends here, since its duration must round to the target duration.
 const SEGMENT_MAX: u64 = 2_400 * MS;
@@ -154,8 +155,22 @@ impl Cutter {
         }
         let is_first = self.position == self.segment_start && at <= self.position + KEYFRAME_SKEW;
         let starts_open_segment = is_first && readers().next().is_some();
-        let is_wanted = at >= self.segment_start + SEGMENT_MIN || !self.is_independent || self.is_stranded();
+        // Ending the segment early cancels the request at `KEYFRAME_DUE`, which the other layers may still need.
+        let shortest = if self.is_keyframe_shared(at) {
+            SEGMENT_MIN
+        } else {
+            KEYFRAME_DUE
+        };
+        let is_wanted = at >= self.segment_start + shortest || !self.is_independent || self.is_stranded();
         is_wanted && !starts_open_segment && self.layers.is_active(track)
+    }
+
+    /// Whether every active layer has a keyframe near `at`.
+    fn is_keyframe_shared(&self, at: u64) -> bool {
+        self.layers.queues.iter().all(|(track, layer)| {
+            let mut keyframes = layer.keyframes();
+            !self.layers.is_active(*track) || keyframes.any(|(_, other, _)| other.abs_diff(at) <= KEYFRAME_SKEW)
+        })
     }
 
     /// The latest end of the next part.

@@ -105,11 +105,32 @@ fn packageable_stream(hub: &StreamHub) -> Result<Arc<LiveStream>, HlsError> {
     }
 }
 
+/// A file that shares its bytes with the window. Joining a segment copies megabytes, which must not happen under the
+/// window's lock, because the packager would block on it.
+#[derive(Debug)]
+pub(super) struct ChunkedFile {
+    pub(super) chunks: Vec<Bytes>,
+    max_age: Duration,
+}
+
+impl ChunkedFile {
+    pub(super) fn join(self) -> HlsFile {
+        let body = match self.chunks.as_slice() {
+            [only] => only.clone(),
+            chunks => Bytes::from(chunks.concat()),
+        };
+        HlsFile {
+            body,
+            max_age: self.max_age,
+        }
+    }
+}
+
 /// Calls `find` whenever the window changes, until it returns a file or an error.
 async fn hold(
     generation: &Generation,
     timeout: Duration,
-    find: impl Fn(&Window) -> Result<Option<HlsFile>, HlsError>,
+    find: impl Fn(&Window) -> Result<Option<ChunkedFile>, HlsError>,
 ) -> Result<HlsFile, HlsError> {
     let now = Instant::now();
     *generation.requested_at.lock() = now;
@@ -117,7 +138,7 @@ async fn hold(
     loop {
         let found = find(&window.borrow_and_update())?;
         if let Some(file) = found {
-            return Ok(file);
+            return Ok(file.join());
         }
         let _permit = generation.held.try_acquire().map_err(|_| HlsError::Busy)?;
         let changed = tokio::time::timeout_at(now + timeout, window.changed()).await;
@@ -127,20 +148,24 @@ async fn hold(
     }
 }
 
-fn index(window: &Window, generation: &str) -> Option<HlsFile> {
-    window.is_playable().then(|| HlsFile {
-        body: MultivariantPlaylist { window, generation }.to_string().into(),
+fn index(window: &Window, generation: &str) -> Option<ChunkedFile> {
+    window.is_playable().then(|| ChunkedFile {
+        chunks: vec![MultivariantPlaylist { window, generation }.to_string().into()],
         max_age: INDEX_MAX_AGE,
     })
 }
 
 /// The requested file, or `None` if the request must be held.
-pub(super) fn respond(window: &Window, resource: Resource, request: &HlsRequest) -> Result<Option<HlsFile>, HlsError> {
-    let media = |body: Bytes| HlsFile {
-        body,
+pub(super) fn respond(
+    window: &Window,
+    resource: Resource,
+    request: &HlsRequest,
+) -> Result<Option<ChunkedFile>, HlsError> {
+    let media = |chunks: Vec<Bytes>| ChunkedFile {
+        chunks,
         max_age: MEDIA_MAX_AGE,
     };
-    let stored = |body: Option<Bytes>| body.map(media).map(Some).ok_or(HlsError::NotFound);
+    let stored = |chunks: Option<Vec<Bytes>>| chunks.map(media).map(Some).ok_or(HlsError::NotFound);
     match resource {
         Resource::Playlist(rendition) | Resource::Segment(rendition, _) | Resource::Part(rendition, _)
             if rendition >= window.variants.len() =>
@@ -148,21 +173,21 @@ pub(super) fn respond(window: &Window, resource: Resource, request: &HlsRequest)
             Err(HlsError::NotFound)
         }
         Resource::Playlist(rendition) => media_playlist(window, rendition, request),
-        Resource::Init(number) => stored(window.init_bytes(number)),
-        Resource::Segment(rendition, msn) => stored(window.segment_bytes(rendition, msn)),
-        Resource::Part(rendition, number) => Ok(window.part_bytes(rendition, number)?.map(media)),
+        Resource::Init(number) => stored(window.init_bytes(number).map(|init| vec![init])),
+        Resource::Segment(rendition, msn) => stored(window.segment_chunks(rendition, msn)),
+        Resource::Part(rendition, number) => Ok(window.part_bytes(rendition, number)?.map(|part| media(vec![part]))),
     }
 }
 
-fn media_playlist(window: &Window, rendition: usize, request: &HlsRequest) -> Result<Option<HlsFile>, HlsError> {
+fn media_playlist(window: &Window, rendition: usize, request: &HlsRequest) -> Result<Option<ChunkedFile>, HlsError> {
     let (is_ready, max_age) = match (request.msn, request.part) {
         (Some(msn), part) => (window.has_reached(msn, part)?, BLOCKING_MAX_AGE),
         (None, Some(_)) => return Err(HlsError::BadRequest("_HLS_part needs _HLS_msn".to_owned())),
         // A client that follows preload hints would take a stale playlist's hint and play that part twice.
         (None, None) => (true, Duration::ZERO),
     };
-    Ok((is_ready && window.is_playable()).then(|| HlsFile {
-        body: MediaPlaylist { window, rendition }.to_string().into(),
+    Ok((is_ready && window.is_playable()).then(|| ChunkedFile {
+        chunks: vec![MediaPlaylist { window, rendition }.to_string().into()],
         max_age,
     }))
 }

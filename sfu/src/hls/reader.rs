@@ -17,6 +17,8 @@ const AUDIO_REORDER_US: u64 = 60_000;
 const DRIFT_MAX_US: u64 = 40_000;
 /// How far capture time may be ahead of arrival. With B-frames, a frame is sent before it is due.
 const AHEAD_MAX_US: u64 = 1_000_000;
+/// How far a track may move back. No part is published until it has caught up, and held requests must outlast that.
+const BACK_MAX_US: u64 = 2_000_000;
 
 /// Where a frame belongs on the timeline.
 #[derive(Clone, Copy, Debug)]
@@ -37,8 +39,10 @@ pub(super) struct TrackReader {
     mapping: Option<RtpTimeMapping>,
     /// Timeline position minus RTP time. It ignores small changes of the mapping, so that frames stay evenly spaced.
     anchor: Option<i64>,
-    /// Time that the track's timestamps have missed since it was anchored.
+    /// Time that the track's timestamps have missed or jumped back since it was anchored.
     stalled: u64,
+    /// Position and arrival time of the previous frame.
+    previous: Option<(u64, u64)>,
 }
 
 impl TrackReader {
@@ -50,6 +54,7 @@ impl TrackReader {
             mapping: None,
             anchor: None,
             stalled: 0,
+            previous: None,
         }
     }
 
@@ -92,9 +97,28 @@ impl TrackReader {
             (self.anchor, self.stalled) = (Some(offset), 0);
         }
         Placement {
-            at: frame.ticks.saturating_add_signed(kept.unwrap_or(offset)) + self.stalled,
+            at: self.bridge_jumps(frame.ticks.saturating_add_signed(kept.unwrap_or(offset)), now_us),
             is_new_anchor: kept.is_none(),
         }
+    }
+
+    /// The position of a frame whose timestamp maps to `mapped`. After a long jump back, the track continues from its
+    /// previous frame, until the mapping changes or the timestamps return.
+    fn bridge_jumps(&mut self, mapped: u64, now_us: u64) -> u64 {
+        let rate = u64::from(self.codec.clock_rate());
+        let latest = ticks(now_us + AHEAD_MAX_US, rate);
+        if mapped + self.stalled > latest {
+            self.stalled = 0;
+        }
+        if let Some((previous, arrived_us)) = self.previous
+            && mapped + self.stalled + ticks(BACK_MAX_US, rate) < previous
+        {
+            let continued = previous + ticks(now_us.saturating_sub(arrived_us), rate);
+            self.stalled = continued.min(latest).saturating_sub(mapped);
+        }
+        let at = mapped + self.stalled;
+        self.previous = Some((at, now_us));
+        at
     }
 
     /// Moves later frames by a stall that the timestamps do not show, until the mapping changes.

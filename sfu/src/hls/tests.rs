@@ -115,6 +115,10 @@ struct Simulation {
     has_audio: bool,
     /// Time that the audio's timestamps have missed.
     audio_stall_ms: u64,
+    /// How far every track's RTP timestamps have jumped back.
+    rtp_back_ms: u32,
+    /// How far every track's capture time mapping has moved back.
+    mapping_back_ms: u32,
     audio_sequence: u64,
     /// Arrival time, track and packet.
     in_flight: Vec<(u64, u8, Packet)>,
@@ -137,6 +141,8 @@ impl Simulation {
             gop_ms: None,
             has_audio: true,
             audio_stall_ms: 0,
+            rtp_back_ms: 0,
+            mapping_back_ms: 0,
             audio_sequence: 0,
             in_flight: Vec::new(),
             requests: Vec::new(),
@@ -189,10 +195,12 @@ impl Simulation {
 
     fn receive(&mut self) {
         let (now_ms, now_us) = (self.now_ms, timeline_us(self.now_ms));
-        for (_, track, packet) in self.in_flight.extract_if(.., |sent| sent.0 <= now_ms) {
+        for (_, track, mut packet) in self.in_flight.extract_if(.., |sent| sent.0 <= now_ms) {
             let codec = if track == AUDIO_TRACK { Codec::Opus } else { Codec::H264 };
-            self.packager
-                .push(track, codec, packet, Some(mapping(track, codec)), now_us);
+            let back_ticks = self.rtp_back_ms * (codec.clock_rate() / 1_000);
+            packet.timestamp = packet.timestamp.wrapping_sub(back_ticks);
+            let moved = mapping(track, codec).shifted(-1_000 * i64::from(self.mapping_back_ms));
+            self.packager.push(track, codec, packet, Some(moved), now_us);
         }
         self.packager.advance(&mut self.window, now_us).unwrap();
         if self.packager.poll_keyframe_request(now_us) {

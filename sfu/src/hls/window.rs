@@ -191,11 +191,11 @@ impl Window {
         inits.find(|init| init.number == number).map(|init| init.bytes.clone())
     }
 
-    /// A complete segment, unless it is a gap.
-    pub(super) fn segment_bytes(&self, rendition: usize, msn: u64) -> Option<Bytes> {
+    /// The parts of a complete segment, unless it is a gap.
+    pub(super) fn segment_chunks(&self, rendition: usize, msn: u64) -> Option<Vec<Bytes>> {
         let segment = self.segments.iter().rev().skip(1).find(|segment| segment.msn == msn)?;
-        let fragments: Vec<&[u8]> = segment.fragments(rendition).map(|part| &part.bytes[..]).collect();
-        (!fragments.is_empty()).then(|| Bytes::from(fragments.concat()))
+        let chunks: Vec<Bytes> = segment.fragments(rendition).map(|part| part.bytes.clone()).collect();
+        (!chunks.is_empty()).then_some(chunks)
     }
 
     /// A part, or `None` if it is still to come. A gap resolves to the next part with media, because a client that

@@ -56,7 +56,7 @@ async fn ffmpeg_decodes_segments_across_a_rotation_with_opus_and_aac() {
                 .iter()
                 .filter(|segment| segment.discontinuity == discontinuity)
             {
-                file.extend_from_slice(&window.segment_bytes(0, segment.msn).unwrap());
+                file.extend_from_slice(&window.segment_chunks(0, segment.msn).unwrap().concat());
             }
             assert_eq!(&decode(file.clone()), source, "{:?}", window.audio);
             let audio_ms = ffmpeg("-i - -vn -ac 1 -f u8 -", file).len() / 48;

@@ -78,6 +78,31 @@ fn layers_stay_aligned_if_one_is_slower_or_its_keyframes_are_later() {
 }
 
 #[test]
+fn keyframe_of_one_layer_does_not_end_the_segment_early() {
+    let mut simulation = Simulation::new(&[SMALL, LARGE]);
+    for segment_ms in [0, 1_840, 3_680] {
+        simulation.run_to(segment_ms + 1_400);
+        simulation.encoders[0].keyframe_ms = Some(0);
+    }
+    simulation.run_to(6_000);
+    assert_eq!(simulation.requests, [1_800, 3_640, 5_480]);
+    assert_eq!(simulation.segment_durations_ms(), [1_840; 3]);
+    for rendition in 0..2 {
+        assert!(starts_every_segment_with_a_keyframe(&simulation, rendition));
+        assert!(has_every_frame(&simulation, rendition));
+    }
+}
+
+#[test]
+fn keyframe_of_all_layers_ends_the_segment_early_even_if_one_is_slower() {
+    let mut simulation = Simulation::new(&[SMALL, LARGE]);
+    (simulation.gop_ms, simulation.encoders[1].delay_ms) = (Some(1_400), 300);
+    simulation.run_to(5_000);
+    assert_eq!(simulation.segment_durations_ms(), [1_400; 3]);
+    assert!((0..2).all(|rendition| starts_every_segment_with_a_keyframe(&simulation, rendition)));
+}
+
+#[test]
 fn paused_layer_is_replaced_without_a_gap_whenever_it_stops() {
     for pause_ms in (1_840..3_720).step_by(40) {
         let mut simulation = Simulation::new(&[SMALL, LARGE]);
@@ -131,7 +156,7 @@ fn stall_gives_gaps_and_the_hinted_part_resolves_after_it() {
     simulation.run_to(9_000);
     let hinted = simulation.gaps(0)[0];
     assert_eq!(simulation.window.part_bytes(0, hinted), Ok(None));
-    assert_eq!(simulation.window.segment_bytes(0, 2), None);
+    assert_eq!(simulation.window.segment_chunks(0, 2), None);
     let playlist = simulation.playlist(0);
     assert!(
         playlist.contains("GAP=YES\n#EXT-X-GAP\n#EXTINF:2.40000,\nr0-s2.m4s"),
@@ -196,6 +221,24 @@ fn audio_whose_timestamps_miss_a_stall_regains_lip_sync() {
     (simulation.has_audio, simulation.audio_stall_ms) = (true, 1_000);
     simulation.run_to(6_000);
     assert_eq!(simulation.speech().last(), Some(&(5_500, 5_500)));
+}
+
+#[test]
+fn playlist_advances_when_capture_time_jumps_back_and_returns() {
+    for back_ms in [(7_000, 0), (0, 7_000)] {
+        let mut simulation = Simulation::new(&[SMALL]);
+        simulation.run_to(8_000);
+        (simulation.rtp_back_ms, simulation.mapping_back_ms) = back_ms;
+        simulation.run_to(12_000);
+        assert_eq!(simulation.segment_durations_ms(), [1_840; 6], "{back_ms:?}");
+        (simulation.rtp_back_ms, simulation.mapping_back_ms) = (0, 0);
+        simulation.run_to(15_000);
+        assert_eq!(simulation.segment_durations_ms(), [1_840; 8], "{back_ms:?}");
+        assert!(has_every_frame(&simulation, 0) && simulation.gaps(0).is_empty());
+        let speech = simulation.speech();
+        assert_eq!(speech.len(), 8 * 1_840 / 20);
+        assert!(speech.iter().all(|(captured_ms, at_ms)| captured_ms == at_ms));
+    }
 }
 
 #[test]

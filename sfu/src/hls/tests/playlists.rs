@@ -1,7 +1,7 @@
 //! The text of playlists, the rules of blocking reloads, and how long files are kept.
 
 use super::*;
-use crate::hls::origin::respond;
+use crate::hls::origin::{ChunkedFile, respond};
 use crate::hls::playlist::{MultivariantPlaylist, date_time};
 use crate::hls::resource::Resource;
 use crate::hls::window::WINDOW_BYTES_MAX;
@@ -19,7 +19,8 @@ fn simulcast_until(end_ms: u64) -> Simulation {
 
 fn get(window: &Window, name: &str, msn: Option<u64>, part: Option<u32>) -> Result<Option<HlsFile>, HlsError> {
     let file = name.to_owned();
-    respond(window, Resource::parse(name).unwrap(), &HlsRequest { file, msn, part })
+    let found = respond(window, Resource::parse(name).unwrap(), &HlsRequest { file, msn, part })?;
+    Ok(found.map(ChunkedFile::join))
 }
 
 #[test]
@@ -133,6 +134,20 @@ fn segment_is_its_parts_and_only_the_hinted_part_is_held() {
     for name in ["r0-p4.m4s", "r0-s1.m4s", "r2.m3u8", "r2-p0.m4s", "init2.mp4"] {
         assert_eq!(file(name), Err(HlsError::NotFound), "{name}");
     }
+}
+
+#[test]
+fn segment_is_not_copied_while_the_window_is_borrowed() {
+    let window = simulcast_until(2_020).window;
+    let request = HlsRequest {
+        file: "r1-s0.m4s".to_owned(),
+        msn: None,
+        part: None,
+    };
+    let found = respond(&window, Resource::Segment(1, 0), &request).unwrap().unwrap();
+    let addresses: Vec<*const u8> = found.chunks.iter().map(|chunk| chunk.as_ptr()).collect();
+    let stored = [0, 1].map(|number| window.part_bytes(1, number).unwrap().unwrap().as_ptr());
+    assert_eq!(addresses, stored);
 }
 
 #[test]
