@@ -102,6 +102,7 @@ fn sandbox_command(mode: Mode<'_>, limits: Limits, program: &str, args: &[String
     writer.write_all(&seccomp::program().map_err(io::Error::other)?)?;
     let (script, niceness) = match mode {
         Mode::Batch(_) => ("exec \"$@\" 3<&0 </dev/null", "10"),
+        // Live audio keeps the node's priority: on a busy node it would otherwise be late, and replaced with silence.
         Mode::Streaming => ("exec \"$@\" 3<&0 <&1", "0"),
     };
     let mut command = Command::new("sh");
