@@ -35,8 +35,13 @@ impl AacEncoder for SandboxedFfmpeg {
 
 /// Returns the encoder if ffmpeg runs in the sandbox. The check needs `scratch`, an existing writable directory.
 pub(crate) async fn detect(scratch: &Path) -> Option<Arc<dyn AacEncoder>> {
-    if let Err(reason) = Box::pin(goods::check_ffmpeg(scratch)).await {
-        tracing::warn!(%reason, "HLS audio stays Opus, which Apple devices may not play");
+    encoder_after(Box::pin(goods::check_ffmpeg(scratch)).await)
+}
+
+fn encoder_after(probe: Result<(), String>) -> Option<Arc<dyn AacEncoder>> {
+    if let Err(reason) = probe {
+        // Not a warning: a healthy node may have no sandbox, as in the Helm chart. `rushroom doctor` reports it.
+        tracing::info!(%reason, "HLS audio stays Opus, which Apple devices may not play");
         return None;
     }
     Some(Arc::new(SandboxedFfmpeg))
@@ -46,7 +51,7 @@ pub(crate) async fn detect(scratch: &Path) -> Option<Arc<dyn AacEncoder>> {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use super::detect;
+    use super::{detect, encoder_after};
     use sfu::hls::{AacConverter, AacFrame};
     use std::path::Path;
     use std::process::Command;
@@ -89,6 +94,16 @@ mod tests {
             (0..48_000).max_by_key(level).unwrap()
         };
         pcm.chunks(96_000).take(3).map(loudest).collect()
+    }
+
+    #[test]
+    fn a_missing_sandbox_is_logged_but_is_no_warning() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let logs = tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish();
+        let encoder = tracing::subscriber::with_default(logs, || encoder_after(Err("no bwrap".into())));
+        assert!(encoder.is_none());
+        let logged = std::fs::read_to_string(file.path()).unwrap();
+        assert!(logged.contains("INFO") && logged.contains("no bwrap"), "{logged}");
     }
 
     #[tokio::test]
