@@ -94,12 +94,6 @@ pub struct Options {
     pub origins: Vec<String>,
     /// Addresses outside the cluster that pages use.
     pub urls: ExternalUrls,
-    /// Base URL of a CDN that fetches `/hls/` from any node. Without it, pages load HLS from the edge.
-    pub hls_base_url: Option<String>,
-    /// The RTMP address of the ingest gateway, which sellers get with a stream key.
-    pub rtmp_url: Option<String>,
-    /// The SRT address of the ingest gateway.
-    pub srt_url: Option<String>,
     /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
     pub signed_url_hours: u32,
     /// HTTP: maximum connections, excluding WebSockets. Further ones get 503. Held HLS requests may take a quarter.
@@ -202,9 +196,9 @@ impl Options {
         std::iter::once(&self.token_secret).chain(old).cloned().collect()
     }
 
-    /// `hls_base_url` without a trailing slash. Empty without a CDN.
+    /// `urls.hls_cdn` without a trailing slash. Empty without a CDN.
     pub(crate) fn hls_base(&self) -> &str {
-        self.hls_base_url.as_deref().unwrap_or_default().trim_end_matches('/')
+        self.urls.hls_cdn.trim_end_matches('/')
     }
 
     /// How long the home page's list, a snapshot and an item's public media are cached: a second by default.
@@ -238,9 +232,6 @@ impl Default for Options {
             proxies: Proxies::default(),
             origins: Vec::new(),
             urls: ExternalUrls::default(),
-            hls_base_url: None,
-            rtmp_url: None,
-            srt_url: None,
             signed_url_hours: 0,
             connections_max: 4_000,
             descriptors_max: 19_000,
@@ -361,6 +352,12 @@ impl PushOptions {
 pub struct ExternalUrls {
     /// Base URL of a CDN that fetches item media from any node.
     pub media_cdn: String,
+    /// Base URL of a CDN that fetches `/hls/` from any node. Without it, pages load HLS from the edge.
+    pub hls_cdn: String,
+    /// The RTMP address of the ingest gateway, which sellers get with a stream key.
+    pub rtmp_gateway: String,
+    /// The SRT address of the ingest gateway.
+    pub srt_gateway: String,
     /// The terms of service.
     pub terms: String,
     /// The privacy policy.

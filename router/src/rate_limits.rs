@@ -1,7 +1,7 @@
 //! The API's rate limits per user and per address, and the `RateLimit` response headers that report them.
 
 use crate::{
-    auth::User,
+    auth::{User, VerifiedToken},
     http::problem::Problem,
     metrics,
     options::Options,
@@ -35,6 +35,9 @@ const PROVIDER_PAGES_BURST: u32 = 10;
 const PROVIDER_PAGES_PER_MIN: u32 = 30;
 /// Reads per minute and account that may call the payment provider.
 const PROVIDER_READS_PER_MIN: u32 = 30;
+/// Checks per minute of one gateway key. The gateway makes one a second while it republishes.
+const GATEWAY_CHECKS_PER_MIN: u32 = 300;
+const GATEWAY_CHECKS_BURST: u32 = 20;
 
 /// An edge's rate limiters.
 pub(crate) struct RateLimits {
@@ -51,6 +54,8 @@ pub(crate) struct RateLimits {
     pub(crate) provider_pages: RateLimiter<Id>,
     pub(crate) provider_pages_by_address: RateLimiter<IpAddr>,
     provider_reads: RateLimiter<Id>,
+    /// By a key's seller and expiry.
+    gateway_checks: RateLimiter<(Id, u64)>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
@@ -78,6 +83,7 @@ impl RateLimits {
             provider_pages: buckets(shared, 1, PROVIDER_PAGES_BURST),
             provider_pages_by_address: address(PROVIDER_PAGES_PER_MIN),
             provider_reads: buckets(false, PROVIDER_READS_PER_MIN, PROVIDER_READS_PER_MIN),
+            gateway_checks: buckets(false, GATEWAY_CHECKS_PER_MIN, GATEWAY_CHECKS_BURST),
             reads: buckets(
                 shared,
                 options.reads_per_s.saturating_mul(60),
@@ -104,6 +110,12 @@ impl RateLimits {
 
     pub(crate) fn check_account(&self, account: &Id) -> Result<(), Problem> {
         check_quota("command", self.commands.take(account, self.uptime.ms()))
+    }
+
+    /// Each key has its own quota, so that a leaked one cannot keep its seller from signing out or using a new one.
+    pub(crate) fn check_gateway_key(&self, key: &VerifiedToken) -> Result<(), Problem> {
+        let bucket = (key.id.clone(), key.expires_at_ms);
+        check_quota("gateway_key", self.gateway_checks.take(&bucket, self.uptime.ms()))
     }
 
     pub(crate) fn check_guest(&self, peer: IpAddr) -> Result<(), Problem> {

@@ -125,10 +125,6 @@ pub(super) async fn media_options(
     })
 }
 
-fn non_empty(text: &str) -> Option<String> {
-    (!text.is_empty()).then(|| text.to_owned())
-}
-
 pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
     let mut secrets = secrets::load(config)?;
     let limits = Limits::of(config);
@@ -142,9 +138,6 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         proxies: config.http_proxies.clone(),
         origins: split_list(&config.http_origins).map(Into::into).collect(),
         urls: external_urls(config),
-        hls_base_url: non_empty(&config.media_hls_base_url),
-        rtmp_url: non_empty(&config.media_rtmp_url),
-        srt_url: non_empty(&config.media_srt_url),
         signed_url_hours: config.items_signed_url_hours,
         providers: providers(config),
         public_url: config.auth_url.clone(),
@@ -247,6 +240,9 @@ pub(crate) fn providers(config: &Config) -> Vec<ProviderOptions> {
 fn external_urls(config: &Config) -> router::ExternalUrls {
     router::ExternalUrls {
         media_cdn: config.items_url.clone(),
+        hls_cdn: config.media_hls_base_url.clone(),
+        rtmp_gateway: config.media_rtmp_url.clone(),
+        srt_gateway: config.media_srt_url.clone(),
         terms: config.site_terms_url.clone(),
         privacy: config.site_privacy_url.clone(),
         contact: config.site_contact_url.clone(),

@@ -103,7 +103,11 @@ fn intersection(a: Rights, b: Rights) -> Rights {
 
 /// What an account's shard says about it.
 enum AccountStatus {
-    Active(Rights),
+    Active {
+        rights: Rights,
+        /// Unix time of the oldest sign-in whose session has not ended.
+        signed_in_ms: Option<u64>,
+    },
     Banned,
     Erased,
 }
@@ -122,6 +126,19 @@ impl Authorizer {
     pub(crate) async fn confirm(&self, token: VerifiedToken) -> Result<User, Problem> {
         let rights = self.confirmed_rights(&token.id, token.claimed).await?;
         Ok(User::holding(token, rights))
+    }
+
+    /// Like [`Authorizer::confirm`], but `None` if all sessions that predate the key have ended. The revocation list
+    /// cannot tell that, because it covers only an access token's lifetime.
+    pub(crate) async fn confirm_gateway_key(&self, key: VerifiedToken) -> Result<Option<User>, Problem> {
+        if !is_registered(&key.id) {
+            return self.confirm(key).await.map(Some);
+        }
+        let (granted, signed_in_ms) = self.active_account(&key.id).await?;
+        let issued_ms = key.expires_at_ms.saturating_sub(self.tokens.key_lifetime_ms());
+        let has_session = signed_in_ms.is_some_and(|signed_in_ms| signed_in_ms <= issued_ms);
+        let rights = intersection(key.claimed, granted);
+        Ok(has_session.then(|| User::holding(key, rights)))
     }
 
     /// Like [`Authorizer::confirm`], for public routes: a banned or erased account is merely unprivileged.
@@ -203,8 +220,14 @@ impl Authorizer {
         if !is_registered(id) {
             return Ok(claimed);
         }
+        let (granted, _) = self.active_account(id).await?;
+        Ok(intersection(claimed, granted))
+    }
+
+    /// The fields of [`AccountStatus::Active`]. Refuses a banned or erased account.
+    async fn active_account(&self, id: &Id) -> Result<(Rights, Option<u64>), Problem> {
         match self.status(id).await? {
-            AccountStatus::Active(granted) => Ok(intersection(claimed, granted)),
+            AccountStatus::Active { rights, signed_in_ms } => Ok((rights, signed_in_ms)),
             AccountStatus::Banned => Err(Problem::edge(EdgeCode::Blocked)),
             AccountStatus::Erased => Err(Problem::unauthenticated("the account has been deleted")),
         }
@@ -221,7 +244,7 @@ impl Authorizer {
         let Some(creator) = record.creator_account() else {
             return Ok(record.scopes);
         };
-        let AccountStatus::Active(rights) = self.status(&creator).await? else {
+        let AccountStatus::Active { rights, .. } = self.status(&creator).await? else {
             return Ok(Vec::new());
         };
         let scopes = record.scopes.into_iter();
@@ -240,7 +263,10 @@ impl Authorizer {
         Ok(match stored.map_err(|_| unreadable_account())? {
             Ok(account) if account.ban_reason.is_some() => AccountStatus::Banned,
             // An erased account leaves a record without an issuer if it had lost a default role.
-            Ok(account) if !account.issuer.is_empty() => AccountStatus::Active(granted_rights(&self.options, &account)),
+            Ok(account) if !account.issuer.is_empty() => AccountStatus::Active {
+                rights: granted_rights(&self.options, &account),
+                signed_in_ms: account.sessions.values().map(|session| session.created_ms).min(),
+            },
             _ => AccountStatus::Erased,
         })
     }

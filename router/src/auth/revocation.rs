@@ -53,10 +53,14 @@ impl RevocationList {
         active.map(|(user_id, until_ms)| (user_id.clone(), *until_ms)).collect()
     }
 
+    pub(super) fn is_banned(&self, guest: &Id) -> bool {
+        self.banned.read().contains(guest)
+    }
+
     pub(super) fn contains(&self, user_id: &Id, expires_at_ms: u64) -> bool {
         let until = || self.until_ms.read().get(user_id).copied();
         let is_revoked = || until().is_some_and(|until| expires_at_ms <= until);
-        self.any.load(Ordering::Relaxed) && (is_revoked() || self.banned.read().contains(user_id))
+        self.any.load(Ordering::Relaxed) && (is_revoked() || self.is_banned(user_id))
     }
 }
 

@@ -24,7 +24,12 @@ pub(crate) fn gateway_key(signer: &Signer, seller: &Id, auction: &AuctionId, exp
 }
 
 impl Tokens {
-    /// Verifies a gateway key. Any other text, including another auction's key, fails with `Signature`.
+    pub(super) fn key_lifetime_ms(&self) -> u64 {
+        self.ttl_ms.min(MAX_LIFETIME_MS)
+    }
+
+    /// Verifies a gateway key. Any other text, including another auction's key, fails with `Signature`, and a banned
+    /// guest's key with `Denied`. `Authorizer::confirm_gateway_key` checks an account's bans and sessions.
     pub(crate) fn verify_gateway_key(
         &self,
         signer: &Signer,
@@ -44,7 +49,7 @@ impl Tokens {
         if token.expires_at_ms <= wall_ms() {
             return Err(TokenError::Expired);
         }
-        if self.revocations.contains(&token.id, token.expires_at_ms) {
+        if self.revocations.is_banned(&token.id) {
             return Err(TokenError::Denied);
         }
         Ok(token)
@@ -57,7 +62,7 @@ impl Tokens {
             name: seller.name.clone(),
             claimed: Rights::SELLER,
             standing: 0,
-            expires_at_ms: wall_ms() + self.ttl_ms.min(MAX_LIFETIME_MS),
+            expires_at_ms: wall_ms() + self.key_lifetime_ms(),
         };
         let token = self.sign(&publisher, AUDIENCE, Some(auction))?;
         Some((token, publisher.expires_at_ms))
@@ -99,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_key_is_valid_for_one_auction_until_it_expires_or_is_revoked() {
+    fn a_gateway_key_is_valid_for_one_auction_until_it_expires_or_its_guest_is_banned() {
         let options = Options::default();
         let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
         let [ann, tea, cup] = ["ann", "tea", "cup"].map(|text| Id::parse(text).unwrap());
@@ -113,7 +118,7 @@ mod tests {
         let expired = gateway_key(&signer, &ann, &tea, wall_ms());
         assert_eq!(verify(&tea, &expired), Err(TokenError::Expired));
         assert!(tokens.verify(&key).is_err(), "it is no access token");
-        tokens.revoke(&ann, expires_ms);
+        tokens.set_banned_guests(vec![ann]);
         assert_eq!(verify(&tea, &key), Err(TokenError::Denied));
     }
 

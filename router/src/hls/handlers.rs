@@ -7,6 +7,7 @@ use crate::{
         problem::{EdgeCode, Problem},
         query,
     },
+    metrics,
     ports::{HlsError, HlsFile, HlsRequest},
 };
 use auction::{AuctionId, Id, Reason};
@@ -19,6 +20,9 @@ use std::sync::Arc;
 
 /// Maximum length of a generation's or a file's name.
 const NAME_MAX: usize = 64;
+/// Above the index of any part, at the shortest part target. Each value of `_HLS_part` is a fetch of its own, which the
+/// origin holds even after the client has left.
+const PART_MAX: u32 = 31;
 /// For errors that a whole audience gets at once, as after a failover. A CDN coalesces only cacheable responses.
 const CACHEABLE_ERROR: &str = "public, max-age=1";
 
@@ -52,6 +56,10 @@ impl<S: Send + Sync> FromRequestParts<S> for FileRequest {
         } else {
             ReloadQuery::default()
         };
+        if part.is_some_and(|part| part > PART_MAX) {
+            let detail = format!("_HLS_part must be at most {PART_MAX}");
+            return Err(Problem::edge(EdgeCode::BadRequest).with_detail(detail));
+        }
         let file = format!("{generation}/{name}");
         Ok(FileRequest(auction, HlsRequest { file, msn, part }))
     }
@@ -102,7 +110,13 @@ pub(crate) async fn file(
 
 /// A denial is returned as a `Problem`, which like every response is `no-store` by default.
 async fn serve(state: &HlsState, auction: AuctionId, request: HlsRequest) -> Result<Response, Problem> {
-    let Some(origin) = state.public_origin(&auction).await? else {
+    let Ok(permit) = state.lookups.try_acquire() else {
+        metrics::hls_request("shed");
+        return Ok(error_response(&HlsError::Busy));
+    };
+    let origin = state.public_origin(&auction).await?;
+    drop(permit);
+    let Some(origin) = origin else {
         let problem = Problem::reason(Reason::NotFound).with_detail("nobody is publishing a stream");
         return Ok(cacheable(problem));
     };

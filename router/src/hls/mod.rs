@@ -14,6 +14,7 @@ use auction::{AuctionId, AuctionView, rules::phase::Access};
 use cache::FileCache;
 use placement::NodeId;
 use std::{sync::Arc, time::Duration};
+use tokio::sync::Semaphore;
 
 const CACHE_BYTES: usize = 64 << 20;
 /// Streams whose origin an edge remembers.
@@ -31,6 +32,8 @@ pub(crate) struct HlsState {
     streams: Arc<dyn Streams>,
     origins: SharedCache<AuctionId, StreamLookup, Problem>,
     origin_ttl: Duration,
+    /// One permit for each request in `public_origin`, which may wait for a shard's leader.
+    lookups: Semaphore,
     files: Arc<FileCache>,
 }
 
@@ -42,6 +45,7 @@ impl HlsState {
             streams,
             origins: SharedCache::new(ORIGINS_CAPACITY),
             origin_ttl: Duration::from_millis(options.list_cache_ms),
+            lookups: Semaphore::new(held_max),
             files: Arc::new(FileCache::new(CACHE_BYTES, held_max)),
         }
     }

@@ -1,11 +1,14 @@
 //! Authorizes RTMP and SRT encoders for the ingest gateway, in the format of MediaMTX's HTTP authentication.
 //!
-//! The key in the body is the credential. There is no rate limit per address, because all sellers share the gateway's.
+//! The key in the body is the credential. The rate limit is per key, because all sellers share the gateway's address.
 
 use super::{VideoState, whip_whep::authorize};
 use crate::{
-    auth::{invalid_token, visibility::authorize_read},
-    http::{Json, problem::Problem},
+    auth::{TokenError, invalid_token, visibility::authorize_read},
+    http::{
+        Json,
+        problem::{EdgeCode, Problem},
+    },
     ports::Freshness,
 };
 use auction::{AuctionView, Id, Reason, rules::phase::Access};
@@ -66,10 +69,18 @@ fn refusal(mut problem: Problem) -> Problem {
     problem
 }
 
+/// The gateway lets a running stream outlast a 401, so a ban must be a refusal.
+fn key_problem(why: TokenError) -> Problem {
+    match why {
+        TokenError::Denied => Problem::edge(EdgeCode::Blocked),
+        _ => invalid_token(why),
+    }
+}
+
 /// Authorize an RTMP or SRT encoder. For the ingest gateway.
 #[utoipa::path(post, path = "/api/v1/gateway/authorize", request_body = GatewayRequest,
     responses((status = 200, body = GatewayGrant), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+        (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn authorize_client(
     State(state): State<Arc<VideoState>>,
     Json(request): Json<GatewayRequest>,
@@ -77,11 +88,14 @@ pub(crate) async fn authorize_client(
     let malformed = || Problem::unauthenticated("the stream's name must be live/ID?key=KEY");
     let (auction, key) = request.auction_and_key().ok_or_else(malformed)?;
     let token = state.tokens.verify_gateway_key(&state.signer, &auction, key);
-    let token = token.map_err(invalid_token)?;
+    let token = token.map_err(key_problem)?;
+    state.limits.check_gateway_key(&token)?;
     if !request.is_allowed_action() {
         return Err(Problem::reason(Reason::Auth).with_detail("the gateway is only for publishing"));
     }
-    let seller = state.authorizer.confirm(token).await.map_err(refusal)?;
+    let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
+    // Not a refusal, because a seller who signs out of their only browser does not mean to end the stream.
+    let seller = seller.ok_or_else(|| invalid_token(TokenError::Denied))?;
     let check = |view: &AuctionView| authorize(view, Some(&seller), Access::Publish);
     let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), check).await;
     let live = view.map_err(refusal)?.stream.is_some();
@@ -91,7 +105,12 @@ pub(crate) async fn authorize_client(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::problem::EdgeCode;
+
+    #[test]
+    fn a_banned_guests_key_is_refused_and_an_expired_one_is_only_invalid() {
+        assert_eq!(key_problem(TokenError::Denied).status, 403);
+        assert_eq!(key_problem(TokenError::Expired).status, 401);
+    }
 
     #[test]
     fn only_final_errors_are_refusals() {

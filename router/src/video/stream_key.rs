@@ -53,8 +53,8 @@ pub(crate) async fn create(
     tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");
     let url = format!("{}/whip/{auction}", state.routes.public_url(&state.options.public_url));
     let key = gateway_key(&state.signer, &user.id, &auction, expires_ms);
-    let [rtmp, srt] = [&state.options.rtmp_url, &state.options.srt_url]
-        .map(|base| base.as_deref().map(|base| base.trim_end_matches('/')));
+    let [rtmp, srt] = [&state.options.urls.rtmp_gateway, &state.options.urls.srt_gateway]
+        .map(|base| (!base.is_empty()).then(|| base.trim_end_matches('/')));
     Ok(axum::Json(StreamKeyBody {
         url,
         token,

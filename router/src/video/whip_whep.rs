@@ -51,11 +51,13 @@ where
         let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
         let state = Arc::<VideoState>::from_ref(state);
         let token = bearer(&parts.headers)?.ok_or_else(missing_token)?;
-        let verified = match state.tokens.verify_gateway_key(&state.signer, &auction, token) {
-            Err(TokenError::Signature) => state.tokens.verify_publisher(token),
-            gateway_key => gateway_key.map(|token| (token, None)),
-        };
-        let (token, scope) = verified.map_err(invalid_token)?;
+        let gateway_key = state.tokens.verify_gateway_key(&state.signer, &auction, token);
+        if gateway_key != Err(TokenError::Signature) {
+            let key = gateway_key.map_err(invalid_token)?;
+            let seller = state.authorizer.confirm_gateway_key(key).await?;
+            return seller.map(Publisher).ok_or_else(|| invalid_token(TokenError::Denied));
+        }
+        let (token, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
         if scope.is_some_and(|scope| scope != auction) {
             return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
         }

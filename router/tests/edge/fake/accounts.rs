@@ -31,9 +31,13 @@ pub(crate) struct FakeAccounts {
 
 impl FakeAccounts {
     pub(crate) fn apply(&self, person: &Id, command: AccountOp) -> AccountResult {
+        self.apply_at(person, command, 1)
+    }
+
+    pub(crate) fn apply_at(&self, person: &Id, command: AccountOp, now_ms: u64) -> AccountResult {
         let ask = AccountCommand {
             account: person.clone(),
-            now_ms: 1,
+            now_ms,
             op: command.clone(),
         };
         let response = self.people.lock().apply(&ask);

@@ -94,6 +94,8 @@ pub(crate) struct Fake {
     closed_page_requests: watch::Sender<Vec<Option<AuctionId>>>,
     /// Requests for closed auctions with this cursor block.
     blocked_cursor: watch::Sender<Option<AuctionId>>,
+    /// While true, reads of an auction block.
+    blocks_reads: watch::Sender<bool>,
     /// Reads of auctions, lists and media so far.
     reads: watch::Sender<usize>,
     /// Wakes every watch after any media, order, account or record command.
@@ -163,6 +165,7 @@ impl Fake {
             slow: Arc::default(),
             closed_page_requests: watch::Sender::default(),
             blocked_cursor: watch::Sender::default(),
+            blocks_reads: watch::Sender::default(),
             reads: watch::Sender::default(),
             topics: watch::Sender::default(),
             traffic: Arc::default(),
@@ -219,6 +222,10 @@ impl Fake {
     /// Blocks all commands until the guard is dropped.
     pub(crate) async fn stall(&self) -> tokio::sync::OwnedMutexGuard<()> {
         self.slow.clone().lock_owned().await
+    }
+
+    pub(crate) fn block_reads(&self, blocked: bool) {
+        self.blocks_reads.send_replace(blocked);
     }
 
     /// Makes an auction unreadable. `None` restores it.

@@ -89,6 +89,9 @@ impl Auctions for Fake {
     ) -> Result<AuctionView, PortError> {
         self.count_read();
         self.traffic.count_in_chain().await;
+        let mut blocked = self.blocks_reads.subscribe();
+        let unblocked = blocked.wait_for(|blocked| !blocked).await.map(drop);
+        unblocked.map_err(|_| PortError::Unreachable(node.0))?;
         let mut inner = self.inner.lock();
         match fresh {
             Freshness::Linearizable => inner.leads(node)?,

@@ -1,11 +1,15 @@
 //! The RTMP and SRT gateway's keys and its authorization endpoint.
 
 use super::hls::publish;
-use crate::harness::{TestEdge, TestUser, options, send_json};
+use crate::{
+    fake::accounts::sign_in,
+    harness::{TestEdge, TestUser, options, send_json},
+};
 use auction::{Action, Id};
+use futures_util::future::join_all;
 use marketplace::account::{AccountOp, DEFAULT_RIGHTS};
 use reqwest::Method;
-use router::Options;
+use router::{ExternalUrls, Options};
 use serde_json::{Value, json};
 
 const ENCODER: &str = "203.0.113.7";
@@ -13,8 +17,11 @@ const ENCODER: &str = "203.0.113.7";
 /// An edge with a gateway, and a registered seller with the live auctions `tea` and `cup`.
 async fn with_gateway() -> (TestEdge, TestUser) {
     let kit = TestEdge::with(Options {
-        rtmp_url: Some("rtmp://ingest.example:1935/".into()),
-        srt_url: Some("srt://ingest.example:8890".into()),
+        urls: ExternalUrls {
+            rtmp_gateway: "rtmp://ingest.example:1935/".into(),
+            srt_gateway: "srt://ingest.example:8890".into(),
+            ..ExternalUrls::default()
+        },
         ..options()
     })
     .await;
@@ -111,6 +118,35 @@ async fn the_gateway_learns_of_a_publisher_a_close_and_a_ban() {
     kit.fake.accounts.apply(&id, AccountOp::Ban { reason }).unwrap();
     let (status, body) = authorize(&kit, "publish", "live/cup", gateway_key(&cup), ENCODER).await;
     assert_eq!((status, &body["code"]), (403, &json!("blocked")));
+}
+
+#[tokio::test]
+async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let (key, id) = (gateway_key(&body), Id::parse(&seller.id).unwrap());
+    let after_issue_ms = body["expires_ms"].as_u64().unwrap() - 12 * 3_600_000 + 1;
+    assert_eq!(authorize(&kit, "publish", "live/tea", key, ENCODER).await.0, 200);
+    for command in [AccountOp::SignOut { session: None }, sign_in("sue")] {
+        kit.fake.accounts.apply_at(&id, command, after_issue_ms).unwrap();
+        assert_eq!(authorize(&kit, "publish", "live/tea", key, ENCODER).await.0, 401);
+        let offer = kit.http.post(kit.url("/whip/tea")).bearer_auth(key);
+        let (status, reply) = send_json(offer.header("content-type", "application/sdp").body("v=0")).await;
+        assert_eq!(status, 401, "{reply}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_is_checked_too_often_is_limited_but_its_seller_is_not() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let commands_before = kit.fake.accounts.command_count();
+    let check = |_| authorize(&kit, "publish", "live/tea", gateway_key(&body), ENCODER);
+    let replies = join_all((0..200).map(check)).await;
+    let count = |status: u16| replies.iter().filter(|reply| reply.0 == status).count();
+    assert!(count(200) >= 20 && count(429) > 0, "{replies:?}");
+    assert_eq!(kit.fake.accounts.command_count() - commands_before, count(200));
+    stream_key(&kit, &seller, "tea").await;
 }
 
 #[tokio::test]

@@ -2,9 +2,9 @@
 
 use crate::harness::{TestEdge, TestUser, options, send_json};
 use auction::{Action, Id};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use reqwest::{Method, header::HeaderMap};
-use router::Options;
+use router::{ExternalUrls, Options};
 use serde_json::{Value, json};
 use std::time::Duration;
 use testkit::timing;
@@ -81,6 +81,8 @@ async fn every_response_states_how_long_a_cdn_may_keep_it() {
         ("tea/g/v.m3u8", 200, "tea 2 g/v.m3u8 None None", "public, max-age=0"),
         ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=1&x=y", 200, "tea 2 g/v.m3u8 Some(7) Some(1)", "public, max-age=12"),
         ("tea/g/7.m4s?_HLS_msn=x", 200, "tea 2 g/7.m4s None None", media),
+        ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=31", 200, "tea 2 g/v.m3u8 Some(7) Some(31)", "public, max-age=12"),
+        ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=32", 400, "bad_request", never),
         ("tea/g/v.m3u8?_HLS_msn=-1", 400, "bad_request", never),
         ("tea/g/v.m3u8?_HLS_part=1", 400, "bad_request", never),
         ("tea/g/expired.m4s", 404, "not_found", brief),
@@ -186,15 +188,34 @@ async fn held_requests_leave_connections_for_bids() {
 }
 
 #[tokio::test]
+async fn requests_that_wait_for_a_slow_shard_are_limited() {
+    let kit = TestEdge::with(Options {
+        connections_max: 8,
+        ..options()
+    })
+    .await;
+    kit.fake.block_reads(true);
+    let paths = ["one/index.m3u8", "two/index.m3u8", "three/index.m3u8"];
+    let (shed, _, waiting) = select_all(paths.map(|path| Box::pin(get(&kit, path)))).await;
+    assert_eq!(shed.summary(), (503, "busy", "no-store"));
+    kit.fake.block_reads(false);
+    assert!(join_all(waiting).await.iter().all(|reply| reply.status == 404));
+    assert_eq!(get(&kit, "four/index.m3u8").await.status, 404, "the permits are free");
+}
+
+#[tokio::test]
 async fn pages_learn_the_cdn_and_may_load_from_it() {
     // option | in `hello` | whether the CSP allows the CDN
     let table = [
-        (None, "", false),
-        (Some("https://cdn.example/video/"), "https://cdn.example/video", true),
+        ("", "", false),
+        ("https://cdn.example/video/", "https://cdn.example/video", true),
     ];
     for (option, base_url, is_allowed) in table {
         let kit = TestEdge::with(Options {
-            hls_base_url: option.map(String::from),
+            urls: ExternalUrls {
+                hls_cdn: option.into(),
+                ..ExternalUrls::default()
+            },
             ..options()
         })
         .await;
