@@ -63,8 +63,6 @@ pub struct QuietPeriod {
     pub t: Nanos,
     /// Time just before they are read again.
     pub until: Nanos,
-    /// Election campaigns before the period. The first elections prove that the counter works.
-    pub campaigns_before: u64,
     /// Election campaigns during the period.
     pub campaigns: u64,
     /// Failovers of a relay to its standby during the period.

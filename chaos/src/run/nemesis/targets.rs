@@ -12,8 +12,8 @@ use std::time::Duration;
 
 /// Share of faults without a stated target that hit the hot auction's leader. The others hit any shard node.
 const LEADER_PERCENT: u64 = 50;
-/// How long a leader may take to return to its region after a fault.
-const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long leaders may take to return to their region after a fault. A shard with a live auction may wait six minutes.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(400);
 
 impl Nemesis<'_> {
     pub(super) async fn targets(&self, step: &Step) -> Result<Vec<u64>> {
@@ -31,8 +31,8 @@ impl Nemesis<'_> {
             Some(Target::Node(id)) => return Ok(vec![id]),
             Some(Target::All) => return Ok(members),
             Some(Target::Any) => Vec::new(),
-            Some(Target::Leader) => vec![self.hot_replicas().await?.0],
-            Some(Target::Follower) => self.hot_replicas().await?.1,
+            Some(Target::Leader) => vec![self.replicas(self.auctions.hot_shard()).await?.0],
+            Some(Target::Follower) => self.replicas(self.auctions.hot_shard()).await?.1,
         };
         // A node that is joining or leaving belongs to that operation.
         let candidates: Vec<u64> = candidates.into_iter().filter(|id| members.contains(id)).collect();
@@ -63,17 +63,24 @@ impl Nemesis<'_> {
         }))
     }
 
-    /// The nodes of the home region, once it has the show's leader and the seller's stream again.
+    /// The nodes of the home region, once it has the leaders and the seller's stream again.
     async fn home_region(&self) -> Result<Vec<u64>> {
-        let home = &self.plan.regions.as_ref().context("the plan has no regions")?.home;
-        let nodes = self.testbed.topology.ids_in(home);
-        self.testbed.wait_until_healthy().await?;
+        let regions = self.plan.regions.as_ref().context("the plan has no regions")?;
+        let (home, nodes) = (&regions.home, self.testbed.topology.ids_in(&regions.home));
+        let placement = self.testbed.wait_until_healthy().await?;
+        // The next lot may start at any moment, on any shard of the home region.
+        let mut shards = self.auctions.shards();
+        if regions.markets.is_empty() {
+            shards.extend(placement.into_keys().filter(|shard| *shard > 0));
+        }
         let is_led_from_home = async || {
-            let (leader, _) = self.hot_replicas().await?;
-            ensure!(
-                nodes.contains(&leader),
-                "the show is led by node {leader}, outside {home}"
-            );
+            for shard in &shards {
+                let (leader, _) = self.replicas(*shard).await?;
+                ensure!(
+                    nodes.contains(&leader),
+                    "shard {shard} is led by node {leader}, outside {home}"
+                );
+            }
             Ok(())
         };
         retry(RETURN_TIMEOUT, Duration::from_millis(500), is_led_from_home).await?;
@@ -106,9 +113,8 @@ impl Nemesis<'_> {
         best.context("the plan has only one SFU")
     }
 
-    /// The leader and the followers of the hot auction's shard, according to the leader.
-    async fn hot_replicas(&self) -> Result<(u64, Vec<u64>)> {
-        let shard = self.auctions.hot_shard();
+    /// The leader and the followers of a shard, according to the leader.
+    async fn replicas(&self, shard: u32) -> Result<(u64, Vec<u64>)> {
         let find = async || {
             let mut leaders = Vec::new();
             for id in self.testbed.node_ids() {

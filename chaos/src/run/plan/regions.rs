@@ -20,7 +20,7 @@ pub(crate) struct Regions {
     pub(crate) home: String,
     /// Without markets, `home` is the leader region.
     #[serde(default)]
-    markets: Vec<String>,
+    pub(crate) markets: Vec<String>,
     pub(crate) survive: Survival,
     links: Vec<RegionLink>,
     /// Most extra delay of a packet, in each direction.

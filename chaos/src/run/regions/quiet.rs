@@ -40,7 +40,6 @@ pub(crate) async fn quiet_period(
     recorder.write(&Record::QuietPeriod(QuietPeriod {
         t,
         until,
-        campaigns_before: before[0],
         campaigns: growth(0)?,
         relay_failovers: growth(1)?,
     }));
@@ -68,16 +67,18 @@ async fn read_counters(testbed: &Testbed) -> Result<[u64; 2]> {
         let text = testbed.get(id, "/metrics", Duration::from_secs(5)).await;
         metrics += &text.with_context(|| format!("reading the metrics of node {id}"))?;
     }
-    Ok([CAMPAIGNS, RELAY_FAILOVERS].map(|name| sum(&metrics, name)))
+    let total = |name| sum(&metrics, name).with_context(|| format!("no node exports {name}"));
+    Ok([total(CAMPAIGNS)?, total(RELAY_FAILOVERS)?])
 }
 
-/// The sum of a counter's series in the Prometheus text format.
-fn sum(metrics: &str, name: &str) -> u64 {
+/// The sum of a counter's series in the Prometheus text format, or `None` if it has no series.
+fn sum(metrics: &str, name: &str) -> Option<u64> {
     let series = metrics.lines().filter_map(|line| line.strip_prefix(name));
     let values = series.filter(|rest| rest.starts_with([' ', '{']));
     values
         .filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok())
-        .sum::<f64>() as u64
+        .map(|value| value as u64)
+        .reduce(|sum, value| sum + value)
 }
 
 #[cfg(test)]
@@ -85,6 +86,11 @@ mod tests {
     #[test]
     fn a_counter_is_summed_over_nodes_and_labels() {
         let metrics = "# TYPE x_total counter\nx_total 2\nx_total{by=\"a b\"} 3\nx_total_other 50\nx_total 4\n";
-        assert_eq!(super::sum(metrics, "x_total"), 9);
+        assert_eq!(super::sum(metrics, "x_total"), Some(9));
+        assert_eq!(
+            super::sum(metrics, "y_total"),
+            None,
+            "a renamed counter must not read as zero"
+        );
     }
 }

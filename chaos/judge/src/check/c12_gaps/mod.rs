@@ -2,14 +2,15 @@
 //! `video`) the longest video freeze.
 //!
 //! Both are always measured. They fail the run only if its metadata sets a limit (`rto_max_ms`, `frozen_max_ms`),
-//! because the acceptable value depends on the plan's faults. Time without a quorum (an `outage` fault) does not count.
+//! because the acceptable value depends on the plan's faults. Time without a quorum (an `outage` fault) does not count,
+//! and neither do requests to the edge of a lost region.
 
 mod video;
 
 use super::{CheckResult, NO_RESPONSE};
 use crate::{
     history::{Location, Nanos},
-    index::{Fault, HistoryIndex},
+    index::{Fault, HistoryIndex, Op},
 };
 use std::collections::HashMap;
 
@@ -46,12 +47,21 @@ struct Gap {
     last_timeout: (Nanos, Location),
 }
 
+/// Whether `op` was in flight to a region's edge while that region was lost. Bidders do not fail over to another region,
+/// so they would keep waiting on a lot that all others have left. C26 checks the remaining regions.
+fn is_sent_to_lost_region(index: &HistoryIndex<'_>, op: &Op<'_>) -> bool {
+    let returned = op.ret.map_or(Nanos::MAX, |(ret, _)| ret.t);
+    let mut losses = index.regions.losses.iter();
+    losses
+        .any(|(loss, _)| op.inv.region.as_ref() == Some(&loss.region) && op.inv.t < loss.until && loss.began < returned)
+}
+
 /// The longest such interval over all auctions. Bids are also examined on their own, so that successful reads cannot
 /// hide an outage of writes.
 fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<Location>) {
     let mut points: HashMap<(&str, bool), Vec<(Nanos, bool, bool, Location)>> = HashMap::new();
     for (op, only_bids) in index.ops.iter().flat_map(|op| [(op, false), (op, true)]) {
-        if only_bids && op.inv.f != "bid" {
+        if (only_bids && op.inv.f != "bid") || is_sent_to_lost_region(index, op) {
             continue;
         }
         let list = points.entry((&op.inv.a, only_bids)).or_default();
@@ -130,6 +140,20 @@ mod tests {
             let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
             let (gap, _) = longest_gap(&HistoryIndex::of(&history), &mut CheckResult::new("C12", ""));
             assert_eq!(gap, expected);
+        }
+    }
+
+    #[test]
+    fn only_requests_to_a_lost_region_are_excused() {
+        for (region, lost_until, expected) in [("lost", 8, 0), ("other", 8, 7), ("lost", 3, 7)] {
+            let records = json!([
+                {"k": "region_loss", "began": 1, "t": 2, "until": lost_until, "region": "lost", "f": "kill-region"},
+                {"k": "inv", "t": 3, "p": 1, "op": 1, "f": "read", "a": "x", "region": region},
+                {"k": "ret", "t": 10, "p": 1, "op": 1, "st": "ok"},
+            ]);
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
+            let (gap, _) = longest_gap(&HistoryIndex::of(&history), &mut CheckResult::new("C12", ""));
+            assert_eq!(gap, expected, "{region} until {lost_until}");
         }
     }
 }

@@ -60,9 +60,6 @@ fn check_coverage(index: &HistoryIndex<'_>, setup: &RegionSetup, quiet: &QuietPe
     if ms(quiet.until - quiet.t) < setup.quiet_ms as f64 {
         out.unknown(format!("the quiet period was shorter than {} ms", setup.quiet_ms));
     }
-    if quiet.campaigns_before == 0 {
-        out.unknown("the nodes did not count even their first elections".into());
-    }
     for (region, nodes) in &setup.nodes {
         let clock_frames = index.regions.clock_frames.iter();
         let clock_frames = clock_frames.filter(|(frame, _)| frame.region == *region);

@@ -22,7 +22,7 @@ fn correct_run() -> Vec<Value> {
     });
     let mut records = vec![
         json!({"k": "meta", "regions": setup, "rto_max_ms": 5_000, "frozen_max_ms": 5_000, "required_faults": ["kill-region"]}),
-        json!({"k": "quiet", "t": 0, "until": 30_000 * MS, "campaigns_before": 3}),
+        json!({"k": "quiet", "t": 0, "until": 30_000 * MS}),
         json!({"k": "region_loss", "began": 40_000 * MS, "t": 40_010 * MS, "until": 55_000 * MS, "region": "a", "f": "kill-region"}),
     ];
     for (region, node, latency_ms) in REGIONS {
@@ -144,7 +144,6 @@ fn each_mutant_fails_exactly_its_checker() {
 fn a_run_that_did_too_little_is_undecided() {
     for (id, pattern, seconds, change) in [
         ("C23", json!({"k": "quiet"}), 0..1, json!({"until": 29_000 * MS})),
-        ("C23", json!({"k": "quiet"}), 0..1, json!({"campaigns_before": 0})),
         ("C23", json!({"k": "clock", "region": "b"}), 15..30, Value::Null),
         ("C23", json!({"k": "med", "p": 3}), 0..30, json!({"node": 1})),
         (
