@@ -48,6 +48,8 @@ pub(super) async fn isolate(
     tokio::time::sleep(step.length).await;
     recorder.write(&loss(testbed, step, targets, (began, t)));
     let dropped = filters.into_iter().map(PacketFilter::remove).sum::<Result<u64>>()?;
+    // The fault lasts until the region has caught up. Only then do its viewers report the stall of the failover.
+    testbed.wait_until_healthy().await?;
     Ok(Effect::new(dropped > 0, format!("dropped {dropped} packets")))
 }
 
