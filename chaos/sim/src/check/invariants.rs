@@ -51,6 +51,8 @@ pub(crate) struct Invariants {
     epoch_leaders: BTreeMap<(u32, u64, u32), u64>,
     /// Each shard's newest timestamp on any replica, and the simulation time at which it last advanced.
     newest_timestamps: BTreeMap<u32, (u64, u64)>,
+    /// The last time at which each shard had no timer, in ms. Its clock need not advance until it has one.
+    last_idle_ms: BTreeMap<u32, u64>,
     stall_count: u64,
     clamps: BTreeSet<u32>,
     /// Stalls already reported, as (shard, start time).
@@ -135,6 +137,11 @@ impl Invariants {
         let now = recorder.now_ms();
         let (before, since) = *self.newest_timestamps.entry(shard).or_insert((newest, now));
         let stalled_ms = now - since;
+        let last_idle_ms = self.last_idle_ms.entry(shard).or_default();
+        if !timers {
+            *last_idle_ms = now;
+        }
+        let overdue_ms = stalled_ms.min(now - *last_idle_ms);
         if newest > before {
             self.newest_timestamps.insert(shard, (newest, now));
             if stalled_ms > STALL_MS {
@@ -148,13 +155,12 @@ impl Invariants {
                 let id = 1_000_000 + self.stall_count;
                 record_stall(recorder, id, since, now, shard);
             }
-        } else if timers
-            && stalled_ms > self.planned_stall_max_ms()
+        } else if overdue_ms > self.planned_stall_max_ms()
             && now.saturating_sub(self.last_fault_ms) >= self.recovery_deadline_ms()
             && self.reported_stalls.insert((shard, since))
         {
             self.report(format!(
-                "S6: shard {shard} has stalled for {stalled_ms} ms at {now}, with no fault for {} ms",
+                "S6: shard {shard} has stalled for {overdue_ms} ms at {now}, with no fault for {} ms",
                 now - self.last_fault_ms
             ));
         }
