@@ -402,13 +402,12 @@ impl Host {
 
     /// Rejects a payload below cluster version `min_version`, because older builds cannot decode it and would stop.
     fn check_cluster_version(&self, min_version: u32, payload: &Payload) -> Result<(), ReadError> {
-        let map = self.inner.map.borrow().clone();
-        let version = map.cluster_version();
+        let version = self.inner.map.borrow().cluster_version();
         if version >= min_version {
             return Ok(());
         }
         // A node that is starting has no cluster map yet, so an upgrade would be the wrong advice.
-        if map.epoch == 0 {
+        if self.inner.map.borrow().epoch == 0 {
             return Err(ReadError::Unavailable);
         }
         let what = match payload {
