@@ -406,6 +406,10 @@ impl Host {
         if version >= min_version {
             return Ok(());
         }
+        // A node that is starting has no cluster map yet, so an upgrade would be the wrong advice.
+        if self.inner.map.borrow().epoch == 0 {
+            return Err(ReadError::Unavailable);
+        }
         let what = match payload {
             Payload::Order(_) => "orders",
             Payload::ItemMedia(_) => "item media",
