@@ -3,7 +3,9 @@
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, Standing, Verdict};
+use auction::{
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing, Verdict,
+};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use marketplace::{
@@ -319,6 +321,10 @@ impl ShardClocks for ShardAdapter {
 
     fn clock_changes(&self, shard: ShardId) -> watch::Receiver<u64> {
         self.clocks.changes(shard)
+    }
+
+    fn note_live_auction(&self, shard: ShardId, at: ShardTime) {
+        self.clocks.note_live_auction(shard, at, self.clocks.local_us());
     }
 
     fn leader(&self, shard: ShardId) -> Option<NodeId> {

@@ -283,6 +283,10 @@ pub trait ShardClocks: Send + Sync + 'static {
     /// displayed countdowns can be corrected immediately.
     fn clock_changes(&self, shard: ShardId) -> watch::Receiver<u64>;
 
+    /// Reports that an auction was live at shard time `at`. An idle shard's clock stands still, and the event that
+    /// starts it usually arrives before its next reading.
+    fn note_live_auction(&self, _shard: ShardId, _at: ShardTime) {}
+
     /// The shard's leader, as far as this node knows.
     fn leader(&self, shard: ShardId) -> Option<NodeId>;
 

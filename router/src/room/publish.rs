@@ -14,7 +14,7 @@ use crate::{
     presence::viewer_hash,
     util::time::wall_ms,
 };
-use auction::{AuctionView, Event, EventKind, FeedPosition, Id, Phase};
+use auction::{AuctionView, Event, EventKind, FeedPosition, Id, Phase, ShardTime};
 use std::{
     collections::BTreeSet,
     sync::{Arc, atomic::Ordering},
@@ -56,8 +56,7 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
         buffers.events.generation == generation
     };
     room.deadline.store(view.ends_at.map_or(0, |s| s.0), Ordering::Relaxed);
-    room.live
-        .store(matches!(view.phase, Phase::Live | Phase::Paused), Ordering::Relaxed);
+    set_live(room, matches!(view.phase, Phase::Live | Phase::Paused), view.shard_time);
     if continues && position.offset == 0 {
         // Viewers keep their cursors, and may have missed unnumbered changes.
         publish_change(room, view);
@@ -74,6 +73,15 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
     });
     publish_clock(room);
     room.fanout.wake();
+}
+
+/// Records whether the room's auction was live at shard time `at`.
+fn set_live(room: &Room, is_live: bool, at: ShardTime) {
+    // Before the flag, so that the ticker cannot take the idle shard's clock for a stalled one.
+    if is_live && !room.live.load(Ordering::Relaxed) {
+        room.registry.routes.clocks.note_live_auction(room.shard, at);
+    }
+    room.live.store(is_live, Ordering::Relaxed);
 }
 
 /// Publishes a definition change from before the auction went live.
@@ -112,7 +120,7 @@ pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
     let seq = event.seq;
     let moved = room.deadline.swap(event.ends_at.0, Ordering::Relaxed) != event.ends_at.0;
     let closed = matches!(event.kind, EventKind::Close { .. });
-    room.live.store(!closed, Ordering::Relaxed);
+    set_live(room, !closed, event.shard_time);
     room.buffers.lock().push_event(event, frame, least);
     room.head.send_replace(seq);
     if moved {

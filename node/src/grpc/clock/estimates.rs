@@ -9,6 +9,9 @@
 //! A silent leader's clock may have stalled, and viewers must not be shown less time than they have. A distant leader
 //! gets the time of one retransmission more.
 //!
+//! A shard without timers stops its clock, which is no stall. The event that opens its next auction counts as a reading
+//! of a running clock, because it usually arrives before the leader's next push.
+//!
 //! The local time is passed in as an argument, in microseconds, which keeps the logic deterministic.
 
 use super::delta::TOLERANCE_MS;
@@ -118,6 +121,10 @@ struct RemoteClock {
     last_reading: u64,
     /// The clock is stalled: the latest reading equals the previous one.
     is_stalled: bool,
+    /// The shard had no timers at the latest reading.
+    is_idle: bool,
+    /// The time of the latest event that ended an idle period. Readings up to it are outdated.
+    started_at: Option<ShardTime>,
     /// The admission credit that the leader reported.
     admission_credit: u32,
     /// The number of edges that share it, or 0.
@@ -136,6 +143,8 @@ impl RemoteClock {
             last: sample,
             last_reading: reading.now.0 * 1_000,
             is_stalled: false,
+            is_idle: !reading.has_timers,
+            started_at: None,
             admission_credit: reading.admission_credit,
             edges: reading.edges,
             in_use: InUse::default(),
@@ -171,6 +180,22 @@ impl RemoteClock {
         let changed = !agrees || is_stalled != self.is_stalled;
         (self.last, self.last_reading, self.is_stalled) = (sample, now, is_stalled);
         changed
+    }
+
+    /// Starts an idle clock at the time `at` of an event that arrived at the local time `t`. An event from before the
+    /// latest reading says nothing about the present.
+    fn start(&mut self, at: ShardTime, t: u64) {
+        let reading = at.0 * 1_000;
+        if self.is_idle && reading >= self.last_reading {
+            (self.sampled_at, self.sample_reading, self.last_reading) = (t, reading, reading);
+            (self.is_idle, self.is_stalled, self.started_at) = (false, false, Some(at));
+            self.last.received = t;
+        }
+    }
+
+    /// Whether `reading` is no newer than the event that started the clock.
+    fn predates_start(&self, reading: &ClockReading) -> bool {
+        self.started_at.is_some_and(|at| reading.now <= at)
     }
 
     /// The local time after which the leader's silence counts as a stall.
@@ -300,7 +325,9 @@ impl ClockEstimates {
             match by_shard.get_mut(&reading.shard) {
                 // Ignore a reading from an older epoch: it comes from a deposed leader.
                 Some(old) if old.epoch > reading.epoch => {}
+                Some(old) if old.epoch == reading.epoch && old.predates_start(&reading) => {}
                 Some(old) if old.epoch == reading.epoch => {
+                    old.is_idle = !reading.has_timers;
                     if old.add_sample(reading.now.0 * 1_000, sample) {
                         changed.push(reading.shard);
                     }
@@ -316,6 +343,13 @@ impl ClockEstimates {
         }
         drop(by_shard);
         self.notify(&changed);
+    }
+
+    /// Records that an auction was live at shard time `at`, as an event that arrived at the local time `t` shows.
+    pub(crate) fn note_live_auction(&self, shard: ShardId, at: ShardTime, t: u64) {
+        if let Some(clock) = self.by_shard.write().get_mut(&shard) {
+            clock.start(at, t);
+        }
     }
 
     /// Estimates a shard's clock at the local time `t`. Its leader then pushes its readings for a while.
@@ -434,6 +468,51 @@ mod tests {
             (3, Some(201)),
         );
         check_changes(&[(0, 10, 1_000)], 211, (1, None));
+    }
+
+    /// A clock that stood at 1,000 in two readings, and then an event at shard time `event_at` that arrives at 5 s.
+    fn after_event(has_timers: bool, event_at: u64) -> ClockEstimates {
+        let clocks = ClockEstimates::new(EstimateOptions::DEFAULT);
+        for t in [0, 100_000] {
+            record_at(&clocks, has_timers, 1_000, t);
+        }
+        clocks.note_live_auction(ShardId(1), ShardTime(event_at), 5_000_000);
+        clocks
+    }
+
+    fn record_at(clocks: &ClockEstimates, has_timers: bool, now: u64, t: u64) {
+        let reading = ClockReading {
+            has_timers,
+            ..reading(1, now)
+        };
+        clocks.record(NodeId(2), &[reading], t, t);
+    }
+
+    fn read_at(clocks: &ClockEstimates, at_ms: u64) -> (u64, bool) {
+        let read = clocks.estimate(ShardId(1), at_ms * 1_000).unwrap();
+        (read.now.0, read.stalled)
+    }
+
+    #[test]
+    fn an_auction_that_opens_on_an_idle_shard_shows_no_stall() {
+        let clocks = after_event(false, 1_000);
+        assert_eq!(read_at(&clocks, 5_010), (1_010, false));
+        // The event overtook a reading from before it.
+        record_at(&clocks, false, 1_000, 5_030_000);
+        assert_eq!(read_at(&clocks, 5_040), (1_040, false));
+        record_at(&clocks, true, 1_055, 5_050_000);
+        assert_eq!(read_at(&clocks, 5_060), (1_065, false));
+    }
+
+    #[test]
+    fn an_event_hides_no_real_stall() {
+        let silent_leader = after_event(false, 1_000);
+        silent_leader.note_live_auction(ShardId(1), ShardTime(1_000), 5_200_000);
+        assert_eq!(read_at(&silent_leader, 5_201), (1_000, true));
+        let stalled_with_timers = after_event(true, 1_000);
+        assert_eq!(read_at(&stalled_with_timers, 5_010), (1_000, true));
+        let lagging_feed = after_event(false, 999);
+        assert_eq!(read_at(&lagging_feed, 5_010), (1_000, true));
     }
 
     #[test]
