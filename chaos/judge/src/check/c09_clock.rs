@@ -222,16 +222,18 @@ fn check_stall_share(index: &HistoryIndex<'_>, out: &mut CheckResult) {
     }
     let fault_free_ms = super::ms(index.last.saturating_sub(index.first).max(0) - faulty);
     let shards: HashSet<u32> = index.auctions.values().map(|auction| auction.shard).collect();
-    let outside = |t: Nanos| {
+    // A stall is observed at `t`, after its end. It belongs to a fault if it began by a second after that fault's end.
+    let outside = |t: Nanos, length_ms: u64| {
+        let began_by = t - length_ms as Nanos * 1_000_000;
         !index
             .faults
             .iter()
-            .any(|fault| fault.from <= t && t <= fault.to + 1_000_000_000)
+            .any(|fault| fault.from <= t && began_by <= fault.to + 1_000_000_000)
     };
     let stalled_ms: u64 = index
         .stalls
         .iter()
-        .filter(|(stall, _)| outside(stall.t))
+        .filter(|(stall, _)| outside(stall.t, stall.dms))
         .map(|(stall, _)| stall.dms)
         .sum();
     let share = stalled_ms as f64 / (fault_free_ms * shards.len().max(1) as f64).max(1.0);
