@@ -7,7 +7,7 @@
 import { Component, type ComponentChildren, type ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { CARD_RETURN, href, parseRoute, type Route } from './core/routes';
-import { lang, loadClusterStrings, t } from './i18n';
+import { lang, t, withStrings } from './i18n';
 import { arrived, reloadWhenBack } from './net/reload';
 import { isImmersive, useImmersive, walletRequest } from './state/chrome';
 import { go, navigate, path } from './state/navigation';
@@ -73,7 +73,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   studio: () => import('./pages/studio'),
   studioShow: () => import('./pages/studioshow'),
 
-  cluster: async () => (await Promise.all([import('./pages/cluster'), loadClusterStrings()]))[0],
+  cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
 
   me: () => import('./pages/me'),
   staff: () => import('./pages/staff'),

@@ -3,7 +3,7 @@ import { batch, computed, signal } from '@preact/signals';
 import { formatMoney } from '../core/money';
 import type { Problem } from '../core/types';
 import { localStore } from '../storage';
-import type { ClusterKey, Key } from './en';
+import type { AreaKeys, Key, MainKey } from './en';
 import { particle } from './particles';
 
 export type Lang = 'ko' | 'en';
@@ -24,33 +24,40 @@ const STORE = 'rushroom.lang';
 export const lang = signal<Lang>(typeof navigator === 'undefined' ? 'en' : chooseLang(localStore.get(STORE), navigator.languages));
 export const locale = computed(() => (lang.value === 'ko' ? 'ko-KR' : 'en-US'));
 
-const TABLES: Record<Lang, () => Promise<Record<Exclude<Key, ClusterKey>, string>>> = {
+type Loaders<K extends string> = Record<Lang, () => Promise<Record<K, string>>>;
+export type Area = keyof AreaKeys;
+
+const TABLES: Loaders<MainKey> = {
   en: async () => (await import('./en')).en,
   ko: async () => (await import('./ko')).ko,
 };
-const CLUSTER_TABLES: Record<Lang, () => Promise<Record<ClusterKey, string>>> = {
-  en: async () => (await import('./en/cluster')).cluster,
-  ko: async () => (await import('./ko/cluster')).cluster,
+/** Strings that only the screens of one area download. */
+export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
+  cluster: {
+    en: async () => (await import('./en/cluster')).cluster,
+    ko: async () => (await import('./ko/cluster')).cluster,
+  },
 };
-let needsCluster = false;
+const areasInUse = new Set<Area>();
 const table = signal<Partial<Record<string, string>>>({});
 let requested: Lang | undefined;
 
 /** Downloads a language's strings and switches to it. The latest call wins. */
 export async function loadLang(next: Lang): Promise<void> {
   requested = next;
-  const [strings, cluster] = await Promise.all([TABLES[next](), needsCluster ? CLUSTER_TABLES[next]() : {}]);
+  const tables = await Promise.all([TABLES[next](), ...[...areasInUse].map((area) => AREA_TABLES[area][next]())]);
   if (requested !== next) return;
   batch(() => {
-    table.value = { ...table.peek(), ...strings, ...cluster };
+    table.value = Object.assign({}, table.peek(), ...tables);
     lang.value = next;
   });
 }
 
-/** Adds the strings of the operator console, which no other page downloads. */
-export function loadClusterStrings(): Promise<void> {
-  needsCluster = true;
-  return loadLang(requested ?? lang.peek());
+/** Resolves to `code`, a dynamic import, once the strings of `areas` have loaded too. */
+export async function withStrings<T>(code: Promise<T>, ...areas: Area[]): Promise<T> {
+  for (const area of areas) areasInUse.add(area);
+  const [module] = await Promise.all([code, loadLang(requested ?? lang.peek())]);
+  return module;
 }
 
 export function setLang(next: Lang): void {

@@ -1,4 +1,4 @@
-/** The English strings, bundled as one chunk. The operator console's are a chunk of their own. */
+/** The English strings, bundled as one chunk. Those of each area in `AreaKeys` are a chunk of their own. */
 import { aftersale } from './aftersale';
 import { bidders } from './bidders';
 import type { cluster } from './cluster';
@@ -12,5 +12,9 @@ import { studio } from './studio';
 
 export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
 
-export type ClusterKey = keyof typeof cluster;
-export type Key = keyof typeof en | ClusterKey;
+export interface AreaKeys {
+  cluster: keyof typeof cluster;
+}
+
+export type MainKey = keyof typeof en;
+export type Key = MainKey | AreaKeys[keyof AreaKeys];

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { chooseLang, fill } from '..';
+import { AREA_TABLES, chooseLang, fill, type Key, type Lang } from '..';
 import { en as enMain } from '../en';
-import { cluster as enCluster } from '../en/cluster';
 import { ko as koMain } from '../ko';
-import { cluster as koCluster } from '../ko/cluster';
 
-const [en, ko] = [{ ...enMain, ...enCluster }, { ...koMain, ...koCluster }];
+const areaTables = (lang: Lang) => Promise.all(Object.values(AREA_TABLES).map((loaders) => loaders[lang]()));
+const en: Record<Key, string> = Object.assign({}, enMain, ...(await areaTables('en')));
+const ko: Record<Key, string> = Object.assign({}, koMain, ...(await areaTables('ko')));
 const blanks = (text: string) => [...text.matchAll(/\{(\w+)\}/g)].map((m) => m[1]).sort();
 
 describe('the two languages', () => {
