@@ -229,7 +229,7 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
 
 /// Routes for checkout, payment and shipping.
 fn order_routes() -> Router<AppState> {
-    use orders::{actions, checkout, details, export, guests, handlers, ledger, lists, offers, settings};
+    use orders::{actions, checkout, details, export, guests, handlers, ledger, lists, offers, parcels, settings};
     Router::new()
         .route(
             "/api/v1/auctions/{id}/order",
@@ -249,6 +249,9 @@ fn order_routes() -> Router<AppState> {
         .route("/api/v1/me/sales", get(lists::sales))
         .route("/api/v1/me/sales.csv", get(export::sales_csv))
         .route("/api/v1/me/sales.xlsx", get(export::sales_xlsx))
+        .route("/api/v1/me/parcels", get(parcels::list::list_parcels))
+        .route("/api/v1/me/parcels.xlsx", get(parcels::sheet::shipping_list))
+        .route("/api/v1/shows/{id}/recap", get(parcels::recap::show_recap))
         .route(
             "/api/v1/me/seller-settings",
             get(settings::get_settings).put(settings::put_settings),

@@ -17,7 +17,9 @@ use crate::{
     item_media::{handlers as goods, jobs as work, tus as uploads},
     orders::{
         actions as order_actions, checkout, details as order_details, export as order_export, guests as order_guests,
-        handlers as orders, ledger, lists as order_lists, offers, settings as seller_settings,
+        handlers as orders, ledger, lists as order_lists, offers,
+        parcels::{list as parcel_list, recap as show_recap, sheet as parcel_sheet},
+        settings as seller_settings,
     },
     payments_api::{payout_account, reconciliation, site as payments, wallet, webhook as payment_webhook},
     public_pages::{home, snapshot},
@@ -51,6 +53,7 @@ use utoipa::{
         orders::order, orders::advance, notes::chat, notes::moderation_log, order_lists::first_api_list, notes::audit,
         order_details::get_order, checkout::quote, checkout::check_out, order_actions::act, order_actions::mark_paid,
         order_lists::purchases, order_lists::sales, order_export::sales_csv, order_export::sales_xlsx,
+        parcel_list::list_parcels, parcel_sheet::shipping_list, show_recap::show_recap,
         order_details::history, offers::next, offers::create, offers::sale_terms, ledger::get,
         order_lists::all_orders, order_guests::claim,
         seller_settings::get_settings, seller_settings::put_settings, seller_settings::shipping_rates,

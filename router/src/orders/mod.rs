@@ -6,6 +6,7 @@
 //!   handlers                             /auctions/{id}/order  settings, guests        a user's own records
 //!   dto, render                          the responses         privacy                 the account's export
 //!   address_reads                        their audit entries
+//!   parcels                              what a seller ships
 //! ```
 
 pub(crate) mod actions;
@@ -20,6 +21,7 @@ pub(crate) mod ledger;
 pub(crate) mod legacy;
 pub(crate) mod lists;
 pub(crate) mod offers;
+pub(crate) mod parcels;
 pub(crate) mod privacy;
 mod render;
 pub(crate) mod settings;

@@ -8,6 +8,7 @@
 //!   close      what a closed auction hands over             sellers   whether a seller can still sell
 //!   guests     guests that an account has claimed           migration the orders of older cluster versions
 //!   provider   charges, payouts, refunds and chargebacks    aftersale messages, disputes and ratings
+//!   parcels    a seller's parcels, and a show's recap
 //!   store      writes a transition of `model` with its history, ledger entry and jobs
 //! ```
 
@@ -21,6 +22,7 @@ pub mod lists;
 pub mod migration;
 pub mod model;
 pub mod offers;
+pub mod parcels;
 pub mod provider;
 pub mod records;
 pub mod sellers;
@@ -43,6 +45,7 @@ pub(crate) fn register(registry: &mut Registry) {
     lists::register(registry);
     migration::register(registry);
     offers::register(registry);
+    parcels::register(registry);
     provider::register(registry);
     records::register(registry);
     terms::register(registry);

@@ -3,6 +3,7 @@
 mod consistency;
 mod disputes;
 mod messages;
+mod parcels;
 mod privacy;
 mod ratings;
 
@@ -76,7 +77,13 @@ async fn a_cluster_below_version_6_says_what_it_needs() {
     let shop = Shop::at_version(5).await;
     let ann = &shop.edge.member("ann");
     shop.sell("jar", ann).await;
-    for path in ["orders/jar/messages", "me/unread-orders", "sellers/m-sue/reputation"] {
+    for path in [
+        "orders/jar/messages",
+        "me/parcels",
+        "me/parcels.xlsx",
+        "me/unread-orders",
+        "sellers/m-sue/reputation",
+    ] {
         let (status, body) = shop.send(Method::GET, path, ann, json!({})).await;
         let names_version = body["detail"].as_str().unwrap().contains("cluster version 6");
         assert!(status == 503 && names_version, "{path}: {body}");
