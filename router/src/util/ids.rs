@@ -8,3 +8,31 @@ pub(crate) fn is_account_id(id: &Id) -> bool {
     let digest = id.as_str().strip_prefix("m-");
     digest.is_some_and(|digest| digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
+
+/// The name in a guest's id: the hex-encoded full name if it has one, or else the name's ASCII letters and digits.
+pub(crate) fn name_in_guest_id(id: &str) -> Option<String> {
+    const RANDOM_LEN: usize = 8;
+    let (plain, tail) = id.strip_prefix("guest-")?.rsplit_once('-')?;
+    let encoded = tail.get(..tail.len().checked_sub(RANDOM_LEN)?)?;
+    let full = hex::decode(encoded)
+        .ok()
+        .and_then(|bytes| String::from_utf8(bytes).ok());
+    Some(full.filter(|name| !name.is_empty()).unwrap_or_else(|| plain.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_guests_id_contains_the_name() {
+        for (id, name) in [
+            ("guest-ann-0a1b2c3d", Some("ann")),
+            ("guest-anon-ebafbceca780x7k2m9qa", Some("민지")),
+            ("guest-ann-x", None),
+            ("m-ann", None),
+        ] {
+            assert_eq!(name_in_guest_id(id).as_deref(), name, "{id}");
+        }
+    }
+}

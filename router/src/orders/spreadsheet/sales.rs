@@ -1,7 +1,7 @@
 //! The columns of the sales export, in every format.
 
 use super::{Amount, Cell};
-use crate::{fulfillment::address::ShippingAddress, orders::dto::OrderDetails};
+use crate::{fulfillment::address::ShippingAddress, orders::dto::OrderDetails, util::ids::name_in_guest_id};
 
 /// A column's name, and how to get its cell from an order.
 type Column = (&'static str, fn(&OrderDetails) -> Cell);
@@ -14,7 +14,7 @@ const COLUMNS: [Column; 25] = [
     }),
     ("status", |order| name(order.status)),
     ("title", |order| text(&order.title)),
-    ("buyer", |order| text(&order.buyer.name)),
+    ("buyer", buyer),
     ("currency", |order| text(&order.currency)),
     ("price", |order| amount(order, order.amount)),
     ("shipping_fee", |order| amount(order, order.shipping_fee)),
@@ -64,6 +64,15 @@ fn address(order: &OrderDetails, field: fn(&ShippingAddress) -> &str) -> Cell {
 /// The name that an enum value has in the API.
 fn name(value: impl serde::Serialize) -> Cell {
     optional(serde_json::to_value(value).unwrap_or_default().as_str())
+}
+
+/// An order learns a guest's name at checkout. Until then the API gives the id, which contains the name.
+fn buyer(order: &OrderDetails) -> Cell {
+    let party = &order.buyer;
+    match name_in_guest_id(&party.id) {
+        Some(name) if party.name == party.id => Cell::Text(name),
+        _ => text(&party.name),
+    }
 }
 
 fn combined_with(order: &OrderDetails) -> Cell {
