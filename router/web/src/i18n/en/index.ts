@@ -4,6 +4,7 @@ import { bidders } from './bidders';
 import type { cluster } from './cluster';
 import { orders } from './orders';
 import { payments } from './payments';
+import type { prebid } from './prebid';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
@@ -14,6 +15,7 @@ export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, .
 
 export interface AreaKeys {
   cluster: keyof typeof cluster;
+  prebid: keyof typeof prebid;
 }
 
 export type MainKey = keyof typeof en;
