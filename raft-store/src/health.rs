@@ -63,13 +63,17 @@ impl AdmissionLevel {
         match action {
             Action::Create(_) | Action::Edit { .. } | Action::Schedule { .. } => self == AdmissionLevel::All,
             Action::Start { .. } | Action::Bid { .. } | Action::MaxBid { .. } => self < AdmissionLevel::NoBids,
-            Action::RequestApproval | Action::SetApproval { .. } => self < AdmissionLevel::NoBids,
+            Action::RequestApproval | Action::SetApproval { .. } | Action::PreBid { .. } => {
+                self < AdmissionLevel::NoBids
+            }
             // These wind auctions down, or keep live ones consistent.
             Action::Pause { .. }
             | Action::Resume
             | Action::Extend { .. }
             | Action::Cancel { .. }
             | Action::Delete { .. }
+            | Action::WithdrawPreBid
+            | Action::DiscardPreBids
             | Action::StreamUp { .. }
             | Action::StreamDown { .. } => true,
         }

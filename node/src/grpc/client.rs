@@ -319,6 +319,7 @@ impl PeerClient {
             seq: reply.seq,
             has_bid: reply.has_bid,
             max_bid: reply.max_bid,
+            pre_bid: reply.pre_bid,
         })
     }
 

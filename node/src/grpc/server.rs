@@ -237,6 +237,7 @@ impl Shards for ShardsService {
             seq: standing.seq,
             has_bid: standing.has_bid,
             max_bid: standing.max_bid,
+            pre_bid: standing.pre_bid,
         }))
     }
 

@@ -137,6 +137,15 @@ fn action(bytes: &mut Bytes<'_>) -> Action {
         16 if bytes.below(4) == 0 => Action::Delete {
             version: bytes.maybe(|b| b.number() as u32),
         },
+        17 => match bytes.below(8) {
+            0 => Action::WithdrawPreBid,
+            1 => Action::DiscardPreBids,
+            _ => Action::PreBid {
+                maximum: bytes.number(),
+                salt: [bytes.byte(); 32],
+                version: None,
+            },
+        },
         _ => Action::Bid { amount: bytes.number() },
     }
 }

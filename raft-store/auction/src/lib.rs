@@ -56,6 +56,7 @@ pub use reason::Reason;
 pub use rules::RULES_VERSION;
 pub use rules::bidders::ApprovalStatus;
 pub use rules::phase::{Outcome, Phase};
+pub use rules::pre_bid::PreBid;
 pub use rules::reserve::Reserve;
 pub use rules::terms::{Definition, Terms, TimeRule};
 pub use rules::vetting::{Vetting, standing};

@@ -98,6 +98,7 @@ fn auction(words: &[&str]) -> AuctionSnapshot {
         cancel_reason: None,
         bidders: Vec::new(),
         proxy_bids: Vec::new(),
+        pre_bids: Vec::new(),
     }
 }
 

@@ -2,8 +2,8 @@
 
 use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_id, required, splice};
 use auction::{
-    Action, Actor, ApprovalStatus, Command, Currency, Definition, Id, ProxyBid, Reserve, Rights, ShardTime, Terms,
-    TimeRule, Vetting,
+    Action, Actor, ApprovalStatus, Command, Currency, Definition, Id, PreBid, ProxyBid, Reserve, Rights, ShardTime,
+    Terms, TimeRule, Vetting,
     rules::terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
@@ -15,10 +15,7 @@ impl ProtoCodec for Command {
     fn to_proto(&self) -> pb::Command {
         pb::Command {
             auction: (&self.auction).into(),
-            actor: Some(pb::Actor {
-                id: (&self.actor.id).into(),
-                rights: u32::from(self.actor.rights.0),
-            }),
+            actor: Some(actor_to_proto(&self.actor)),
             id: self.id.as_ref().map(Into::into),
             first_sent: self.first_sent.map(|stamp| stamp.0),
             action: Some(action_to_proto(&self.action)),
@@ -26,14 +23,10 @@ impl ProtoCodec for Command {
     }
 
     fn from_proto(proto: pb::Command) -> Result<Command, DecodeError> {
-        let actor = required(proto.actor, "command.actor")?;
-        let rights = u16::try_from(actor.rights).map_err(|_| DecodeError::Invalid("actor.rights"))?;
+        let actor = actor_from_proto(&required(proto.actor, "command.actor")?)?;
         Ok(Command {
             auction: parse_id(&proto.auction, "command.auction")?,
-            actor: Actor {
-                id: parse_id(&actor.id, "actor.id")?,
-                rights: Rights(rights),
-            },
+            actor,
             id: optional_id(proto.id, "command.id")?,
             first_sent: proto.first_sent.map(ShardTime),
             action: action_from_proto(required(proto.action, "command.action")?)?,
@@ -43,6 +36,21 @@ impl ProtoCodec for Command {
     fn to_bytes(&self) -> Bytes {
         splice::encode_command(self)
     }
+}
+
+fn actor_to_proto(actor: &Actor) -> pb::Actor {
+    pb::Actor {
+        id: (&actor.id).into(),
+        rights: u32::from(actor.rights.0),
+    }
+}
+
+fn actor_from_proto(actor: &pb::Actor) -> Result<Actor, DecodeError> {
+    let rights = u16::try_from(actor.rights).map_err(|_| DecodeError::Invalid("actor.rights"))?;
+    Ok(Actor {
+        id: parse_id(&actor.id, "actor.id")?,
+        rights: Rights(rights),
+    })
 }
 
 pub(super) fn action_to_proto(action: &Action) -> Pb {
@@ -81,6 +89,13 @@ pub(super) fn action_to_proto(action: &Action) -> Pb {
             standing: status.as_ref().map(approval_to_proto),
         }),
         Action::Delete { version } => Pb::Delete(pb::Delete { version: *version }),
+        Action::PreBid { maximum, salt, version } => Pb::PreBid(pb::PlacePreBid {
+            maximum: *maximum,
+            salt: salt_to_proto(salt),
+            version: *version,
+        }),
+        Action::WithdrawPreBid => Pb::WithdrawPreBid(pb::Empty {}),
+        Action::DiscardPreBids => Pb::DiscardPreBids(pb::Empty {}),
     }
 }
 
@@ -121,6 +136,13 @@ fn action_from_proto(action: Pb) -> Result<Action, DecodeError> {
         Pb::Delete(delete) => Action::Delete {
             version: delete.version,
         },
+        Pb::PreBid(bid) => Action::PreBid {
+            maximum: bid.maximum,
+            salt: salt_from_proto(&bid.salt)?,
+            version: bid.version,
+        },
+        Pb::WithdrawPreBid(_) => Action::WithdrawPreBid,
+        Pb::DiscardPreBids(_) => Action::DiscardPreBids,
     })
 }
 
@@ -191,6 +213,26 @@ impl ProtoCodec for ProxyBid {
         Ok(ProxyBid {
             seq: proto.seq,
             amount: proto.amount,
+            salt: salt_from_proto(&proto.salt)?,
+        })
+    }
+}
+
+impl ProtoCodec for PreBid {
+    type Proto = pb::PreBid;
+
+    fn to_proto(&self) -> pb::PreBid {
+        pb::PreBid {
+            bidder: Some(actor_to_proto(&self.bidder)),
+            maximum: self.maximum,
+            salt: salt_to_proto(&self.salt),
+        }
+    }
+
+    fn from_proto(proto: pb::PreBid) -> Result<PreBid, DecodeError> {
+        Ok(PreBid {
+            bidder: actor_from_proto(&required(proto.bidder, "pre_bid.bidder")?)?,
+            maximum: proto.maximum,
             salt: salt_from_proto(&proto.salt)?,
         })
     }

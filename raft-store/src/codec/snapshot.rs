@@ -104,6 +104,7 @@ impl ProtoCodec for AuctionSnapshot {
             cancel_reason: self.cancel_reason.as_deref().map(String::from),
             bidders: self.bidders.iter().map(ProtoCodec::to_proto).collect(),
             maxima: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
+            pre_bids: self.pre_bids.iter().map(ProtoCodec::to_proto).collect(),
         }
     }
 
@@ -144,6 +145,7 @@ impl ProtoCodec for AuctionSnapshot {
             cancel_reason: proto.cancel_reason.map(Into::into),
             bidders: super::decode_all(proto.bidders)?,
             proxy_bids: super::decode_all(proto.maxima)?,
+            pre_bids: super::decode_all(proto.pre_bids)?,
         })
     }
 }

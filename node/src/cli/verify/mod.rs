@@ -88,6 +88,9 @@ fn unverifiable(export: &Export, summary: &VerifiedSummary) -> String {
     if !summary.exact {
         all.insert(0, "hidden maximum bids".into());
     }
+    if summary.pre_bids > 0 {
+        all.push("the order in which the pre-bids were placed".into());
+    }
     if summary.reserve == ReserveDisclosure::Committed {
         all.insert(0, "the hidden reserve and whether it is met".into());
     }
@@ -123,9 +126,13 @@ fn checked(export: &Export, summary: &VerifiedSummary) -> String {
         0 => String::new(),
         many => format!("; {many} maximum bids were revealed, and every price follows from them"),
     };
+    let pre_bids = match summary.pre_bids {
+        0 => String::new(),
+        count => format!("; pre-bids that took effect at the opening and left the deadline unchanged: {count}"),
+    };
     let bound = format!(
         "checked: all {seq} events form a valid hash chain and follow the published rules; {terms}; \
-         the header matches the events{reserve}{maxima}"
+         the header matches the events{reserve}{maxima}{pre_bids}"
     );
     if summary.outcome.is_some() {
         format!("{bound}; closed at version {seq}, so the history is complete")

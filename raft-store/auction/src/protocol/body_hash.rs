@@ -37,6 +37,8 @@ pub fn body_hash(action: &Action) -> BodyHash {
             }
         }
         Action::Delete { version } => hasher.optional(version.map(u64::from)),
+        Action::PreBid { maximum, version, .. } => hasher.number(*maximum).optional(version.map(u64::from)),
+        Action::WithdrawPreBid | Action::DiscardPreBids => hasher,
     }
     .finish()
 }

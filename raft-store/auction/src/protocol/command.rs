@@ -160,6 +160,19 @@ pub enum Action {
         /// The definition version that the sender saw. `None` skips the check.
         version: Option<u32>,
     },
+    /// Places or replaces the actor's pre-bid: a proxy bid that takes effect when the auction opens.
+    PreBid {
+        /// Minor units; hidden.
+        maximum: Money,
+        /// Random salt from the edge, as for `MaxBid`.
+        salt: [u8; 32],
+        /// The definition version that the bidder saw. `None` skips the check.
+        version: Option<u32>,
+    },
+    /// Withdraws the actor's pre-bid. Rejected as `stale` if there is none.
+    WithdrawPreBid,
+    /// Discards all pre-bids of a draft that has left the show for which they were placed.
+    DiscardPreBids,
 }
 
 impl Action {
@@ -182,6 +195,9 @@ impl Action {
             Action::RequestApproval => CommandKind::RequestApproval,
             Action::SetApproval { .. } => CommandKind::SetApproval,
             Action::Delete { .. } => CommandKind::Delete,
+            Action::PreBid { .. } => CommandKind::PreBid,
+            Action::WithdrawPreBid => CommandKind::WithdrawPreBid,
+            Action::DiscardPreBids => CommandKind::DiscardPreBids,
         }
     }
 
@@ -190,7 +206,7 @@ impl Action {
     pub fn min_rules_version(&self) -> u32 {
         match self {
             Action::Create(definition) | Action::Edit { definition, .. } => definition.terms.min_rules_version(),
-            Action::RequestApproval | Action::SetApproval { .. } => RULES_V3,
+            Action::RequestApproval | Action::SetApproval { .. } | Action::PreBid { .. } => RULES_V3,
             _ => 1,
         }
     }

@@ -97,11 +97,14 @@ pub enum CommandKind {
     /// A `Pause` by an operator who is not the seller. It can override an existing pause.
     Freeze,
     Delete,
+    PreBid,
+    WithdrawPreBid,
+    DiscardPreBids,
 }
 
 impl CommandKind {
     /// Every command kind, in the row order of the phase table.
-    pub const ALL: [CommandKind; 16] = [
+    pub const ALL: [CommandKind; 19] = [
         CommandKind::Create,
         CommandKind::Edit,
         CommandKind::Schedule,
@@ -118,6 +121,9 @@ impl CommandKind {
         CommandKind::SetApproval,
         CommandKind::Freeze,
         CommandKind::Delete,
+        CommandKind::PreBid,
+        CommandKind::WithdrawPreBid,
+        CommandKind::DiscardPreBids,
     ];
 }
 
@@ -132,7 +138,7 @@ use Reason::{Closed, NotOpen, Paused, Taken, WrongPhase};
 
 /// One row per command kind (in the order of `CommandKind::ALL`), one column per phase.
 #[rustfmt::skip]
-const COMMAND_TABLE: [[Option<Reason>; 5]; 16] = [
+const COMMAND_TABLE: [[Option<Reason>; 5]; 19] = [
     //              draft            scheduled        live             paused           closed
     /* create    */ [no(Taken),      no(Taken),       no(Taken),       no(Taken),       no(Taken)],
     /* edit      */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
@@ -150,6 +156,9 @@ const COMMAND_TABLE: [[Option<Reason>; 5]; 16] = [
     /* stand     */ [OK,             OK,              OK,              OK,              no(Closed)],
     /* freeze    */ [no(WrongPhase), no(WrongPhase),  OK,              OK,              no(Closed)],
     /* delete    */ [OK,             no(WrongPhase),  no(WrongPhase),  no(WrongPhase),  no(Closed)],
+    /* pre-bid   */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
+    /* withdraw  */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
+    /* discard   */ [OK,             no(WrongPhase),  no(WrongPhase),  no(WrongPhase),  no(Closed)],
 ];
 
 /// A kind of access that is not an auction command but also depends on the phase.

@@ -80,6 +80,12 @@ impl StateHasher {
         if let Some(bidders) = a.bidders.digest() {
             self.number(bidders);
         }
+        for pre_bid in &a.pre_bids {
+            self.id(Some(&pre_bid.bidder.id));
+            self.number(u64::from(pre_bid.bidder.rights.0));
+            self.number(pre_bid.maximum);
+            self.0.update(pre_bid.salt);
+        }
     }
 }
 

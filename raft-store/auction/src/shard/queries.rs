@@ -20,10 +20,12 @@ use alloc::{sync::Arc, vec::Vec};
 pub struct Standing {
     /// The auction's version.
     pub seq: u64,
-    /// The bidder leads, or placed one of the recent bids.
+    /// The bidder leads, placed one of the recent bids, or had a pre-bid when the running auction opened.
     pub has_bid: bool,
     /// The bidder's hidden maximum, while it is above the price.
     pub max_bid: Option<crate::Money>,
+    /// The maximum of the bidder's pre-bid, until the auction opens.
+    pub pre_bid: Option<crate::Money>,
 }
 
 impl Standing {
@@ -191,14 +193,16 @@ impl Shard {
             return Standing::default();
         };
         let leads = auction.leader.as_ref() == Some(bidder);
+        let pre_bid = auction.pre_bid_of(bidder);
         let mut recent = auction.events.iter().rev().take(Standing::MAX_EVENTS_SCANNED);
         let is_own_bid = |event: &Arc<Event>| {
             matches!(event.kind, crate::EventKind::Bid { .. }) && event.actor.as_ref() == Some(bidder)
         };
         Standing {
             seq: auction.events.last().map_or(0, |event| event.seq),
-            has_bid: leads || recent.any(is_own_bid),
+            has_bid: leads || (pre_bid.is_some() && auction.is_open()) || recent.any(is_own_bid),
             max_bid: (leads && auction.leader_maximum > auction.price).then_some(auction.leader_maximum),
+            pre_bid: pre_bid.filter(|_| !auction.is_open()),
         }
     }
 

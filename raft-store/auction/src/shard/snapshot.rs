@@ -5,7 +5,7 @@
 
 use crate::{
     ApprovalStatus, AuctionId, BodyHash, ClockStall, ColdSummary, Definition, Event, Id, LeaderEpoch, Money, Phase,
-    RULES_VERSION, Reason, RejectionLimits, Shard, ShardTime,
+    PreBid, RULES_VERSION, Reason, RejectionLimits, Shard, ShardTime,
     event_log::commitment::ProxyBid,
     protocol::body_hash::definition_hash,
     rules::bidders::BidderApprovals,
@@ -99,6 +99,8 @@ pub struct AuctionSnapshot {
     pub bidders: Vec<(Id, ApprovalStatus)>,
     /// Every proxy bid that has a commitment in the log, in event order.
     pub proxy_bids: Vec<ProxyBid>,
+    /// The pre-bids, in the order placed. They are kept until the close, because an outbid one may have no event.
+    pub pre_bids: Vec<PreBid>,
 }
 
 /// One idempotency record.
@@ -251,6 +253,7 @@ pub(crate) fn snapshot_auction(a: &Auction) -> AuctionSnapshot {
         cancel_reason: a.cancel_reason.clone(),
         bidders: a.bidders.entries(),
         proxy_bids: a.proxy_bids.clone(),
+        pre_bids: a.pre_bids.clone(),
     }
 }
 
@@ -304,6 +307,7 @@ pub(crate) fn restore_auction(snapshot: AuctionSnapshot) -> Result<Auction, Inva
         cancel_reason: snapshot.cancel_reason,
         bidders: BidderApprovals::from_entries(snapshot.bidders),
         proxy_bids: snapshot.proxy_bids,
+        pre_bids: snapshot.pre_bids,
         watermark: snapshot.watermark.unwrap_or_default(),
         lagging: snapshot.watermark.is_some(),
         timer_key: None,

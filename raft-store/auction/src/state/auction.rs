@@ -17,7 +17,8 @@ use super::{
     pending_stalls::PendingStalls,
 };
 use crate::{
-    AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, ShardTime, Verdict,
+    AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, PreBid, Reason, ShardTime,
+    Verdict,
     event_log::{chain, commitment::ProxyBid},
     mutant::{Mutant, Mutants},
     protocol::body_hash::definition_hash,
@@ -90,6 +91,7 @@ pub(crate) struct Auction {
     pub(crate) bidders: BidderApprovals,
     /// Every proxy bid that has a commitment in the log, in event order.
     pub(crate) proxy_bids: Vec<ProxyBid>,
+    pub(crate) pre_bids: Vec<PreBid>,
     /// The exact watermark while `lagging` (below the shard's `time`). Otherwise a lower bound on it.
     pub(crate) watermark: ShardTime,
     pub(crate) lagging: bool,
@@ -130,6 +132,7 @@ impl Auction {
             cancel_reason: None,
             bidders: BidderApprovals::default(),
             proxy_bids: Vec::new(),
+            pre_bids: Vec::new(),
             watermark: ShardTime(0),
             lagging: false,
             timer_key: None,
@@ -270,6 +273,7 @@ impl Auction {
 
     pub(crate) fn close(&mut self, cause: EventCause<'_>, outcome: Outcome, out: &mut Effects) {
         self.phase = Phase::Closed(outcome);
+        self.pre_bids = Vec::new();
         if outcome != Outcome::Sold {
             self.leader = None;
         }

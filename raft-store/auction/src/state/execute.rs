@@ -14,7 +14,7 @@
 //! The caller runs timers first and deduplicates command ids (`state::idempotency`).
 
 use crate::{
-    Action, Actor, Definition, EventKind, Id, Money, Outcome, Phase, Reason, Rights, ShardTime,
+    Action, Actor, ApprovalStatus, Definition, EventKind, Id, Money, Outcome, Phase, PreBid, Reason, Rights, ShardTime,
     event_log::{
         chain::Hash,
         commitment::{OpenPayload, ProxyBid},
@@ -42,6 +42,24 @@ struct BidRequest {
     /// Whether `amount` is a hidden maximum up to which the shard bids for the actor.
     proxy: bool,
     salt: [u8; 32],
+}
+
+impl BidRequest {
+    fn plain(amount: Money) -> BidRequest {
+        BidRequest {
+            amount,
+            proxy: false,
+            salt: [0; 32],
+        }
+    }
+
+    fn maximum(amount: Money, salt: [u8; 32]) -> BidRequest {
+        BidRequest {
+            amount,
+            proxy: true,
+            salt,
+        }
+    }
 }
 
 impl Auction {
@@ -82,22 +100,8 @@ impl Auction {
                 Ok(())
             }
             Action::Start { schedule_version } => self.start(cause, *schedule_version, out),
-            Action::Bid { amount } => {
-                let request = BidRequest {
-                    amount: *amount,
-                    proxy: false,
-                    salt: [0; 32],
-                };
-                self.bid(cause, actor, request, out)
-            }
-            Action::MaxBid { maximum, salt } => {
-                let request = BidRequest {
-                    amount: *maximum,
-                    proxy: true,
-                    salt: *salt,
-                };
-                self.bid(cause, actor, request, out)
-            }
+            Action::Bid { amount } => self.bid(cause, actor, BidRequest::plain(*amount), out),
+            Action::MaxBid { maximum, salt } => self.bid(cause, actor, BidRequest::maximum(*maximum, *salt), out),
             Action::Pause { .. } | Action::Resume | Action::Extend { .. } | Action::Cancel { .. } => {
                 self.control(cause, actor, action, out)
             }
@@ -106,9 +110,22 @@ impl Auction {
             Action::RequestApproval | Action::SetApproval { .. } if self.rules < RULES_V3 => Err(Reason::Invalid),
             Action::RequestApproval => self.bidders.request_approval(&actor.id),
             Action::SetApproval { bidder, .. } if *bidder == self.definition.seller => Err(Reason::Own),
-            Action::SetApproval { bidder, status } => self.bidders.set_status(bidder, *status, !self.is_seller(actor)),
+            Action::SetApproval { bidder, status } => self.set_approval(actor, bidder, *status),
             Action::Delete { version } => self.delete(cause, *version, out),
+            Action::PreBid { maximum, salt, version } => self.place_pre_bid(actor, *maximum, *salt, *version),
+            Action::WithdrawPreBid => self.withdraw_pre_bid(&actor.id),
+            Action::DiscardPreBids => {
+                self.pre_bids.clear();
+                Ok(())
+            }
         }
+    }
+
+    fn set_approval(&mut self, actor: &Actor, bidder: &Id, status: Option<ApprovalStatus>) -> Result<(), Reason> {
+        let is_staff = !self.is_seller(actor);
+        self.bidders.set_status(bidder, status, is_staff)?;
+        self.drop_invalid_pre_bids();
+        Ok(())
     }
 
     /// Executes a pause, resume, extend or cancel command.
@@ -173,22 +190,24 @@ impl Auction {
     }
 
     /// Checks that `actor` is authorized for this kind of command.
-    fn authorize(&self, actor: &Actor, kind: CommandKind) -> Result<(), Reason> {
+    pub(super) fn authorize(&self, actor: &Actor, kind: CommandKind) -> Result<(), Reason> {
         let rights = actor.rights;
         let privileged = rights.has(Rights::OPERATOR) || rights.has(Rights::SYSTEM);
         let seller = self.is_seller(actor);
         let terms = &self.definition.terms;
         let bidder = rights.has(Rights::BIDDER) && (rights.has(Rights::MEMBER) || terms.guests);
         let allowed = match kind {
-            CommandKind::Create => true,
-            CommandKind::Bid | CommandKind::MaxBid | CommandKind::RequestApproval if seller => return Err(Reason::Own),
-            CommandKind::Bid | CommandKind::MaxBid if bidder => {
+            CommandKind::Create | CommandKind::WithdrawPreBid => true,
+            CommandKind::Bid | CommandKind::MaxBid | CommandKind::PreBid | CommandKind::RequestApproval if seller => {
+                return Err(Reason::Own);
+            }
+            CommandKind::Bid | CommandKind::MaxBid | CommandKind::PreBid if bidder => {
                 self.bidders.check_may_bid(&actor.id, terms.approval)?;
                 return terms.vetting.map_or(Ok(()), |vetting| vetting.check_bidder(rights.0));
             }
-            CommandKind::Bid | CommandKind::MaxBid | CommandKind::RequestApproval => bidder,
+            CommandKind::Bid | CommandKind::MaxBid | CommandKind::PreBid | CommandKind::RequestApproval => bidder,
             CommandKind::SetApproval => seller || privileged || rights.has(Rights::MODERATOR),
-            CommandKind::StreamUp | CommandKind::StreamDown => rights.has(Rights::SYSTEM),
+            CommandKind::StreamUp | CommandKind::StreamDown | CommandKind::DiscardPreBids => rights.has(Rights::SYSTEM),
             CommandKind::Freeze => privileged,
             CommandKind::Edit
             | CommandKind::Schedule
@@ -203,7 +222,7 @@ impl Auction {
     }
 
     /// Checks the most that a bid can cost its bidder. The seller's approval replaces the limit for new bidders.
-    fn check_limits(&self, actor: &Actor, amount: Money) -> Result<(), Reason> {
+    pub(super) fn check_limits(&self, actor: &Actor, amount: Money) -> Result<(), Reason> {
         match (self.bidders.approved_limit(&actor.id), self.definition.terms.vetting) {
             (Some(up_to), _) if amount > up_to => Err(Reason::Limit),
             (None, Some(vetting)) if !vetting.allows_amount(actor.rights.0, amount) => Err(Reason::NewBidderLimit),
@@ -219,9 +238,10 @@ impl Auction {
         if definition.seller != self.definition.seller || definition.validate().is_err() || !supported {
             return Err(Reason::Invalid);
         }
-        self.definition = definition.clone();
+        let before = core::mem::replace(&mut self.definition, definition.clone());
         self.definition_hash = definition_hash(definition);
         self.price = definition.terms.start_price;
+        self.review_pre_bids(&before);
         self.version = self.version.saturating_add(1);
         out.changed.push(self.id.clone());
         Ok(())
@@ -264,7 +284,22 @@ impl Auction {
         let (actor, id) = (cause.actor, cause.id);
         let payload = OpenPayload::new(self.id.as_str(), self.rules, self.version, &self.definition, actor, id);
         self.emit(cause, EventKind::Open(Box::new(payload)), out);
+        self.apply_pre_bids(cause.shard_time, out);
         Ok(())
+    }
+
+    /// Executes a pre-bid as a proxy bid that leaves the deadline unchanged.
+    pub(super) fn accept_pre_bid(&mut self, cause: EventCause<'_>, pre_bid: &PreBid, out: &mut Effects) {
+        let (request, minimum) = (BidRequest::maximum(pre_bid.maximum, pre_bid.salt), self.min_next_bid());
+        self.resolve_bid(&pre_bid.bidder, request, minimum);
+        self.bids += 1;
+        let kind = EventKind::Bid {
+            amount: self.price,
+            cut_ms: 0,
+            extended_ms: 0,
+            commitment: self.commit_proxy_bid(&pre_bid.bidder, request),
+        };
+        self.emit(cause, kind, out);
     }
 
     /// Executes a plain or proxy bid.
@@ -331,7 +366,7 @@ impl Auction {
         Ok(())
     }
 
-    /// Sets the leading bidder and the price. The bid must be at least `minimum` and must not be the leading bidder's.
+    /// Sets the leading bidder and the price. The bid must raise the price, and must not be the leading bidder's.
     fn resolve_bid(
         &mut self,
         actor: &Actor,

@@ -4,3 +4,4 @@ pub(crate) mod auction;
 pub(crate) mod execute;
 pub(crate) mod idempotency;
 pub(crate) mod pending_stalls;
+mod pre_bids;

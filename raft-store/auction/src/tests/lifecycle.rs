@@ -12,7 +12,11 @@ fn in_phase(phase: Phase) -> TestShard {
 fn rules_of(kind: CommandKind) -> u32 {
     if matches!(
         kind,
-        CommandKind::RequestApproval | CommandKind::SetApproval | CommandKind::Freeze
+        CommandKind::RequestApproval
+            | CommandKind::SetApproval
+            | CommandKind::Freeze
+            | CommandKind::PreBid
+            | CommandKind::WithdrawPreBid
     ) {
         RULES_V3
     } else {
@@ -83,6 +87,9 @@ fn valid_command(kind: CommandKind, fixture: &TestShard) -> (&'static str, Actio
             },
         ),
         CommandKind::Delete => ("seller", Action::Delete { version: None }),
+        CommandKind::PreBid => ("ann", pre_bid(100)),
+        CommandKind::WithdrawPreBid => ("ann", Action::WithdrawPreBid),
+        CommandKind::DiscardPreBids => ("system", Action::DiscardPreBids),
     }
 }
 
@@ -96,7 +103,7 @@ const PHASES: [Phase; 5] = [
 
 /// An independent copy of the phase table. Columns: draft, scheduled, live, paused, closed.
 #[rustfmt::skip]
-const WANT: [(CommandKind, [&str; 5]); 16] = [
+const WANT: [(CommandKind, [&str; 5]); 19] = [
     (CommandKind::Create,     ["taken", "taken", "taken", "taken", "taken"]),
     (CommandKind::Edit,       ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
     (CommandKind::Schedule,   ["scheduled", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
@@ -113,6 +120,9 @@ const WANT: [(CommandKind, [&str; 5]); 16] = [
     (CommandKind::SetApproval,      ["draft", "scheduled", "live", "paused", "closed!"]),
     (CommandKind::Freeze,     ["wrong_phase", "wrong_phase", "paused", "paused", "closed!"]),
     (CommandKind::Delete,     ["closed", "wrong_phase", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::PreBid,     ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::WithdrawPreBid, ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::DiscardPreBids, ["draft", "wrong_phase", "wrong_phase", "wrong_phase", "closed!"]),
 ];
 
 #[test]
@@ -133,6 +143,9 @@ fn every_cell_of_the_phase_table() {
                         },
                     ),
                 );
+            }
+            if kind == CommandKind::WithdrawPreBid {
+                fixture.execute(0, command("a", "ann", None, pre_bid(100)));
             }
             let (before, digest) = (fixture.view(), fixture.shard.snapshot().auctions);
             let (user, action) = valid_command(kind, &fixture);
@@ -186,6 +199,8 @@ fn commands_are_authorized_by_role() {
         (Phase::Draft, CommandKind::Schedule,  ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Draft, CommandKind::Start,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Draft, CommandKind::Delete,    ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Draft, CommandKind::PreBid,    ["own", "ok", "ok", "auth", "auth", "auth"]),
+        (Phase::Draft, CommandKind::DiscardPreBids, ["auth", "auth", "auth", "auth", "auth", "ok"]),
         (Phase::Live, CommandKind::Pause,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Paused, CommandKind::Resume,   ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Live, CommandKind::Extend,     ["ok", "auth", "auth", "auth", "ok", "ok"]),

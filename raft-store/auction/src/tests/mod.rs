@@ -99,6 +99,15 @@ pub(crate) fn command(auction: &str, user: &str, key: Option<&str>, action: Acti
     }
 }
 
+/// A pre-bid with a fixed salt, on any version.
+pub(crate) fn pre_bid(maximum: Money) -> Action {
+    Action::PreBid {
+        maximum,
+        salt: [7; 32],
+        version: None,
+    }
+}
+
 /// A shard, and the last entry number of its only leader epoch.
 pub(crate) struct TestShard {
     pub(crate) shard: Shard,

@@ -122,6 +122,8 @@ pub struct VerifiedSummary {
     pub events: u64,
     /// Bids among them.
     pub bids: u64,
+    /// Pre-bids among the bids.
+    pub pre_bids: u64,
     /// The visible price after the last event.
     pub price: Money,
     /// The winner, if it was sold.
@@ -190,6 +192,7 @@ pub fn verify(
     Ok(VerifiedSummary {
         events: replay.seq,
         bids: replay.bids,
+        pre_bids: replay.pre_bids,
         price: replay.price,
         winner: replay.leader.filter(|_| replay.outcome.as_deref() == Some("sold")),
         outcome: replay.outcome,

@@ -36,6 +36,8 @@ pub(super) struct Replay<'a> {
     pub(super) leader: Option<String>,
     extensions: u32,
     pub(super) bids: u64,
+    /// The pre-bids among `bids`.
+    pub(super) pre_bids: u64,
     pub(super) outcome: Option<String>,
     pub(super) hash: Option<Hash>,
     /// Whether an `open` event has committed to the header's terms.
@@ -61,6 +63,7 @@ impl<'a> Replay<'a> {
             leader: None,
             extensions: 0,
             bids: 0,
+            pre_bids: 0,
             outcome: None,
             hash: None,
             terms_committed: false,
@@ -188,15 +191,26 @@ impl<'a> Replay<'a> {
         Ok(found.map(|maximum| maximum.amount))
     }
 
+    /// Whether a bid has the form of a pre-bid: a proxy bid without a command id, at the time of the opening, that
+    /// follows only other pre-bids and leaves the deadline unchanged. Any other bid must obey the rules of a live one.
+    fn is_pre_bid(&self, line: &ExportedEvent) -> bool {
+        let is_at_opening = self.seq == 1 + self.pre_bids && line.ct == self.ct;
+        let keeps_deadline = line.ends_at == self.deadline && line.cut_ms == Some(0) && line.extended_ms == Some(0);
+        line.seal.is_some() && line.id.is_none() && is_at_opening && keeps_deadline
+    }
+
     fn bid(&mut self, line: &ExportedEvent) -> CheckResult {
         self.check_live()?;
         let terms = &self.header.terms;
         let amount = line.amount.unwrap_or(0);
         let minimum = terms.min_next_bid(self.price, self.leader.is_some());
         let is_buy_now = terms.buy_now.is_some_and(|now| amount >= now);
-        require(amount >= minimum, "amount", || {
-            format!("{amount} is below the minimum next bid, {minimum}")
-        })?;
+        let is_pre_bid = self.is_pre_bid(line);
+        require(
+            amount >= minimum || (is_pre_bid && amount > self.price),
+            "amount",
+            || format!("{amount} is below the minimum next bid, {minimum}"),
+        )?;
         require(line.actor.as_ref() != Some(&self.header.seller), "actor", || {
             String::from("the seller bids")
         })?;
@@ -225,7 +239,11 @@ impl<'a> Replay<'a> {
         } else {
             let revealed = self.revealed_maximum(line)?;
             self.check_proxy_resolution(line, revealed, minimum)?;
-            self.check_deadline_change(line)?;
+            if is_pre_bid {
+                self.pre_bids += 1;
+            } else {
+                self.check_deadline_change(line)?;
+            }
         }
         self.bids += 1;
         (self.price, self.deadline) = (line.price, line.ends_at);

@@ -112,6 +112,13 @@ fn actions() -> impl Strategy<Value = Action> {
             status: standing
         }),
         any::<Option<u32>>().prop_map(|version| Action::Delete { version }),
+        any::<(u64, [u8; 32], Option<u32>)>().prop_map(|(maximum, salt, version)| Action::PreBid {
+            maximum,
+            salt,
+            version
+        }),
+        Just(Action::WithdrawPreBid),
+        Just(Action::DiscardPreBids),
     ]
 }
 
