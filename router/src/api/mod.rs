@@ -258,7 +258,10 @@ fn order_routes() -> Router<AppState> {
         )
         .route("/api/v1/me/guests", post(guests::claim))
         .route("/api/v1/users/{id}/shipping", get(settings::shipping_rates))
-        .route("/api/v1/admin/orders", get(lists::all_orders))
+        .route("/api/v1/admin/sales", get(orders::staff::report::get))
+        .route("/api/v1/admin/orders", get(orders::staff::search::all_orders))
+        .route("/api/v1/admin/orders.csv", get(orders::staff::export::orders_csv))
+        .route("/api/v1/admin/orders.xlsx", get(orders::staff::export::orders_xlsx))
         .route("/api/v1/admin/orders/{id}/mark-paid", post(actions::mark_paid))
 }
 

@@ -57,7 +57,7 @@ pub const API_SCOPES: [(&str, &str); 9] = [
     (USERS_WRITE, "Also ban accounts and grant any role, including operator"),
     (
         ORDERS_READ,
-        "List all orders, and reconcile them with the card processor",
+        "Search, export and sum all orders, and reconcile them with the card processor",
     ),
     (ORDERS_MARK_PAID, "Mark orders as paid"),
 ];
@@ -218,7 +218,8 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
         ("GET", "admin/audit" | "admin/tokens") => &[AUDIT_READ],
         ("GET", "admin/users" | "admin/users/{id}" | "admin/people/{id}") => &[USERS_READ, USERS_WRITE],
         ("PUT", "admin/users/{id}" | "admin/people/{id}") => &[USERS_WRITE],
-        ("GET", "admin/orders" | "admin/payments/reconciliation") => &[ORDERS_READ],
+        ("GET", "admin/orders" | "admin/orders.csv" | "admin/orders.xlsx")
+        | ("GET", "admin/sales" | "admin/payments/reconciliation") => &[ORDERS_READ],
         ("POST", "admin/orders/{id}/mark-paid") => &[ORDERS_MARK_PAID],
         _ => &[],
     }

@@ -1,16 +1,17 @@
-//! A seller's sales as a spreadsheet, streamed page by page.
+//! Streams orders as a spreadsheet, page by page, and exports a seller's sales that way.
 
 use super::{
     OrdersState,
     address_reads::foreign_addresses,
     dto::OrderDetails,
     lists::{ListScope, PAGE_MAX, Rows},
-    spreadsheet::{self, SheetWriter, csv::CsvWriter, xlsx::XlsxWriter},
+    spreadsheet::{self, Cell, SheetWriter, csv::CsvWriter, xlsx::XlsxWriter},
 };
 use crate::{
     auth::{AuthUser, User},
     http::problem::Problem,
 };
+use async_trait::async_trait;
 use axum::{
     body::Body,
     extract::State,
@@ -44,15 +45,32 @@ pub(crate) async fn sales_xlsx(
 
 async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> Result<Response, Problem> {
     state.limits.check_command(user)?;
-    let mut sales = SalesReader {
+    let sales = SalesReader {
         state,
         seller: user.clone(),
         unrecorded: Some(format!("export sales.{}: read the addresses", W::EXTENSION)),
     };
+    stream_export::<W, _>(sales).await
+}
+
+/// The rows and columns of one export.
+#[async_trait]
+pub(super) trait ExportSource: Send + 'static {
+    /// Part of the file's name.
+    const NAME: &'static str;
+
+    fn header() -> Vec<&'static str>;
+
+    fn row(order: &OrderDetails) -> Vec<Cell>;
+
+    async fn page(&mut self, cursor: Option<&str>) -> Result<Rows<OrderDetails>, Problem>;
+}
+
+pub(super) async fn stream_export<W: SheetWriter, S: ExportSource>(mut source: S) -> Result<Response, Problem> {
     // The first page is read before the response starts, so that its failure gets a status code.
-    let (orders, next) = sales.page(None).await?;
-    let export = SalesExport::<W> {
-        sales,
+    let (orders, next) = source.page(None).await?;
+    let export = OrderExport::<W, S> {
+        source,
         writer: None,
         orders,
         next,
@@ -63,7 +81,7 @@ async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> R
             None => Ok(None),
         }
     });
-    let disposition = format!("attachment; filename=\"rushroom-sales.{}\"", W::EXTENSION);
+    let disposition = format!("attachment; filename=\"rushroom-{}.{}\"", S::NAME, W::EXTENSION);
     let headers = [
         (header::CONTENT_TYPE, W::MEDIA_TYPE),
         (header::CONTENT_DISPOSITION, disposition.as_str()),
@@ -71,7 +89,7 @@ async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> R
     Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
-/// Reads the pages of one export.
+/// Reads the pages of a seller's sales.
 struct SalesReader {
     state: Arc<OrdersState>,
     seller: User,
@@ -79,7 +97,18 @@ struct SalesReader {
     unrecorded: Option<String>,
 }
 
-impl SalesReader {
+#[async_trait]
+impl ExportSource for SalesReader {
+    const NAME: &'static str = "sales";
+
+    fn header() -> Vec<&'static str> {
+        spreadsheet::sales::header()
+    }
+
+    fn row(order: &OrderDetails) -> Vec<Cell> {
+        spreadsheet::sales::row(order)
+    }
+
     async fn page(&mut self, cursor: Option<&str>) -> Result<Rows<OrderDetails>, Problem> {
         let scope = ListScope::Sales(self.seller.id.clone());
         let (orders, next) = self.state.rows(&scope, cursor, PAGE_MAX, true).await?;
@@ -92,28 +121,28 @@ impl SalesReader {
 }
 
 /// An export in progress. It holds one page of orders, and no thread while it waits for the client.
-struct SalesExport<W> {
-    sales: SalesReader,
+struct OrderExport<W, S> {
+    source: S,
     /// `None` before the first page.
     writer: Option<W>,
     orders: Vec<OrderDetails>,
     next: Option<String>,
 }
 
-impl<W: SheetWriter> SalesExport<W> {
+impl<W: SheetWriter, S: ExportSource> OrderExport<W, S> {
     /// Encodes the page on a blocking thread and reads the next one. Returns the bytes, and the rest of the export.
-    async fn advance(self) -> io::Result<(Vec<u8>, Option<SalesExport<W>>)> {
-        let SalesExport {
-            mut sales,
+    async fn advance(self) -> io::Result<(Vec<u8>, Option<OrderExport<W, S>>)> {
+        let OrderExport {
+            mut source,
             writer,
             orders,
             next,
         } = self;
         let is_last = next.is_none();
         let encode = move || -> io::Result<(Vec<u8>, Option<W>)> {
-            let mut writer = writer.map_or_else(|| W::new(&spreadsheet::sales::header()), Ok)?;
+            let mut writer = writer.map_or_else(|| W::new(&S::header()), Ok)?;
             for order in &orders {
-                writer.write_row(&spreadsheet::sales::row(order))?;
+                writer.write_row(&S::row(order))?;
             }
             if is_last {
                 return Ok((writer.finish()?, None));
@@ -124,12 +153,12 @@ impl<W: SheetWriter> SalesExport<W> {
         if is_last {
             return Ok((bytes, None));
         }
-        let page = sales.page(next.as_deref()).await;
+        let page = source.page(next.as_deref()).await;
         let (orders, next) = page.map_err(|problem| io::Error::other(problem.code))?;
         Ok((
             bytes,
-            Some(SalesExport {
-                sales,
+            Some(OrderExport {
+                source,
                 writer,
                 orders,
                 next,

@@ -19,10 +19,13 @@ use crate::{
     },
     records::SaleRecord,
 };
-use auction::{Id, Reason, Rights};
+use auction::{Id, Reason};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use commerce::orders::lists::{self, ListedLine};
+use commerce::orders::{
+    lists::{self, ListedLine},
+    order_number,
+};
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -30,6 +33,8 @@ use utoipa::{IntoParams, ToSchema};
 
 pub(super) const PAGE_MAX: usize = 50;
 const FIRST_API_PAGE_MAX: usize = 100;
+/// More offers than a lot gets: it has at most ten runners-up.
+const OFFERS_MAX: u32 = 16;
 
 /// Whose orders to list.
 #[derive(Clone)]
@@ -68,7 +73,7 @@ impl OrdersState {
             ListScope::Purchases(user) => (user, true, false),
             ListScope::Sales(user) => (user, false, true),
             ListScope::Both(user) => (user, true, true),
-            ListScope::All => return self.all_lines(cursor, limit).await,
+            ListScope::All => return self.all_lines(cursor, limit, None).await,
         };
         let (before, mut lines) = (index_position(cursor)?, Vec::new());
         // One more than the page shows whether another follows.
@@ -85,15 +90,23 @@ impl OrdersState {
         Ok((lines, next))
     }
 
-    /// Every offer of `limit` auctions.
-    async fn all_lines(&self, cursor: Option<&str>, limit: usize) -> Result<Rows<ListedLine>, Problem> {
+    /// Every offer of `limit` auctions, or only of the one among them that has the order number `number`.
+    pub(super) async fn all_lines(
+        &self,
+        cursor: Option<&str>,
+        limit: usize,
+        number: Option<&str>,
+    ) -> Result<Rows<ListedLine>, Problem> {
         let after = decode_cursor(cursor)?;
         let mut rows = history::handlers::read_records(&self.history, "orders", after, limit + 1, false).await?;
         let next = (rows.len() > limit).then(|| encode_cursor(rows[limit - 1].at_ms, &rows[limit - 1].id));
         rows.truncate(limit);
         let ids = |sale: SaleRecord| Id::parse(&sale.seller).zip(Id::parse(&sale.auction));
         let sales = rows.iter().filter_map(|row| serde_json::from_str(&row.body).ok());
-        let sold: Vec<(Id, Id)> = sales.filter_map(ids).collect();
+        let mut sold: Vec<(Id, Id)> = sales.filter_map(ids).collect();
+        if let Some(number) = number {
+            sold.retain(|(_, auction)| (1..=OFFERS_MAX).any(|offer| order_number(auction, offer) == number));
+        }
         let reads: Vec<_> = sold
             .iter()
             .map(|(seller, auction)| lists::offers_of(&self.commerce, seller, auction))
@@ -161,9 +174,9 @@ impl OrdersState {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OrderList {
     /// Newest first. Each offer of a lot is a row. A page can be short even if more follow.
-    items: Vec<OrderDetails>,
+    pub(super) items: Vec<OrderDetails>,
     /// Cursor of the next page, or `null` on the last page.
-    next: Option<String>,
+    pub(super) next: Option<String>,
 }
 
 /// List the caller's purchases, at most 50 a page.
@@ -190,27 +203,6 @@ pub(crate) async fn sales(
     let page = state
         .list(&user, ListScope::Sales(user.id.clone()), query(params)?)
         .await?;
-    state.audit_addresses(&user, &page.items).await?;
-    Ok(page)
-}
-
-/// List all orders, of at most 50 auctions a page. For operators, whose reads of addresses are recorded in the audit log,
-/// and without addresses, notes and tracking numbers for auditors.
-#[utoipa::path(get, path = "/api/v1/admin/orders", tag = "orders", params(PageQuery),
-    responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
-pub(crate) async fn all_orders(
-    State(state): State<Arc<OrdersState>>,
-    AuthUser(user): AuthUser,
-    params: Result<Query<PageQuery>, QueryRejection>,
-) -> Result<axum::Json<OrderList>, Problem> {
-    if !user.can_audit() {
-        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
-    }
-    let mut page = state.list(&user, ListScope::All, query(params)?).await?;
-    if !user.rights.has(Rights::OPERATOR) {
-        page.items.iter_mut().for_each(OrderDetails::remove_personal_data);
-    }
     state.audit_addresses(&user, &page.items).await?;
     Ok(page)
 }

@@ -5,7 +5,7 @@
 //!   details, checkout, actions, offers   /orders/{id}          lists, export, ledger   a user's purchases and sales
 //!   handlers                             /auctions/{id}/order  settings, guests        a user's own records
 //!   dto, render                          the responses         privacy                 the account's export
-//!   address_reads                        their audit entries
+//!   address_reads                        their audit entries   staff                   all sellers' orders
 //!   parcels                              what a seller ships
 //! ```
 
@@ -26,6 +26,7 @@ pub(crate) mod privacy;
 mod render;
 pub(crate) mod settings;
 mod spreadsheet;
+pub(crate) mod staff;
 
 use crate::{
     account_store::AccountStore,

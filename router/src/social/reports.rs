@@ -10,7 +10,7 @@ use crate::{
         Json, Peer,
         problem::{EdgeCode, Problem},
         query,
-        text::text_block,
+        text::{invalid, text_block},
     },
     ports::Freshness,
     record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Write},
@@ -391,9 +391,28 @@ pub(crate) struct ResolveRequest {
     #[serde(default)]
     #[schema(max_length = 500, pattern = r"^[^\x00-\x09\x0b-\x1f\x7f-\x9f]*$")]
     note: String,
+    /// Also end the reported show, which stops its stream and cancels its running lot. It needs the outcome `actioned`.
+    #[serde(default)]
+    end_show: bool,
 }
 
-/// Close a case. This neither bans nor cancels anything. For moderators and operators. Recorded in the audit log.
+/// Ends a case's show. The case is closed afterwards, so a request that fails in between can be repeated.
+async fn end_show(state: &Social, user: &User, case: &Case, outcome: CaseOutcome, note: &str) -> Result<(), Problem> {
+    if !matches!((case.kind, outcome), (ReportKind::Show, CaseOutcome::Actioned)) {
+        return Err(invalid("end_show", "needs a reported show and the outcome actioned"));
+    }
+    let id = Id::parse(&case.subject).and_then(|id| ShowId::parse(&id));
+    let show = shows::get(&state.commerce, &id.ok_or_else(shows::no_such_show)?)
+        .await?
+        .value;
+    let (what, why) = (format!("end {}", show.id), Some(note).filter(|note| !note.is_empty()));
+    state.audit.record(user, &what, why).await?;
+    Box::pin(shows::end(&state.commerce, show, true)).await?;
+    Ok(())
+}
+
+/// Close a case. It bans nobody, and changes its subject only with `end_show`. For moderators and operators. Recorded
+/// in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/reports/{case}/resolve", operation_id = "resolve_report",
     params(("case" = String, Path)), request_body = ResolveRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
@@ -412,6 +431,9 @@ pub(crate) async fn resolve(
     let (open, closed) = (site_partition(OPEN)?, site_partition(CLOSED)?);
     let stored = state.records.get::<Case>(&open, &id).await?;
     let stored = stored.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no open case has this id"))?;
+    if request.end_show {
+        end_show(&state, &user, &stored.value, request.outcome, &note).await?;
+    }
     let (outcome, at_ms) = (request.outcome, wall_ms());
     let what = format!("resolve report {id}: {outcome:?}");
     let case = Case {

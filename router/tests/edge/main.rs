@@ -23,5 +23,6 @@ mod overload;
 mod payments;
 mod proxies;
 mod rooms;
+mod staff;
 mod users;
 mod web_manifest;

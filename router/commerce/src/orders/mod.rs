@@ -9,6 +9,7 @@
 //!   guests     guests that an account has claimed           migration the orders of older cluster versions
 //!   provider   charges, payouts, refunds and chargebacks    aftersale messages, disputes and ratings
 //!   parcels    a seller's parcels, and a show's recap
+//!   sales_report   the site's sales, summed from all ledgers
 //!   store      writes a transition of `model` with its history, ledger entry and jobs
 //! ```
 
@@ -25,6 +26,7 @@ pub mod offers;
 pub mod parcels;
 pub mod provider;
 pub mod records;
+pub mod sales_report;
 pub mod sellers;
 mod store;
 pub mod terms;
@@ -48,5 +50,6 @@ pub(crate) fn register(registry: &mut Registry) {
     parcels::register(registry);
     provider::register(registry);
     records::register(registry);
+    sales_report::register(registry);
     terms::register(registry);
 }

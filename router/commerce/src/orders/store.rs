@@ -12,6 +12,7 @@ use super::{
         watch_chargebacks,
     },
     records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
+    sales_report,
     webhook_events::order_webhooks,
 };
 use crate::{
@@ -170,6 +171,11 @@ async fn post(tx: &mut Transaction<'_>, order: &Order, cause: Option<&model::Eve
     let currency = order.currency;
     let balances = tx.get::<Balances>(currency.as_str()).await?.unwrap_or_default();
     tx.put(currency.as_str(), &balances.plus(&postings)).await?;
+    // Otherwise all sales of older releases would be reported on the day of the upgrade.
+    let migration = cause.filter(|event| event.kind == EventKind::Migrated);
+    let migrated_line = migration.and_then(|event| event.lines.first().copied());
+    let reported_ms = migrated_line.map_or(tx.now_ms(), |at| order.lines[at].created_ms);
+    sales_report::add_entry(tx, currency.as_str(), reported_ms, &postings).await?;
     let lines = cause.into_iter().flat_map(|event| &event.lines);
     let entry = LedgerEntry {
         order: order.id,

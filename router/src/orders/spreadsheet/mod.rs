@@ -2,6 +2,7 @@
 
 pub(super) mod csv;
 pub(super) mod sales;
+pub(super) mod site_orders;
 pub(super) mod xlsx;
 
 use std::{fmt, io};

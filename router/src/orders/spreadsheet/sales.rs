@@ -4,7 +4,7 @@ use super::{Amount, Cell};
 use crate::{fulfillment::address::ShippingAddress, orders::dto::OrderDetails, util::ids::name_in_guest_id};
 
 /// A column's name, and how to get its cell from an order.
-type Column = (&'static str, fn(&OrderDetails) -> Cell);
+pub(super) type Column = (&'static str, fn(&OrderDetails) -> Cell);
 
 /// Sellers' scripts may depend on the positions, so add new columns at the end.
 const COLUMNS: [Column; 25] = [
@@ -45,7 +45,7 @@ pub(in crate::orders) fn row(order: &OrderDetails) -> Vec<Cell> {
     COLUMNS.iter().map(|(_, cell)| cell(order)).collect()
 }
 
-fn text(value: &str) -> Cell {
+pub(super) fn text(value: &str) -> Cell {
     Cell::Text(value.to_owned())
 }
 
@@ -53,7 +53,7 @@ fn optional(value: Option<&str>) -> Cell {
     text(value.unwrap_or_default())
 }
 
-fn amount(order: &OrderDetails, minor_units: u64) -> Cell {
+pub(super) fn amount(order: &OrderDetails, minor_units: u64) -> Cell {
     Cell::Amount(Amount::new(minor_units, &order.currency))
 }
 
@@ -62,12 +62,12 @@ fn address(order: &OrderDetails, field: fn(&ShippingAddress) -> &str) -> Cell {
 }
 
 /// The name that an enum value has in the API.
-fn name(value: impl serde::Serialize) -> Cell {
+pub(super) fn name(value: impl serde::Serialize) -> Cell {
     optional(serde_json::to_value(value).unwrap_or_default().as_str())
 }
 
 /// An order learns a guest's name at checkout. Until then the API gives the id, which contains the name.
-fn buyer(order: &OrderDetails) -> Cell {
+pub(super) fn buyer(order: &OrderDetails) -> Cell {
     let party = &order.buyer;
     match name_in_guest_id(&party.id) {
         Some(name) if party.name == party.id => Cell::Text(name),

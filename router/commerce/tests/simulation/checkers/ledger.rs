@@ -45,6 +45,7 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
             "the entries sum to {entries:?}, and the balances are {balances:?}"
         ));
     }
+    check_hours(state, &entries, found);
     let mut holds = BTreeMap::new();
     for order in orders {
         add_order(order, &mut |account, amount| {
@@ -72,6 +73,26 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     }
     let reused = state.provider.reused_keys.iter();
     found.extend(reused.map(|key| format!("the key {key} came with different arguments")));
+}
+
+/// The hourly totals of the sales report sum to what the entries do.
+fn check_hours(state: &State, entries: &Books, found: &mut Vec<String>) {
+    let (mut hours, mut expected) = (Books::default(), Books::default());
+    for record in state.of_kind("ledger_hour") {
+        for (figure, amount) in decode::<BTreeMap<String, i64>>(record) {
+            hours.add(&record.partition, &figure, amount);
+        }
+    }
+    for ((seller, account), amount) in &entries.0 {
+        match account.as_str() {
+            "sales" | "shipping" | "receivable" => expected.add(seller, "paid", -amount),
+            "refunds" | "commission" => expected.add(seller, account, *amount),
+            _ => {}
+        }
+    }
+    if hours != expected {
+        found.push(format!("the hours sum to {hours:?}, and the entries to {expected:?}"));
+    }
 }
 
 fn commission(line: &Line) -> u64 {
