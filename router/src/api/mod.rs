@@ -14,7 +14,7 @@ use crate::{
     admin::{self, backup, cluster, consistency},
     aftersale,
     app_state::AppState,
-    auctions::{bidders, commands, queries, standing},
+    auctions::{bidders, commands, pre_bids, queries, standing},
     bidders_api,
     chat::moderation,
     history, hls,
@@ -337,7 +337,10 @@ fn show_routes() -> Router<AppState> {
         .route("/api/v1/shows/{id}/end", post(shows::handlers::end))
         .route("/api/v1/shows/{id}/next", post(lots::next))
         .route("/api/v1/shows/{id}/lots", post(lots::add).put(lots::reorder))
-        .route("/api/v1/shows/{id}/lots/{lot}", delete(lots::remove))
+        .route(
+            "/api/v1/shows/{id}/lots/{lot}",
+            get(shows::lot_details::get).delete(lots::remove),
+        )
         .route("/api/v1/shows/{id}/lots/{lot}/skip", post(lots::skip))
         .route("/api/v1/shows/{id}/lots/{lot}/requeue", post(lots::requeue))
         .route("/api/v1/shows/{id}/lots/{lot}/relist", post(lots::relist))
@@ -388,6 +391,10 @@ fn account_routes() -> Router<AppState> {
         .route("/api/v1/me/push", put(push::handlers::subscribe))
         .route("/api/v1/me/auctions", get(my_auctions::list))
         .route("/api/v1/auctions/{id}/standing", get(standing::get))
+        .route(
+            "/api/v1/auctions/{id}/pre-bid",
+            get(pre_bids::get).put(pre_bids::place).delete(pre_bids::withdraw),
+        )
 }
 
 /// Routes for profiles, follows and reports.

@@ -5,6 +5,7 @@ pub(crate) mod commands;
 pub(crate) mod dispatch;
 pub(crate) mod lists;
 pub(crate) mod new_id;
+pub(crate) mod pre_bids;
 pub(crate) mod queries;
 mod show_rules;
 pub(crate) mod standing;

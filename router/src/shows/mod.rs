@@ -7,6 +7,7 @@ mod delta;
 mod directory;
 pub(crate) mod feed;
 pub(crate) mod handlers;
+pub(crate) mod lot_details;
 pub(crate) mod lots;
 pub(crate) mod stage;
 
