@@ -12,6 +12,7 @@
 mod lists;
 mod moderation;
 mod orders;
+mod pre_bids;
 mod session;
 mod shows;
 
