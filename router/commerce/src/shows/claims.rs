@@ -8,6 +8,9 @@
 //! A request that starts or schedules a draft directly takes the same claim, and no show can take it over until that
 //! command can no longer be in flight. Claims are never deleted, so a conditional write notices every claim that came
 //! between. The draft can therefore be read together with its claim.
+//!
+//! A pre-bid is an offer for a lot in one show. A draft that has left that show can open only after its claim is taken
+//! over, so the takeover discards the pre-bids first.
 
 use super::{
     model::Show,
@@ -16,12 +19,12 @@ use super::{
 use crate::{
     context::Context,
     error::{Error, Result, ShowRefusal},
-    ids::ShowId,
+    ids::{ShowId, system_actor},
     ports::Consistency,
     records::{Erasure, Export, RecordKind, RecordStore, Retention, Stored, contention},
     registry::Registry,
 };
-use auction::{AuctionId, AuctionView, Id, Phase, Reason};
+use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
 use serde::{Deserialize, Serialize};
 
 /// Conflicts after which adding a lot gives up. Each means that another change of the show succeeded.
@@ -133,6 +136,9 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
             return Ok(false);
         }
     }
+    if let Some(old) = old.filter(|_| previous_owner.and_then(ShowId::parse).is_some()) {
+        discard_pre_bids(cx, lot, &old.value).await?;
+    }
     let claim = LotClaim {
         show: owner.clone(),
         nonce: cx.ports.cluster.random_up_to(u32::MAX.into()) as u32,
@@ -141,6 +147,22 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
     cx.records
         .put_if(lot, ONLY, &claim, old.map_or(0, |old| old.version))
         .await
+}
+
+/// The command's id names the claim that ends, so a delayed repeat cannot discard pre-bids for the next show.
+async fn discard_pre_bids(cx: &Context, lot: &AuctionId, ended: &LotClaim) -> Result<()> {
+    if !cx.has_outbox() {
+        return Ok(());
+    }
+    let command = Command {
+        auction: lot.clone(),
+        actor: system_actor(),
+        id: Id::parse(&format!("discard-pre-bids-{}", ended.nonce)),
+        first_sent: None,
+        action: Action::DiscardPreBids,
+    };
+    // A rejection means that the auction is no longer a draft.
+    cx.ports.cluster.submit(command).await.map(drop)
 }
 
 /// The show that an auction's claim names, or the auction itself after a direct start.
