@@ -79,6 +79,8 @@ pub(crate) struct ExportBody {
     bidding: BidderRecord,
     /// Grouped by auction, oldest first within each.
     bids: Vec<BidBody>,
+    /// The pre-bids on auctions that have not opened.
+    pre_bids: Vec<WaitingPreBid>,
     /// The user's chat messages, newest first.
     said: Vec<OwnChatRecord>,
 }
@@ -122,6 +124,15 @@ pub(crate) struct BidBody {
     /// The maximum, revealed once the auction has closed.
     #[serde(skip_serializing_if = "Option::is_none")]
     max: Option<u64>,
+}
+
+/// A pre-bid placed by the user.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountPreBid)]
+pub(crate) struct WaitingPreBid {
+    auction: String,
+    /// The maximum, in minor units.
+    amount: u64,
 }
 
 /// Export all data of the caller's account.
@@ -190,8 +201,13 @@ impl ExportWriter {
         self.after_sale(&who).await?;
         self.payment_details(&who).await?;
         self.begin("bids");
-        for auction in bid_on {
-            self.bids(&auction).await?;
+        for auction in &bid_on {
+            self.bids(auction).await?;
+        }
+        self.text.push(']');
+        self.begin("pre_bids");
+        for auction in &bid_on {
+            self.pre_bid(auction).await?;
         }
         self.text.push(']');
         // `said` is the deprecated name of `messages`.
@@ -353,6 +369,16 @@ impl ExportWriter {
         }
         self.text
             .push_str(&format!("],\"ratings\":{}", serde_json::json!(ratings)));
+        Ok(())
+    }
+
+    /// Writes the user's pre-bid on one auction, if it has not opened.
+    async fn pre_bid(&mut self, auction: &Id) -> Result<(), Problem> {
+        let (state, who) = (self.state.clone(), self.account.id.clone());
+        if let Some(amount) = state.routes.standing(auction, &who).await?.pre_bid {
+            let auction = auction.into();
+            self.row(&WaitingPreBid { auction, amount });
+        }
         Ok(())
     }
 

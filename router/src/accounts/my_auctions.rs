@@ -146,6 +146,8 @@ async fn read_row(
         None => state.routes.read(id, Freshness::AtLeast(0)).await,
     };
     let view = match view {
+        // A pre-bid gives no access to the draft, which may have left its show.
+        Ok(view) if view.is_private() && relations == Relations::BIDS => return Err(None),
         Ok(view) => view,
         // A deleted draft that is about to leave the index.
         Err(RouteError::NotFound) => return Err(None),

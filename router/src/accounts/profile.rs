@@ -138,6 +138,7 @@ pub(crate) async fn erase(
 ) -> Result<StatusCode, Problem> {
     let before = state.accounts.own_command(&user, AccountOp::Read).await?;
     commerce::accounts::check_erasable(&state.commerce, &before).await?;
+    Box::pin(commerce::accounts::withdraw_pre_bids(&state.commerce, &before)).await?;
     Box::pin(commerce::shows::end_all(&state.commerce, &user.id)).await?;
     Box::pin(state.social.erase_report_notes(&user.id)).await?;
     Box::pin(commerce::accounts::erase_records(&state.commerce, &user.id)).await?;

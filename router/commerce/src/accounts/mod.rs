@@ -175,6 +175,36 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
     Ok(())
 }
 
+/// Withdraws the pre-bids of an account that is about to be erased, which could otherwise win weeks later.
+pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
+    if !cx.has_outbox() {
+        return Ok(());
+    }
+    let mut bid_on = Vec::new();
+    for (id, entry) in &account.auctions {
+        if entry.relations.any(Relations::BIDS) {
+            bid_on.push(id.clone());
+        }
+    }
+    for view in read_auctions(cx, &bid_on).await? {
+        if matches!(view.phase, Phase::Draft | Phase::Scheduled) {
+            let command = Command {
+                auction: view.id,
+                actor: Actor {
+                    id: account.id.clone(),
+                    rights: Rights::default(),
+                },
+                id: None,
+                first_sent: None,
+                action: Action::WithdrawPreBid,
+            };
+            // A rejection means that there is no pre-bid, or that it has become a bid.
+            cx.ports.cluster.submit(command).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Applies the erasure policy of every kind of record to an account and its claimed guests. Safe to repeat.
 pub async fn erase_records(cx: &Context, account: &Id) -> Result<()> {
     if !cx.records.is_available() {
