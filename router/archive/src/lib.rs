@@ -32,7 +32,7 @@ pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
 pub use remote::RecordSink;
 pub use sellers::{NAME_LIST_PREFIX, SellerIndex};
-pub use terms::{INDEX_VERSION, TextQuery, lowercase};
+pub use terms::{INDEX_VERSION, SearchText, Spelling, TextQuery, lowercase};
 
 use async_trait::async_trait;
 use futures_util::future::try_join_all;

@@ -9,6 +9,10 @@
 //! longest that fits and filters the results: `porce` scans the list `porce`, and `porc` scans `por`. Single letters
 //! are not indexed, since they would match nearly every title.
 
+mod tolerant;
+
+pub use tolerant::{SearchText, Spelling};
+
 use icu_normalizer::{ComposingNormalizer, DecomposingNormalizer};
 use icu_properties::{
     CodePointSetData,
@@ -110,7 +114,6 @@ fn tokenize(text: &str) -> Vec<String> {
         }
         last = kind;
     }
-    tokens.truncate(WORDS_MAX);
     tokens
 }
 
@@ -123,8 +126,12 @@ struct Words {
 
 impl Words {
     fn of(title: &str) -> Words {
+        Words::of_first(title, WORDS_MAX)
+    }
+
+    fn of_first(title: &str, words: usize) -> Words {
         let (mut text, mut starts) = (String::new(), Vec::new());
-        for token in tokenize(title) {
+        for token in tokenize(title).into_iter().take(words) {
             let mut was_digit = None;
             for letter in token.chars() {
                 let is_digit = Some(letter.is_ascii_digit());
@@ -202,7 +209,7 @@ impl TextQuery {
     #[must_use]
     pub fn parse(text: &str) -> TextQuery {
         let mut tokens = Vec::new();
-        for word in text.split_whitespace() {
+        for word in tolerant::split_clusters(text).split_whitespace() {
             let mut parts = tokenize(word);
             // A particle on a foreign word, as in `iphone을`.
             if parts.len() > 1 && parts.last().is_some_and(|last| PARTICLES.contains(&last.as_str())) {

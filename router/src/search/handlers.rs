@@ -20,7 +20,7 @@ use crate::{
     records::add_standard_names,
     util::shared_cache::SharedCache,
 };
-use archive::{Cursor, ListEntry, SearchFields, TextQuery};
+use archive::{Cursor, ListEntry, SearchFields, SearchText, Spelling, TextQuery};
 use auction::{AuctionView, Currency, Id, Phase, money::MONEY_MAX};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
@@ -28,6 +28,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::{
@@ -48,18 +49,23 @@ const BATCH_ROWS: usize = 250;
 const PAGE_MAX: usize = 100;
 /// The most sellers whose auctions a query finds by name. Each adds a list to scan.
 const SELLERS_MAX: usize = 16;
+/// The words of a query that are also looked up as sellers' names on their own.
+const SELLER_WORDS_MAX: usize = 4;
 /// How long a search waits for other nodes' sellers before it matches titles only.
 const SELLERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum query length in characters.
-const MAX_QUERY_CHARS: usize = 100;
+pub(crate) const MAX_QUERY_CHARS: usize = 100;
 
 /// Search filters and pagination.
 #[derive(Clone, PartialEq, Eq, Hash, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct SearchQuery {
-    /// Words or word prefixes of the title, or of the seller's name.
+    /// Words or word prefixes of the title and the seller's name, or Korean initial consonants of the title.
     #[param(max_length = 100)]
     q: Option<String>,
+    /// Allows one typo in each word of the title. This scans instead of using the index, so send it only after a search
+    /// without it has found nothing.
+    fuzzy: Option<bool>,
     /// `live`, `scheduled` or `closed`.
     #[param(pattern = "^(live|scheduled|closed)$")]
     state: Option<String>,
@@ -118,8 +124,10 @@ struct QueryPlan<'w> {
     lists: Vec<String>,
     params: Option<&'w SearchQuery>,
     sought: TextQuery,
-    /// The sellers whose names match the text.
-    sellers: Vec<Arc<str>>,
+    /// Set if the text needs matching that the index cannot serve.
+    spelling: Option<Spelling>,
+    /// The sellers whose names match some of the text, each with the rest of the text, which the title must match.
+    sellers: Vec<(Arc<str>, TextQuery)>,
     /// Most rows are expected to match, so reading one page of them suffices.
     mostly_matches: bool,
 }
@@ -130,6 +138,7 @@ impl<'w> QueryPlan<'w> {
             lists: vec![list],
             params: None,
             sought: TextQuery::parse(""),
+            spelling: None,
             sellers: Vec::new(),
             mostly_matches: true,
         }
@@ -138,7 +147,11 @@ impl<'w> QueryPlan<'w> {
     /// Chooses the most selective lists.
     fn by(params: &'w SearchQuery) -> QueryPlan<'w> {
         let sought = TextQuery::parse(params.q.as_deref().unwrap_or_default());
-        let terms = (!sought.is_unindexed()).then(|| sought.lookups());
+        let spelling = match params.fuzzy {
+            Some(true) => Some(Spelling::OneTypo),
+            _ => sought.has_initials().then_some(Spelling::Exact),
+        };
+        let terms = (spelling.is_none() && !sought.is_unindexed()).then(|| sought.lookups());
         // `by_list` is true if the list alone satisfies one of the filters.
         let (lists, by_list) = match (terms, &params.seller, &params.state) {
             (Some(terms), ..) => {
@@ -165,27 +178,45 @@ impl<'w> QueryPlan<'w> {
             lists,
             params: Some(params),
             sought,
+            spelling,
             sellers: Vec::new(),
         }
     }
 
-    /// Adds the auctions of the sellers whose names match the text.
+    /// Adds the auctions of the sellers whose names match the text, or one of its words.
     async fn add_sellers(&mut self, state: &Arc<SearchState>) {
         let text = self.params.and_then(|params| params.q.as_deref());
         let Some(text) = text.filter(|_| !self.sought.is_unindexed()) else {
             return;
         };
-        let lookup = ListReader::sellers_named(state, text, SELLERS_MAX);
-        if let Ok(Ok(sellers)) = time::timeout(SELLERS_TIMEOUT, lookup).await {
-            self.lists
-                .extend(sellers.iter().map(|seller| format!("seller/{seller}")));
-            self.sellers = sellers;
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let mut lookups = vec![ListReader::sellers_named(state, text, SELLERS_MAX)];
+        for word in words.iter().take(SELLER_WORDS_MAX).filter(|_| words.len() > 1) {
+            lookups.push(ListReader::sellers_named(state, word, SELLERS_MAX));
         }
+        let Ok(found) = time::timeout(SELLERS_TIMEOUT, join_all(lookups)).await else {
+            return;
+        };
+        let found: Vec<Vec<Arc<str>>> = found.into_iter().map(Result::unwrap_or_default).collect();
+        self.sellers = split_by_seller(&words, &found);
+        let lists = self.sellers.iter().map(|(seller, _)| format!("seller/{seller}"));
+        self.lists.extend(lists);
     }
 
     /// A prefilter on a row's JSON.
     fn may_match(&self, row: &str) -> bool {
-        self.sellers.iter().any(|seller| row.contains(&**seller)) || self.sought.may_match(row)
+        self.spelling.is_some()
+            || self.sellers.iter().any(|(seller, _)| row.contains(&**seller))
+            || self.sought.may_match(row)
+    }
+
+    fn matches_text(&self, fields: &SearchFields<'_>) -> bool {
+        let is_in_title = |query: &TextQuery| match self.spelling {
+            Some(spelling) => query.matches_fields(&[&SearchText::new(&fields.title)], None, spelling),
+            None => query.matches(&fields.title),
+        };
+        let named = self.sellers.iter().find(|(seller, _)| **seller == *fields.seller);
+        named.is_some_and(|(_, rest)| is_in_title(rest)) || is_in_title(&self.sought)
     }
 
     /// Whether an auction passes the filter. The time range is applied through the list position.
@@ -198,8 +229,25 @@ impl<'w> QueryPlan<'w> {
             && fields.price.is_none_or(|price| {
                 params.min.is_none_or(|min| price >= min) && params.max.is_none_or(|max| price <= max)
             })
-            && (self.sellers.iter().any(|seller| **seller == *fields.seller) || self.sought.matches(&fields.title))
+            && self.matches_text(fields)
     }
+}
+
+/// Pairs sellers with the words that are not in their names. `found` has the sellers that match all of `words`, followed
+/// by those that match each word. Sellers who leave fewer words come first.
+fn split_by_seller(words: &[&str], found: &[Vec<Arc<str>>]) -> Vec<(Arc<str>, TextQuery)> {
+    let mut sellers: Vec<(&Arc<str>, Vec<&str>)> = Vec::new();
+    for seller in found.iter().flatten() {
+        let is_in = |lookup: usize| found.get(lookup).is_some_and(|sellers| sellers.contains(seller));
+        if sellers.iter().all(|(known, _)| *known != seller) {
+            let rest = (1..).zip(words).filter(|(lookup, _)| !is_in(0) && !is_in(*lookup));
+            sellers.push((seller, rest.map(|(_, word)| *word).collect()));
+        }
+    }
+    sellers.sort_by_key(|(_, rest)| rest.len());
+    let best = sellers.into_iter().take(SELLERS_MAX);
+    best.map(|(seller, rest)| (seller.clone(), TextQuery::parse(&rest.join(" "))))
+        .collect()
 }
 
 /// The price-bucket lists for a query with a currency. Active auctions are not indexed by price, which changes with

@@ -90,6 +90,28 @@ async fn titles_are_found_however_they_are_spelled() {
 }
 
 #[tokio::test]
+async fn titles_are_found_by_initial_consonants_or_with_a_typo() {
+    let (kit, _home) = archived([
+        seen("jar", Phase::Closed, "백자 달항아리", 100, 1),
+        seen("bowl", Phase::Closed, "Porcelain bowl", 100, 2),
+        seen("cup", Phase::Closed, "Porcelain cup", 100, 3),
+    ])
+    .await;
+    for (params, wanted) in [
+        ("q=ㄷㅎㅇㄹ", "jar"),
+        ("q=ㄷㅎㅇㄹ&state=closed", "jar"),
+        ("q=ㄷㅎㅇㄹ&min=101", ""),
+        ("q=porcelian", ""),
+        ("q=porcelian&fuzzy=true", "cup bowl"),
+        ("q=porcelian&fuzzy=true&limit=1", "cup"),
+        ("q=달향아리&fuzzy=true", "jar"),
+        ("q=stoneware&fuzzy=true", ""),
+    ] {
+        check(&kit, params, wanted).await;
+    }
+}
+
+#[tokio::test]
 async fn auctions_are_found_by_title_or_seller_name() {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(home.path()).unwrap();
@@ -120,6 +142,11 @@ async fn auctions_are_found_by_title_or_seller_name() {
         ("q=sora&max=100", "cup"),
         ("q=sora&seller=m-2", "poster"),
         ("q=sorbet", ""),
+        ("q=sora+cup", "cup"),
+        ("q=cup+sora", "cup"),
+        ("q=sora+poster", "poster"),
+        ("q=sora+pot", ""),
+        ("q=sora+pirnt&fuzzy=true", "print"),
     ] {
         check(&kit, params, wanted).await;
     }
