@@ -311,6 +311,11 @@ FITTING = {
     "PUT /api/v1/shows/{id}/bidders/{who}": queued,
     "POST /api/v1/admin/reports/{case}/resolve": reported,
     "PUT /api/v1/me/following/{id}": lambda house: {"id": house.needed[0]},
+    "PUT /api/v1/me/reminders/{id}": lambda house: {"id": queued(house)["lot"]},
+    "PUT /api/v1/me/images/{image}": lambda house: {"image": "photo"},
+    "DELETE /api/v1/me/images/{image}": lambda house: {"image": "banner"},
+    "GET /api/v1/sellers/{id}/images/{image}": lambda house: {"id": house.needed[0], "image": "photo"},
+    "DELETE /api/v1/admin/users/{id}/images": lambda house: {"id": house.erin},
     "DELETE /api/v1/admin/tokens/{id}": api_token,
     "POST /api/v1/auctions/{id}/media": lambda house: {"id": house.lot(live=False)},
     "DELETE /api/v1/auctions/{id}/media/{media}": lambda house: house.good(),
@@ -344,6 +349,7 @@ BODIES = {
     "POST /api/v1/auth/refresh": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/auth/sign-out": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/me/identities": proof,
+    "PUT /api/v1/me/images/{image}": lambda house: picture(),
     "POST /api/v1/shows/{id}/lots": lambda house: {"auction": house.lot(live=False)},
 }
 # What the first sound case says, where made-up ones are answered well by luck only.

@@ -138,6 +138,9 @@ pub struct ShowCard {
     /// Image URL.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cover: Option<String>,
+    /// The id of one of the site's categories.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub category: Option<String>,
     /// The lifecycle phase.
     pub phase: ShowPhase,
     /// The announced start in Unix milliseconds.

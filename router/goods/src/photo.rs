@@ -33,6 +33,21 @@ pub(crate) async fn render(bytes: Bytes) -> Result<Renditions, ProcessError> {
     blocking(move || render_blocking(&bytes, None)).await
 }
 
+/// Crops an image around its center to exactly `width` by `height` pixels, and encodes it as WebP without metadata.
+///
+/// # Errors
+/// Fails unless it is a JPEG, PNG, GIF or WebP image that can be decoded in this process.
+pub async fn thumbnail(bytes: Bytes, width: u32, height: u32) -> Result<Bytes, ProcessError> {
+    let permit = DECODE_SLOTS.acquire().await.ok();
+    // The thread holds the permit, because it keeps running if the request is canceled.
+    blocking(move || {
+        let _permit = permit;
+        let image = decode::decode(&bytes)?;
+        resize::fill_and_encode(&image.pixels, image.profile.as_ref(), width, height)
+    })
+    .await
+}
+
 /// Like [`render`], on the caller's thread. `cicp` describes an image that has no ICC profile.
 pub(crate) fn render_blocking(bytes: &[u8], cicp: Option<Cicp>) -> Result<Renditions, ProcessError> {
     let image = decode::decode(bytes)?;

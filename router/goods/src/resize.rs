@@ -74,6 +74,24 @@ pub(crate) fn scale_and_encode(
     })
 }
 
+/// Scales and crops an image to fill `width` by `height` pixels.
+pub(crate) fn fill_and_encode(
+    source: &DynamicImage,
+    profile: Option<&ColorProfile>,
+    width: u32,
+    height: u32,
+) -> Result<Bytes, ProcessError> {
+    let mut filled = DynamicImage::new(width, height, source.color());
+    let options = ResizeOptions::new()
+        .resize_alg(ResizeAlg::Convolution(FilterType::CatmullRom))
+        .fit_into_destination(None);
+    Resizer::new()
+        .resize(source, &mut filled, &options)
+        .map_err(ProcessError::transient)?;
+    let converted = profile.and_then(|profile| color::to_srgb(&filled, profile));
+    encode(&converted.unwrap_or(filled))
+}
+
 fn encode(decoded: &DynamicImage) -> Result<Bytes, ProcessError> {
     let mut config = webp::WebPConfig::new()
         .map_err(|()| ProcessError::transient("webp: cannot create the encoder configuration"))?;

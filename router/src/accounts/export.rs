@@ -19,7 +19,7 @@ use crate::{
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
     search::{SearchState, handlers::archive_unavailable, scatter_gather::ListReader},
-    social::{Social, follows, profiles, user_directory},
+    social::{Social, follows, images, profiles, reminders, user_directory},
 };
 use auction::{EventKind, Id};
 use axum::{
@@ -32,7 +32,11 @@ use commerce::{orders::aftersale::privacy::orders_to_export, payout_accounts::Pa
 use futures_util::{StreamExt, stream};
 use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use serde::Serialize;
-use std::{collections::BTreeSet, io, mem, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io, mem,
+    sync::Arc,
+};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use utoipa::ToSchema;
@@ -65,6 +69,9 @@ pub(crate) struct ExportBody {
     /// The address that the identity provider reported, if any.
     email: Option<String>,
     following: Vec<follows::FollowedSeller>,
+    /// The `photo` and the `banner`, as `data:` URLs.
+    images: BTreeMap<String, String>,
+    reminders: Vec<reminders::LotReminder>,
     auctions: Vec<RelatedAuctionBody>,
     /// Newest first.
     orders: Vec<SaleRecord>,
@@ -224,7 +231,11 @@ impl ExportWriter {
         let bio = profiles::bio(social, who).await?;
         let email = user_directory::email(social, who).await?;
         let following = follows::followed_sellers(social, who).await?;
-        let fields = serde_json::json!({"bio": bio, "email": email, "following": following});
+        let images = images::export(&social.records, who).await?;
+        let reminders = reminders::of_user(&social.records, who).await?;
+        let fields = serde_json::json!({
+            "bio": bio, "email": email, "following": following, "images": images, "reminders": reminders,
+        });
         for (name, value) in fields.as_object().into_iter().flatten() {
             self.text.push_str(&format!(",\"{name}\":{value}"));
         }

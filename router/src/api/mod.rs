@@ -24,13 +24,13 @@ use crate::{
     },
     item_media::{self, jobs, tus},
     link_previews, orders, payments_api,
-    public_pages::{home, snapshot},
+    public_pages::{home, show_search, snapshot},
     push,
     rate_limits::rate_limit_headers,
     recordings::{self, receipt},
     search,
     shows::{self, lots, stage},
-    social::{follows, notifications, profiles, reports, user_directory},
+    social::{follows, images, notifications, profiles, reminders, reports, user_directory},
     video::{encoder, gateway, stream_key, whip_whep},
     ws,
 };
@@ -320,6 +320,7 @@ fn after_sale_routes() -> Router<AppState> {
 fn public_page_routes() -> Router<AppState> {
     Router::new()
         .route("/api/v1/home", get(home::home))
+        .route("/api/v1/search/shows", get(show_search::search))
         .route("/api/v1/auctions/{id}/snapshot", get(snapshot::snapshot))
 }
 
@@ -397,7 +398,7 @@ fn account_routes() -> Router<AppState> {
         )
 }
 
-/// Routes for profiles, follows and reports.
+/// Routes for profiles, follows, reminders and reports.
 fn social_routes() -> Router<AppState> {
     Router::new()
         .route("/api/v1/site", get(profiles::site))
@@ -409,6 +410,14 @@ fn social_routes() -> Router<AppState> {
             put(follows::follow).delete(follows::unfollow),
         )
         .route("/api/v1/me/notifications", get(notifications::list))
+        .route("/api/v1/me/reminders", get(reminders::list))
+        .route(
+            "/api/v1/me/reminders/{id}",
+            put(reminders::set).delete(reminders::delete),
+        )
+        .route("/api/v1/sellers/{id}/images/{image}", get(images::get))
+        .route("/api/v1/me/images/{image}", put(images::set).delete(images::delete))
+        .route("/api/v1/admin/users/{id}/images", delete(images::take_down))
         .route("/api/v1/reports", post(reports::create))
         .route("/api/v1/admin/reports", get(reports::list))
         .route("/api/v1/admin/reports/{case}/resolve", post(reports::resolve))

@@ -1,9 +1,12 @@
-//! Read-only endpoints for large anonymous audiences: the home page's list and an auction's snapshot.
+//! Read-only endpoints for large anonymous audiences: the home page's list, the search of shows and an auction's
+//! snapshot.
 //!
 //! They ignore credentials, so a CDN may share their responses. Each edge builds a response at most once a
 //! second, however many requests it gets.
 
+mod catalog;
 pub(crate) mod home;
+pub(crate) mod show_search;
 pub(crate) mod snapshot;
 
 use crate::{
@@ -22,6 +25,7 @@ pub(crate) struct PublicPagesState {
     pub(crate) search: Arc<SearchState>,
     pub(crate) show_directory: Arc<ShowDirectory>,
     pub(crate) home: home::HomeCache,
+    pub(crate) show_search: show_search::ShowSearchCache,
     pub(crate) snapshots: snapshot::SnapshotCache,
 }
 

@@ -36,6 +36,10 @@ impl Notifier for PushNotifier {
                 send(serde_json::json!({"kind": "live", "show": show, "title": title, "seller": seller})).await;
                 return Ok(());
             }
+            Notification::Reminder { show, title } => {
+                send(serde_json::json!({"kind": "reminder", "show": show, "title": title})).await;
+                return Ok(());
+            }
             Notification::Message { auction, offer, title }
             | Notification::DeliveryReported { auction, offer, title } => {
                 let is_message = matches!(notification, Notification::Message { .. });

@@ -217,7 +217,7 @@ impl ShowDirectory {
     }
 
     /// `None` if the show has ended or its shard is slow.
-    async fn card(&self, id: ShowId) -> Option<ShowCard> {
+    pub(crate) async fn card(&self, id: ShowId) -> Option<ShowCard> {
         let (commerce, rooms, stage) = (self.commerce.clone(), self.rooms.clone(), id.as_id().clone());
         let roster = self.routes.roster();
         let read = async move { shows::get(&commerce, &id).await.map(|stored| stored.value) };
@@ -231,6 +231,7 @@ impl ShowDirectory {
             seller: body.seller,
             seller_name: body.seller_name,
             cover: body.cover,
+            category: show.details.category.clone(),
             phase: body.phase,
             start_at_ms: body.start_at_ms,
             has_video: body.stream.is_some(),

@@ -1,10 +1,12 @@
-//! Seller profiles, follows, "went live" notifications, reports and the staff's user directory.
+//! Seller profiles, follows, reminders, notifications, reports and the staff's user directory.
 //!
 //! All of them are stored as records (see [`crate::record_store`]).
 
 pub(crate) mod follows;
+pub(crate) mod images;
 pub(crate) mod notifications;
 pub(crate) mod profiles;
+pub(crate) mod reminders;
 mod report_quota;
 pub(crate) mod reports;
 pub(crate) mod user_directory;
@@ -26,6 +28,7 @@ pub(crate) struct Social {
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) records: Arc<RecordStore>,
     pub(crate) commerce: Arc<Commerce>,
+    pub(crate) images: images::SellerImages,
 }
 
 impl Social {
@@ -55,7 +58,7 @@ impl Social {
 }
 
 pub(crate) fn register_kinds(registry: &mut commerce::registry::Registry) {
-    registry.kind::<profiles::Profile>();
+    registry.kind::<profiles::Profile>().kind::<images::SellerImage>();
     registry
         .kind::<user_directory::DirectoryEntry>()
         .kind::<reports::Case>()
@@ -100,6 +103,7 @@ mod tests {
     #[test]
     fn stored_formats_do_not_change() {
         assert_format::<profiles::Profile>("profile", r#"{"bio":"b"}"#);
+        assert_format::<images::SellerImage>("seller_image", r#"{"webp":"UklG"}"#);
         assert_format::<Following>("following", r#"{"since_ms":1}"#);
         assert_format::<Follower>("follower", "{}");
         assert_format::<LiveNotice>("live-notice", r#"{"show":"s","title":"t","at_ms":1}"#);

@@ -1,10 +1,11 @@
-//! A user's list of the followed sellers who went live.
+//! A user's list of the followed sellers who went live, and of the reminders that were sent.
 //!
 //! From cluster version 6 it is built from the sellers' [`announcements`]. Below it, each follower gets a [`LiveNotice`].
 
 use super::{
     Social,
     follows::{FOLLOWING_MAX, following},
+    reminders::{self, LotReminder},
 };
 use crate::{
     auth::AuthUser,
@@ -45,9 +46,11 @@ pub(crate) struct Notification {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Notifications {
     items: Vec<Notification>,
+    /// The reminders for queued lots that were sent in that time.
+    reminders: Vec<LotReminder>,
 }
 
-/// List the followed sellers who went live in the last 24 hours.
+/// List the followed sellers who went live in the last 24 hours, and the reminders that were sent.
 #[utoipa::path(get, path = "/api/v1/me/notifications", operation_id = "list_notifications",
     responses((status = 200, body = Notifications), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn list(
@@ -74,7 +77,10 @@ pub(crate) async fn list(
         at_ms: notice.at_ms,
     };
     let items = notices.into_iter().map(row).collect();
-    Ok(axum::Json(Notifications { items }))
+    let mut reminders = reminders::of_user(&state.records, &user.id).await?;
+    reminders.retain(|reminder| reminder.sent_at_ms.is_some_and(|at_ms| at_ms + LISTED_MS > wall_ms()));
+    reminders.sort_by_key(|reminder| Reverse(reminder.sent_at_ms));
+    Ok(axum::Json(Notifications { items, reminders }))
 }
 
 /// What each followed seller has announced since the user began to follow them.
@@ -92,10 +98,12 @@ async fn announced(state: &Social, user: &Id) -> Result<Vec<(String, LiveNotice)
     Ok(notices.into_iter().flatten().collect())
 }
 
-/// A number that grows with each new [`LiveNotice`] of the user.
-pub(crate) async fn version(records: &RecordStore, user: &Id) -> Result<u64, Problem> {
-    let notices = notices(records, user).await?;
-    Ok(notices.iter().map(|notice| notice.version).max().unwrap_or(0))
+/// A value that changes with each new [`LiveNotice`] of the user, and with each reminder that is sent.
+pub(crate) async fn version(records: &RecordStore, user: &Id) -> Result<(u64, usize, Option<u64>), Problem> {
+    let (notices, reminders) = tokio::try_join!(notices(records, user), reminders::of_user(records, user))?;
+    let latest_notice = notices.iter().map(|notice| notice.version).max().unwrap_or(0);
+    let sent: Vec<u64> = reminders.iter().filter_map(|reminder| reminder.sent_at_ms).collect();
+    Ok((latest_notice, sent.len(), sent.iter().max().copied()))
 }
 
 async fn notices(records: &RecordStore, user: &Id) -> Result<Vec<Stored<LiveNotice>>, Problem> {

@@ -12,6 +12,7 @@ mod bad_input;
 mod bidders;
 mod capacity;
 mod deprecated_names;
+mod discovery;
 mod fake;
 mod frame_schemas;
 mod harness;

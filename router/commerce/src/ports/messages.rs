@@ -82,6 +82,13 @@ pub enum Notification {
         /// The lot's title.
         title: String,
     },
+    /// A lot for which the user set a reminder is next in its show, or has started.
+    Reminder {
+        /// The show's id.
+        show: String,
+        /// The lot's title.
+        title: String,
+    },
     /// A seller whom the user follows has gone live.
     Live {
         /// The show's id.

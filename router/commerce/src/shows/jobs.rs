@@ -4,6 +4,7 @@
 use super::{
     listings,
     model::Show,
+    reminders,
     steps::{finish, reconcile},
     store::{find, modify, retire},
 };
@@ -61,12 +62,17 @@ pub(super) async fn step(cx: &Context, show: Show) -> Result<Option<u64>> {
     Ok(Some(show.abandoned_at_ms().unwrap_or(now_ms + RECHECK_MS)))
 }
 
-/// Lists the show, announces it once it is live, and ends it if its seller is banned. Returns when its listing expires.
+/// Lists the show, announces it once it is live, sends the reminders that are due, and ends it if its seller is banned.
+/// Returns when its listing expires.
 pub(super) async fn publish(cx: &Context, show: &Show) -> Result<Option<u64>> {
     // Not `try_join`: one part's unavailable shard must not cancel the others.
-    let (listed, announced, checked) =
-        tokio::join!(listings::refresh(cx, show), announce(cx, show), end_if_banned(cx, show));
-    announced.and(checked).and(listed)
+    let (listed, announced, reminded, checked) = tokio::join!(
+        listings::refresh(cx, show),
+        announce(cx, show),
+        Box::pin(reminders::schedule_due(cx, show)),
+        end_if_banned(cx, show)
+    );
+    announced.and(reminded).and(checked).and(listed)
 }
 
 async fn announce(cx: &Context, show: &Show) -> Result<()> {

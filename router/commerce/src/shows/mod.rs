@@ -10,6 +10,8 @@
 //! | lot id | `LotClaim` | names the only show that may list the lot, or marks a direct start |
 //! | seller id | `SellerShow` | the seller's shows |
 //! | seller id | `OpenShows` | the shows that count against the seller's quota |
+//! | lot id | `ReminderEntry` | the users to notify when the lot is next |
+//! | user id | `Reminder` | the user's reminders |
 //! | `shows` | `Listing` | the shows on the home page |
 //!
 //! A request changes the record by compare-and-swap. The shard schedules the show's jobs in the same apply step
@@ -21,6 +23,7 @@ mod listings;
 mod model;
 mod polling;
 mod quota;
+pub mod reminders;
 pub(crate) mod repair;
 mod steps;
 mod store;
@@ -40,5 +43,6 @@ pub(crate) fn register(registry: &mut Registry) {
     claims::register(registry);
     quota::register(registry);
     listings::register(registry);
+    reminders::register(registry);
     jobs::register(registry);
 }

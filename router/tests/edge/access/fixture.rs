@@ -154,6 +154,7 @@ impl Fixture {
             .replace("{id}", if is_admin { "1" } else { &auction })
             .replace("{lot}", &auction)
             .replace("{who}", "guest-ann-1")
+            .replace("{image}", "photo")
             .replace("{stream}", "s")
             .replace("{generation}", "g")
             .replace("{file}", "all.mp4");

@@ -253,3 +253,33 @@ async fn a_follower_is_notified_about_a_show() {
     let message = browser.next().await;
     assert_eq!(json!([message["kind"], message["title"]]), json!(["live", "tea"]));
 }
+
+#[tokio::test]
+async fn a_reminder_is_pushed_once() {
+    let (kit, mut browser) = setup().await;
+    kit.fake.run_jobs();
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    let subscribe = browser.subscription("/ann");
+    kit.fake.accounts.apply(&id(&ann.id), subscribe).unwrap();
+    let send = async |method: Method, path: &str, who: &TestUser, body: Value| {
+        let (status, reply) = kit.call(method, &format!("/api/v1/{path}"), Some(who), body).await;
+        assert!(status.is_success(), "{path}: {reply}");
+        kit.fake.finish_jobs().await;
+        reply
+    };
+    let show = send(Method::POST, "shows", &seller, json!({"title": "Tea"})).await;
+    let [lots, next] = ["lots", "next"].map(|action| format!("shows/{}/{action}", show["id"].as_str().unwrap()));
+    for lot in ["cup", "pot"] {
+        kit.draft(&seller, lot).await;
+        send(Method::POST, &lots, &seller, json!({"auction": lot})).await;
+    }
+    send(Method::PUT, "me/reminders/pot", &ann, json!({})).await;
+    for _ in 0..2 {
+        send(Method::POST, &next, &seller, json!({})).await;
+        kit.fake.advance(60_000);
+        kit.fake.finish_jobs().await;
+    }
+    let expected = json!({"kind": "reminder", "show": show["id"], "title": "A teapot"});
+    assert_eq!(browser.next().await, expected);
+    assert!(browser.received.try_recv().is_err());
+}
