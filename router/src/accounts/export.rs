@@ -208,12 +208,15 @@ impl ExportWriter {
         self.after_sale(&who).await?;
         self.payment_details(&who).await?;
         self.begin("bids");
+        let mut unopened = Vec::new();
         for auction in &bid_on {
-            self.bids(auction).await?;
+            if self.bids(auction).await? == Some(0) {
+                unopened.push(auction);
+            }
         }
         self.text.push(']');
         self.begin("pre_bids");
-        for auction in &bid_on {
+        for auction in unopened {
             self.pre_bid(auction).await?;
         }
         self.text.push(']');
@@ -393,12 +396,12 @@ impl ExportWriter {
         Ok(())
     }
 
-    /// Writes the user's bids in one auction.
-    async fn bids(&mut self, auction: &Id) -> Result<(), Problem> {
+    /// Writes the user's bids in one auction, and returns the auction's number of events.
+    async fn bids(&mut self, auction: &Id) -> Result<Option<u64>, Problem> {
         let state = self.state.clone();
         let view = match state.routes.read(auction, Freshness::AtLeast(0)).await {
             // The auction's record no longer exists.
-            Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
+            Err(RouteError::NotFound | RouteError::Lost) => return Ok(None),
             read => read?,
         };
         let (mut after_seq, mut epoch_ms) = (0, None);
@@ -436,6 +439,6 @@ impl ExportWriter {
             self.send().await;
             after_seq = events.last().map_or(u64::MAX, |event| event.seq);
         }
-        Ok(())
+        Ok(Some(view.seq))
     }
 }
