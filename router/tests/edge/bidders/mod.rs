@@ -1,7 +1,8 @@
-//! Who may bid: levels, the limit for new bidders, strikes, and guests.
+//! Who may bid: levels, the limit for new bidders, strikes, guests, and pre-bids.
 
 mod guests;
 mod levels;
+mod pre_bids;
 mod strikes;
 
 use crate::{
