@@ -137,6 +137,8 @@ enum Scenario {
     Distance,
     /// Shards whose deadlines are hours away log fewer ticks, and keep the bounds of G5 across a power loss.
     SparseTicks,
+    /// Pre-bids and the start of their lot are each in flight during an outage.
+    PreBids,
 }
 
 impl Scenario {
@@ -239,6 +241,7 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
                 scenarios::distance::run(seed, topology.unwrap_or(Topology::of_seed(seed)), seconds)
             }
             Some(Scenario::SparseTicks) => scenarios::sparse_ticks::run(seed, topology),
+            Some(Scenario::PreBids) => scenarios::pre_bids::run(seed, topology),
             None => run::run(&run_options),
         })?;
     let outcome = outcome

@@ -1,4 +1,5 @@
-//! The marketplace workload: sellers run shows lot by lot, bidders place proxy bids, and winners check out.
+//! The marketplace workload: sellers run shows lot by lot, bidders place pre-bids and proxy bids, and winners
+//! check out.
 //!
 //! Every request is repeated until its outcome is known, as the web app does. The checkers (C16 to C18, and C20) can therefore
 //! compute the one correct state after each step.
@@ -29,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 
 /// The cluster version from which the guarantees of C20 hold.
 pub(crate) const ORDER_GUARANTEES_VERSION: u32 = 6;
+const PRE_BIDS_VERSION: u32 = 6;
 const LOTS_PER_SHOW: usize = 3;
 const LOT_DURATION_MS: u64 = 5_000;
 const BIDDERS: usize = 3;
@@ -202,6 +204,7 @@ impl ShowHost {
             let began = clock::now();
             self.api.add_lot(&id, &lot, None).await.context("queueing a lot")?;
             self.recorder.acknowledge(began, format!("queued {lot} {id}"));
+            self.pre_bid(&lot, rng).await.context("pre-bidding")?;
             lots.push(lot);
         }
         for (n, lot) in lots.iter().enumerate().take_while(|_| !stop.is_cancelled()) {
@@ -251,6 +254,31 @@ impl ShowHost {
         let a = self.api.create(&lot).await?.id;
         self.recorder.acknowledge_lot(began, &a, &self.token);
         Ok(a)
+    }
+
+    /// Places, replaces and withdraws pre-bids on about half of the lots, one at a time so that their order is known.
+    async fn pre_bid(&self, a: &str, rng: &mut SeededRng) -> Result<()> {
+        let is_supported = *self.cluster_version.borrow() >= PRE_BIDS_VERSION;
+        if !is_supported || rng.chance(50) {
+            return Ok(());
+        }
+        let (start_price, increment) = self.prices;
+        for _ in 0..=BIDDERS {
+            let bidder = &self.bidders[rng.below(BIDDERS as u64) as usize];
+            let api = self.api.with_token(&bidder.token);
+            let max = if rng.chance(20) {
+                api.withdraw_pre_bid(a).await?;
+                0
+            } else {
+                let max = start_price + rng.between(0, 5) * increment / 2;
+                api.place_pre_bid(a, max, None).await?;
+                max
+            };
+            let (a, bidder) = (a.into(), bidder.user.id.clone());
+            self.recorder
+                .write(&Record::ProxyBid(ProxyBid { a, bidder, max, seq: 0 }));
+        }
+        Ok(())
     }
 
     fn record_show(&self, show: &Show, queued: &[String], requested: usize) {

@@ -6,7 +6,7 @@ use super::Nanos;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A proxy bid that was accepted.
+/// A proxy bid or a pre-bid that was accepted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ProxyBid {
@@ -14,9 +14,9 @@ pub struct ProxyBid {
     pub a: String,
     /// The bidder.
     pub bidder: String,
-    /// The hidden maximum.
+    /// The hidden maximum. 0 withdraws a pre-bid.
     pub max: u64,
-    /// The version that the bid created.
+    /// The version that the bid created. 0 for a pre-bid: a lot's pre-bids are recorded in the order placed.
     pub seq: u64,
 }
 

@@ -1,5 +1,5 @@
-//! What the scenarios `distance` and `sparse_ticks` share: a three-node cluster, its clients, and outages that are
-//! measured against G5.
+//! What the scenarios `distance`, `sparse_ticks` and `pre_bids` share: a three-node cluster, its clients, and outages
+//! that are measured against G5.
 //!
 //! The clients stand beside the leader, so a command's latency is the shard's own. Like an edge, they resend a command
 //! with the same id to each new leader until it has a verdict.
@@ -270,7 +270,8 @@ impl Script {
         round_trips.into_values().map(|round_trip| round_trip.allowance_ms())
     }
 
-    fn send(&mut self, auction: &AuctionId, actor: &str, action: Action) {
+    /// Sends a command, which is resent until it has a verdict.
+    pub(super) fn send(&mut self, auction: &AuctionId, actor: &str, action: Action) {
         self.commands += 1;
         let command = Command {
             auction: auction.clone(),
@@ -401,6 +402,6 @@ impl Script {
     }
 }
 
-fn parse_id(name: &str) -> Id {
+pub(super) fn parse_id(name: &str) -> Id {
     Id::parse(name).unwrap_or_else(|| unreachable!("{name:?} is an id"))
 }

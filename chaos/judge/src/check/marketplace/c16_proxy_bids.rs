@@ -2,6 +2,8 @@
 //!
 //! The highest maximum leads, at one increment above the runner-up's or at the maximum itself if that is lower. The
 //! earlier maximum wins a tie, and a leader who raises its maximum does not change the price.
+//!
+//! Pre-bids come first, in the order placed. Only each bidder's latest amount counts, and only if it exceeds the price.
 
 use crate::{
     check::CheckResult,
@@ -21,7 +23,7 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         out.judged += 1;
         let bids = by_lot.entry(&sale.a).or_default();
         bids.sort_by_key(|(bid, _)| bid.seq);
-        let (winner, price) = replay(&meta, bids.iter().map(|(bid, _)| *bid));
+        let (winner, price) = replay(&meta, in_force(bids.iter().map(|(bid, _)| *bid)));
         if (winner, price) != (sale.winner.as_str(), sale.price) {
             let (a, actual) = (&sale.a, (&sale.winner, sale.price));
             let lines = bids.iter().map(|(_, at)| *at).chain([*location]).collect();
@@ -32,13 +34,33 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         }
     }
     out.figure("proxy_bids", index.proxy_bids.len() as f64);
+    let pre_bids = index.proxy_bids.iter().filter(|(bid, _)| bid.seq == 0);
+    out.figure("pre_bids", pre_bids.count() as f64);
     out
 }
 
+/// `bids` without the pre-bids that were replaced or withdrawn. Repeating an amount keeps its place.
+fn in_force<'h>(bids: impl Iterator<Item = &'h ProxyBid>) -> Vec<&'h ProxyBid> {
+    let mut kept: Vec<&ProxyBid> = Vec::new();
+    for bid in bids {
+        if bid.seq == 0 {
+            kept.retain(|earlier| earlier.bidder != bid.bidder || earlier.max == bid.max);
+            if bid.max == 0 || kept.iter().any(|earlier| earlier.bidder == bid.bidder) {
+                continue;
+            }
+        }
+        kept.push(bid);
+    }
+    kept
+}
+
 /// The leader, or "", and the price after `bids`.
-fn replay<'h>(meta: &Meta, bids: impl Iterator<Item = &'h ProxyBid>) -> (&'h str, u64) {
+fn replay<'h>(meta: &Meta, bids: Vec<&'h ProxyBid>) -> (&'h str, u64) {
     let (mut leader, mut highest, mut price) = ("", 0, meta.start_price);
     for bid in bids {
+        if bid.seq == 0 && !leader.is_empty() && bid.max <= price {
+            continue;
+        }
         if !leader.is_empty() && leader != bid.bidder {
             price = highest.max(bid.max).min(highest.min(bid.max) + meta.min_inc);
         }

@@ -61,6 +61,27 @@ fn each_marketplace_checker_catches_its_bugs() {
     }
 }
 
+#[test]
+fn pre_bids_are_replayed_first_and_in_the_order_placed() {
+    let table: [(&[(&str, u64)], &str, u64); 6] = [
+        (&[("ada", 2000), ("bo", 2000)], "ada", 2000),
+        (&[("ada", 2000), ("bo", 2000), ("ada", 2000)], "ada", 2000),
+        (&[("ada", 3000), ("bo", 2000), ("ada", 2000)], "bo", 2000),
+        (&[("ada", 3000), ("bo", 2000), ("ada", 0)], "bo", 1000),
+        (&[("ada", 3000), ("bo", 2000), ("cy", 2050)], "ada", 2100),
+        (&[("ada", 2000), ("bo", 2000), ("cy", 2050)], "cy", 2050),
+    ];
+    for (pre_bids, winner, price) in table {
+        for (sold_to, is_caught) in [(winner, false), ("dee", true)] {
+            let mut records = correct();
+            let record = |(bidder, max): &(&str, u64)| json!({"k": "max", "a": "l2", "bidder": bidder, "max": max});
+            records.extend(pre_bids.iter().map(record));
+            records.push(json!({"k": "sale", "a": "l2", "winner": sold_to, "price": price}));
+            assert_eq!(failed(&records).contains(&"C16"), is_caught, "{pre_bids:?}");
+        }
+    }
+}
+
 /// A parcel of `l1` and `l2` is paid, and the buyer of `l3` wins a race to cancel it.
 fn correct_orders() -> Vec<Value> {
     let sale = |a| json!({"a": a, "winner": "bo", "price": 1000});
