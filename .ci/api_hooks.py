@@ -239,6 +239,13 @@ def queued(house: House) -> dict[str, str]:
     return {"id": show, "lot": lot, "who": house.erin}
 
 
+def scheduled(house: House) -> dict[str, str]:
+    """Another seller's auction that starts in the year 2100, and so accepts pre-bids."""
+    lot = house.lot(house.guest, live=False)
+    house.ask(house.guest, "POST", f"/api/v1/auctions/{lot}/schedule", {"start_at_ms": 4_102_444_800_000})
+    return {"id": lot}
+
+
 def skipped(house: House) -> dict[str, str]:
     """A show with one skipped lot."""
     path = queued(house)
@@ -303,6 +310,9 @@ FITTING = {
     "POST /api/v1/shows/{id}/lots": queued,
     "PUT /api/v1/shows/{id}/lots": queued,
     "DELETE /api/v1/shows/{id}/lots/{lot}": queued,
+    "GET /api/v1/shows/{id}/lots/{lot}": queued,
+    "PUT /api/v1/auctions/{id}/pre-bid": scheduled,
+    "DELETE /api/v1/auctions/{id}/pre-bid": scheduled,
     "POST /api/v1/shows/{id}/lots/{lot}/skip": queued,
     "POST /api/v1/shows/{id}/lots/{lot}/requeue": skipped,
     "POST /api/v1/shows/{id}/lots/{lot}/relist": unsold,
@@ -357,6 +367,7 @@ FIRST = {
     "GET /auth/{provider}": ("query", {"back": "/"}),
     "PUT /api/v1/orders/{id}/checkout": ("body", {"address": ADDRESS}),
     "POST /api/v1/shows/{id}/next": ("body", {}),
+    "PUT /api/v1/auctions/{id}/pre-bid": ("body", {"amount": PRICE}),
     "POST /api/v1/auctions": ("body", {"title": "Tea", "currency": "KRW", "start_price": PRICE, "duration_ms": HOUR_MS}),
     "POST /api/v1/orders/{id}/offers": ("body", {"offer": 2}),
     "POST /api/v1/orders/{id}/messages": ("body", {"text": "Thank you"}),
