@@ -65,7 +65,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
 
   search: () => import('./pages/search'),
   purchases: () => import('./pages/purchases'),
-  sales: () => import('./pages/sales'),
+  sales: () => withStrings(import('./pages/sales'), 'parcels'),
   checkout: () => import('./pages/checkout'),
   order: () => import('./pages/order'),
   seller: () => import('./pages/profile'),

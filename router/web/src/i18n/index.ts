@@ -37,6 +37,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/cluster')).cluster,
     ko: async () => (await import('./ko/cluster')).cluster,
   },
+  parcels: {
+    en: async () => (await import('./en/parcels')).parcels,
+    ko: async () => (await import('./ko/parcels')).parcels,
+  },
   prebid: {
     en: async () => (await import('./en/prebid')).prebid,
     ko: async () => (await import('./ko/prebid')).prebid,

@@ -23,7 +23,7 @@ import { AfterSalePanels } from '../ui/orders/aftersale/panels';
 import { AddressCorrection } from '../ui/orders/correction';
 import { SellerFollowUp } from '../ui/orders/followup';
 import { OrderHistory } from '../ui/orders/history';
-import { GuestWarning, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
+import { GuestWarning, isOpenOffer, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
 import { headlineAmount, statusText } from '../ui/orders/wording';
 import { SimulatedNotice } from '../ui/payments/parts';
 import { Settlement } from '../ui/payments/settlement';
@@ -113,6 +113,14 @@ function Status({ order }: { order: OrderPage }): VNode {
   const { state, role, cancel_reason: cancelReason, due_ms: dueMs } = order;
   if (!order.seller_active && role === 'buyer' && isUnpaid(state)) {
     return <div class="banner bad" role="alert" data-testid="do-not-pay"><h2>{t('order.doNotPay.title')}</h2><p>{t('order.doNotPay')}</p></div>;
+  }
+  if (role === 'buyer' && isOpenOffer(order)) {
+    return (
+      <div class="order-headline" role="status">
+        <h2>{t('order.card.offered', { amount: money(order.amount, order.currency) })}</h2>
+        {dueMs != null && <p class="muted" data-testid="deadline">{t('order.offerEnds', { when: when(dueMs) })}</p>}
+      </div>
+    );
   }
   const side = role === 'buyer' ? 'buyer' : 'seller';
   const amount = money(headlineAmount(order), order.currency);

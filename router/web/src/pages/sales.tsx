@@ -1,4 +1,4 @@
-/** The seller's orders, their export, the earnings, and the shipping and payment settings. */
+/** The seller's parcels and orders, their export, the earnings, and the shipping and payment settings. */
 import type { VNode } from 'preact';
 import { t } from '../i18n';
 import { exportSales, getSellerSettings } from '../net/orders';
@@ -17,10 +17,13 @@ import { OrderList } from '../ui/orders/list';
 import { SignInFirst } from '../ui/orders/parts';
 import { SellerSettingsForm } from '../ui/orders/settings';
 import { PayoutAccountPanel } from '../ui/payments/payoutaccount';
+import { Parcels } from '../ui/sales/parcels';
 
-const TABS = ['orders', 'earnings', 'settings'] as const;
+const TABS = ['parcels', 'orders', 'earnings', 'settings'] as const;
 const SETTINGS_POLL_MS = 15_000;
 const CURRENCIES_POLL_MS = 60_000;
+
+const tabName = (tab: (typeof TABS)[number]): string => t(tab === 'parcels' ? 'parcels.tab' : `sales.tab.${tab}`);
 
 export default function Sales(): VNode {
   useTitle(t('nav.sales'));
@@ -29,7 +32,7 @@ export default function Sales(): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const download = (format: 'xlsx' | 'csv') => run(async () => saveFile(`rushroom-sales.${format}`, await exportSales(format)));
   return (
-    <div class="list-page">
+    <div class="list-page sales-page">
       <div class="panel-head">
         <h1 tabIndex={-1}>{t('nav.sales')}</h1>
         {me && (
@@ -41,9 +44,12 @@ export default function Sales(): VNode {
       </div>
       <ErrorLine problem={problem} />
       {me && <UnreadOrders key={`unread ${me}`} side="seller" />}
-      {me && <Tabs tabs={TABS} label={t('nav.sales')} name={(tab) => t(`sales.tab.${tab}`)} />}
+      {me && <Tabs tabs={TABS} label={t('nav.sales')} name={tabName} />}
       {me && shown === 'earnings' && <PayoutAccountPanel key={`payouts ${me}`} />}
-      {me && (shown === 'orders' ? <OrderList key={me} side="sales" /> : shown === 'earnings' ? <Earnings key={me} /> : <Settings key={me} seller={me} />)}
+      {me && shown === 'parcels' && <Parcels key={me} />}
+      {me && shown === 'orders' && <OrderList key={me} side="sales" />}
+      {me && shown === 'earnings' && <Earnings key={me} />}
+      {me && shown === 'settings' && <Settings key={me} seller={me} />}
       {!me && !arriving.value && <SignInFirst hat="seller" text={t('sales.signIn')} />}
     </div>
   );

@@ -3,6 +3,7 @@ import { aftersale } from './aftersale';
 import { bidders } from './bidders';
 import type { cluster } from './cluster';
 import { orders } from './orders';
+import type { parcels } from './parcels';
 import { payments } from './payments';
 import type { prebid } from './prebid';
 import { room } from './room';
@@ -15,6 +16,7 @@ export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, .
 
 export interface AreaKeys {
   cluster: keyof typeof cluster;
+  parcels: keyof typeof parcels;
   prebid: keyof typeof prebid;
 }
 

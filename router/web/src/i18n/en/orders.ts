@@ -99,6 +99,7 @@ export const orders = {
   'order.due': 'Payment is due {when}.',
   'order.dueText': 'After that, the order can be canceled without notice.',
   'order.secondChance': 'Second-chance offer',
+  'order.offerEnds': 'Buying is optional. The offer ends {when}.',
   'order.commission': 'Commission on “{title}”: {amount}, paid by the seller.',
   'order.amountChanged': 'The amount changed from {before} to {amount}. Nothing has been recorded yet.',
   'order.doNotPay.title': 'Do not pay for this order',

@@ -37,8 +37,6 @@ export const studio = {
   'studio.bidCount.other': '{n} bids',
   'studio.lotCount.one': '{n} lot',
   'studio.lotCount.other': '{n} lots',
-  'studio.soldCount.one': '{n} lot sold',
-  'studio.soldCount.other': '{n} lots sold',
 
   'studio.show.new': 'New show',
   'studio.show.create': 'Create show',
@@ -55,7 +53,6 @@ export const studio = {
   'studio.show.end': 'End show',
   'studio.show.endTitle': 'End this show?',
   'studio.show.endText': 'The stream and chat close for everyone, and you can’t restart them. Lots that haven’t run go back to your drafts.',
-  'studio.show.over': 'Your show has ended',
 
   'studio.new': 'New listing',
   'studio.create': 'Save draft',

@@ -101,6 +101,7 @@ export const orders: Record<keyof typeof english, string> = {
   'order.due': '결제 기한은 {when}까지예요.',
   'order.dueText': '기한이 지나면 주문이 취소될 수 있어요.',
   'order.secondChance': '차순위 구매 제안',
+  'order.offerEnds': '구매하지 않아도 돼요. 제안은 {when}까지 유효해요.',
   'order.commission': '‘{title}’ 판매 수수료 {amount}{은/는} 판매자가 부담해요.',
   'order.amountChanged': '금액이 {before}에서 {amount}{으로/로} 바뀌어 아직 처리되지 않았어요.',
   'order.doNotPay.title': '이 주문은 결제하지 마세요',

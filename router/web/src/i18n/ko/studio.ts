@@ -39,8 +39,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.bidCount.other': '입찰 {n}회',
   'studio.lotCount.one': '상품 {n}개',
   'studio.lotCount.other': '상품 {n}개',
-  'studio.soldCount.one': '낙찰 {n}건',
-  'studio.soldCount.other': '낙찰 {n}건',
 
   'studio.show.new': '라이브 만들기',
   'studio.show.create': '만들기',
@@ -57,7 +55,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.show.end': '라이브 종료',
   'studio.show.endTitle': '라이브를 종료할까요?',
   'studio.show.endText': '방송과 채팅이 끝나고 다시 시작할 수 없어요. 진행하지 않은 상품은 임시 저장으로 돌아가요.',
-  'studio.show.over': '라이브가 종료됐어요',
 
   'studio.new': '상품 등록',
   'studio.create': '임시 저장',

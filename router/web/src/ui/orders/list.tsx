@@ -10,7 +10,7 @@ import { Cover } from '../cover';
 import { Bag, Box, Forward } from '../icons';
 import { partyName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
-import { StatusBadge } from './parts';
+import { isOpenOffer, OrderBadge } from './parts';
 
 type Side = 'purchases' | 'sales';
 type Filter = 'all' | keyof typeof STATUS_GROUPS;
@@ -78,15 +78,16 @@ export function OrderList({ side }: { side: Side }): VNode {
 
 function OrderRow({ order, side }: { order: OrderDetails; side: Side }): VNode {
   const other = side === 'sales' ? order.buyer : order.seller;
-  const next = NEXT_STEP[side][order.state];
+  const isOffer = isOpenOffer(order);
+  const next = isOffer ? undefined : NEXT_STEP[side][order.state];
   const target = next && order.state === 'awaiting_checkout' ? href({ page: 'checkout', id: order.auction }) : orderHref(order, side === 'sales');
   const dueMs = order.state === 'payment_reported' ? undefined : order.due_ms;
-  const notes = [order.offer > 1 && t('order.secondChance'), order.cancel_reason && t(`order.reason.${order.cancel_reason}`), dueMs != null && t('order.due', { when: when(dueMs) })].filter(Boolean);
+  const notes = [order.offer > 1 && !isOffer && t('order.secondChance'), order.cancel_reason && t(`order.reason.${order.cancel_reason}`), dueMs != null && t(isOffer && side === 'purchases' ? 'order.offerEnds' : 'order.due', { when: when(dueMs) })].filter(Boolean);
   return (
     <li class="item-row" data-order={order.auction} data-offer={order.offer} data-status={order.status} data-state={order.state}>
       <span class="thumb"><Cover id={order.auction} /></span>
       <div class="item-text">
-        <p class="item-meta"><StatusBadge status={order.state} /><span>{when(order.created_ms)}</span></p>
+        <p class="item-meta"><OrderBadge order={order} /><span>{when(order.created_ms)}</span></p>
         <a class="item-link truncate" href={target}>{order.title}</a>
         <p class="item-meta"><strong class="money">{money(order.total, order.currency)}</strong><span class="truncate">{partyName(other.id, other.name)}</span><span class="digits item-number">{order.number}</span></p>
         {notes.length > 0 && <p class="hint">{notes.join(' · ')}</p>}

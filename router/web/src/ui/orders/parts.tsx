@@ -17,6 +17,13 @@ const TONES: Record<OrderState, string> = {
 
 export const StatusBadge = ({ status }: { status: OrderState }): VNode => <span class={`badge ${TONES[status]}`}>{t(`order.status.${status}`)}</span>;
 
+/** A second-chance offer is optional until its recipient checks out, so it must not read like a debt. */
+export const isOpenOffer = ({ offer, state }: { offer: number; state: OrderState }): boolean =>
+  offer > 1 && state === 'awaiting_checkout';
+
+export const OrderBadge = ({ order }: { order: { offer: number; state: OrderState } }): VNode =>
+  (isOpenOffer(order) ? <span class="badge">{t('order.secondChance')}</span> : <StatusBadge status={order.state} />);
+
 export function LotList({ lots, currency }: { lots: OrderLot[]; currency: string }): VNode {
   return (
     <ul class="order-lots" data-testid="lots">

@@ -4,17 +4,19 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import { lastClosed, type Show, upcoming } from '../../core/show';
 import { salesTotals } from '../../core/studio';
-import { money, t, tn } from '../../i18n';
+import { money, t, tn, withStrings } from '../../i18n';
 import { changeLot, endShow, startNextLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
+import { useShowSales } from '../../state/recap';
 import { ShowRoom } from '../../state/show';
 import { Bidders, useRequestCount } from '../admission';
 import { Cover } from '../cover';
 import { Edit, Plus } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
+import { lazy } from '../kit/lazy';
 import { BidLog } from '../log';
 import { SetupReminder } from '../payments/checklist';
 import { AddLotDialog } from './addlot';
@@ -28,6 +30,8 @@ import { StartButton } from './start';
 
 interface ShowProps { room: ShowRoom; show: Show }
 
+const ShowRecapPage = lazy(async () => (await withStrings(import('../sales/recap'), 'parcels')).ShowRecapPage);
+
 const soldCount = (show: Show): number => show.lots.filter(({ outcome }) => outcome === 'sold').length;
 const salesText = (show: Show): string => salesTotals(show.lots).map(([currency, minor]) => money(minor, currency)).join(' + ');
 
@@ -36,28 +40,30 @@ export function ShowStudio({ id }: { id: string }): VNode {
   useEffect(() => () => room.end(), [room]);
   const broadcaster = useBroadcaster(id, room.moves.value);
   const [isAdding, setIsAdding] = useState(false);
-  const show = room.show.value;
+  const reported = room.show.value;
+  const isOver = reported?.phase === 'ended';
+  const { lots } = useShowSales(isOver || reported?.seller !== room.me.value?.id ? undefined : reported);
+  const show = reported && (isOver ? reported : { ...reported, lots });
   const lot = room.lot.value;
   const running = lot?.id === show?.current ? lot?.auction.value : undefined;
   const requests = useRequestCount(running);
-  const isOver = show?.phase === 'ended';
   useEffect(() => {
     if (isOver) broadcaster.stop();
   }, [broadcaster, isOver]);
   if (!show) return room.missing.value ? <Missing /> : <Loading />;
   if (room.me.value?.id !== show.seller) return <NotYours />;
+  if (isOver) return <ShowRecapPage show={show} viewers={totalViewers(room)} />;
   const add = () => setIsAdding(true);
   return (
     <StudioFrame room={room} title={show.title} publicPath={href({ page: 'show', id })} isBroadcasting={isPublishing(broadcaster.onAir.value)}
       data={{ 'data-show': show.phase, 'data-lot': show.current ?? undefined, 'data-phase': running?.phase, 'data-bids': running?.bids, 'data-stream': show.stream ? 'up' : 'down' }}
-      headerAction={!isOver && <EndShow room={room} show={show} />}
-      camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={isOver} isPrivate={false} audience={t(show.phase !== 'live' ? `studio.audience.${show.phase}` : show.stream ? 'studio.audience.public' : 'studio.audience.noVideo')} />}
+      headerAction={<EndShow room={room} show={show} />}
+      camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={false} isPrivate={false} audience={t(show.phase !== 'live' ? `studio.audience.${show.phase}` : show.stream ? 'studio.audience.public' : 'studio.audience.noVideo')} />}
       panel={{ title: t('studio.lots'), count: upcoming(show).length, content: <Panel room={room} show={show} onAdd={add} /> }}>
       {requests > 0 && <p class="banner" role="status">{tn('studio.requests', requests)}</p>}
-      {isOver ? <Summary show={show} />
-        : lot && running ? <RunningLot key={lot.id} room={lot} auction={running} cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null} />
-          : <BetweenLots room={room} show={show} broadcaster={broadcaster} onAdd={add} />}
-      {isAdding && !isOver && <AddLotDialog room={room} show={show} onClose={() => setIsAdding(false)} />}
+      {lot && running ? <RunningLot key={lot.id} room={lot} auction={running} cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null} />
+        : <BetweenLots room={room} show={show} broadcaster={broadcaster} onAdd={add} />}
+      {isAdding && <AddLotDialog room={room} show={show} onClose={() => setIsAdding(false)} />}
     </StudioFrame>
   );
 }
@@ -90,18 +96,6 @@ function BetweenLots({ room, show, broadcaster, onAdd }: ShowProps & { broadcast
   );
 }
 
-function Summary({ show }: { show: Show }): VNode {
-  return (
-    <div class="desk-next" data-testid="show-summary">
-      <div>
-        <h2>{t('studio.show.over')}</h2>
-        <p class="muted money">{[tn('studio.soldCount', soldCount(show)), salesText(show)].filter(Boolean).join(' · ')}</p>
-      </div>
-      <a class="button big" href="/sales">{t('studio.orders')}</a>
-    </div>
-  );
-}
-
 function EndShow({ room, show }: ShowProps): VNode {
   const [isAsking, setIsAsking] = useState(false);
   const action = useAction();
@@ -122,7 +116,6 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
   const [isEditing, setIsEditing] = useState(false);
   const lot = room.lot.value;
   const auction = lot?.auction.value;
-  const isOver = show.phase === 'ended';
   return (
     <>
       <Stats items={[
@@ -136,12 +129,12 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
         <div class="tabs">
           {(['queue', 'bids'] as const).map((name) => <button key={name} type="button" aria-pressed={tab === name} data-tab={name} onClick={() => setTab(name)}>{t(`studio.${name}`)}</button>)}
         </div>
-        {!isOver && <button type="button" class="icon-button" aria-label={t('studio.show.edit')} title={t('studio.show.edit')} data-testid="edit-show" onClick={() => setIsEditing(true)}><Edit /></button>}
-        {!isOver && <button type="button" class="button small" data-testid="add-lot" onClick={onAdd}><Plus />{t('studio.addLot')}</button>}
+        <button type="button" class="icon-button" aria-label={t('studio.show.edit')} title={t('studio.show.edit')} data-testid="edit-show" onClick={() => setIsEditing(true)}><Edit /></button>
+        <button type="button" class="button small" data-testid="add-lot" onClick={onAdd}><Plus />{t('studio.addLot')}</button>
       </div>
       {tab === 'queue' ? <LotQueue room={room} show={show} /> : (
         <>
-          {!isOver && <Bidders auction={{ id: show.id, approval: false, currency: '', phase: 'live' }} />}
+          <Bidders auction={{ id: show.id, approval: false, currency: '', phase: 'live' }} />
           {lot && auction ? <BidLog key={lot.id} auction={auction} events={lot.feed.value.events} me={show.seller} /> : <p class="empty">{t('studio.noBids')}</p>}
         </>
       )}

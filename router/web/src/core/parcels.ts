@@ -1,0 +1,55 @@
+/** A seller's parcels: their filters, their grouping by buyer, and their totals. */
+import type { components } from './openapi';
+import { type OrderState, STATUS_GROUPS } from './order';
+
+export type ParcelDetails = components['schemas']['ParcelDetails'];
+export type ParcelLot = components['schemas']['ParcelLot'];
+export type ParcelFilter = 'all' | keyof typeof STATUS_GROUPS;
+export type CurrencyTotal = components['schemas']['RecapTotal'];
+
+export interface Shipment { carrier: string; trackingNumber: string }
+export interface BuyerParcels { buyer: ParcelDetails['buyer']; parcels: ParcelDetails[] }
+
+export const lotsIn = (parcel: ParcelDetails, state: OrderState): ParcelLot[] =>
+  parcel.lots.filter((lot) => lot.state === state);
+
+export const isReadyToShip = (parcel: ParcelDetails): boolean => lotsIn(parcel, 'paid').length > 0;
+
+/** A parcel with paid and unpaid lots matches both filters. */
+export function matchesFilter(parcel: ParcelDetails, filter: ParcelFilter): boolean {
+  if (filter === 'all') return true;
+  const states: OrderState[] = STATUS_GROUPS[filter];
+  return parcel.lots.some(({ state }) => states.includes(state));
+}
+
+/** Ignores case, and the spaces and dashes with which people group digits. */
+const fold = (text: string): string => text.normalize('NFKC').toLowerCase().replace(/[\s-]/g, '');
+
+/** Whether each word of `search` occurs in a name, a title, a phone number, or an order or tracking number. */
+export function matchesSearch(parcel: ParcelDetails, buyerName: string, search: string): boolean {
+  const { reference, address, tracking_number: trackingNumber, lots } = parcel;
+  const ofLots = lots.flatMap(({ title, number }) => [title, number]);
+  const fields = [buyerName, reference, address?.name, address?.phone, trackingNumber, ...ofLots];
+  const text = fields.map((field) => fold(field ?? '')).join('\n');
+  return search.split(/\s+/).every((word) => text.includes(fold(word)));
+}
+
+/** Buyers keep the position of their first parcel. */
+export function groupByBuyer(parcels: readonly ParcelDetails[]): BuyerParcels[] {
+  const groups = new Map<string, BuyerParcels>();
+  for (const parcel of parcels) {
+    const group = groups.get(parcel.buyer.id) ?? { buyer: parcel.buyer, parcels: [] };
+    group.parcels.push(parcel);
+    groups.set(parcel.buyer.id, group);
+  }
+  return [...groups.values()];
+}
+
+export function totalsByCurrency(parcels: readonly CurrencyTotal[]): CurrencyTotal[] {
+  const totals = new Map<string, CurrencyTotal>();
+  for (const { currency, paid, unpaid } of parcels) {
+    const sum = totals.get(currency) ?? { paid: 0, unpaid: 0 };
+    totals.set(currency, { currency, paid: sum.paid + paid, unpaid: sum.unpaid + unpaid });
+  }
+  return [...totals.values()];
+}

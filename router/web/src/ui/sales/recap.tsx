@@ -1,0 +1,76 @@
+/** What the seller sees when a show has ended: its money, its buyers, its parcels and the result of each lot. */
+import type { VNode } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import { orderHref } from '../../core/order';
+import type { RecapLot } from '../../core/recap';
+import { href } from '../../core/routes';
+import type { Lot, Show } from '../../core/show';
+import { salesTotals } from '../../core/studio';
+import { money, t, tn, when } from '../../i18n';
+import { useTitle } from '../../state/chrome';
+import { useShowSales } from '../../state/recap';
+import { Cover } from '../cover';
+import { Back, Box, List } from '../icons';
+import { partyName } from '../kit/names';
+import { OrderBadge } from '../orders/parts';
+import { SalesFigures } from './figures';
+
+export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }): VNode {
+  useTitle(show.title);
+  const heading = useRef<HTMLHeadingElement>(null);
+  // The button that ended the show is gone.
+  useEffect(() => heading.current?.focus(), []);
+  const { lots, recap } = useShowSales(show);
+  const closed = lots.filter(({ status }) => status === 'closed');
+  const sold = closed.filter(({ outcome }) => outcome === 'sold');
+  const sales = new Map(recap?.lots.map((sale) => [sale.auction, sale]));
+  const summary = [
+    tn('recap.sold', sold.length),
+    salesTotals(sold).map(([currency, minor]) => money(minor, currency)).join(' + '),
+    recap && tn('recap.parcels', recap.parcels),
+    viewers > 0 && tn('recap.viewers', viewers),
+  ];
+  const parcelsHref = `/sales?show=${show.id}`;
+  return (
+    <div class="recap" data-testid="show-summary">
+      <div>
+        <a class="back" href="/studio"><Back />{t('recap.back')}</a>
+        <h1 ref={heading} tabIndex={-1}>{show.title}</h1>
+        <p class="muted">{t('recap.ended', { when: when(show.ended_at_ms ?? show.created_at_ms) })}</p>
+      </div>
+      <p class="recap-summary money">{summary.filter(Boolean).join(' · ')}</p>
+      {recap && <SalesFigures totals={recap.totals} buyers={recap.buyers} parcelsToShip={recap.parcels_to_ship} />}
+      <div class="lever-row">
+        {closed.length > 0 && <a class="button" href={parcelsHref}><Box />{t('recap.viewParcels')}</a>}
+        {Boolean(recap?.parcels_to_ship) && (
+          <a class="button soft" href={`${parcelsHref}&slips=all`}><List />{t('slip.open')}</a>
+        )}
+        <a class="button ghost" href={href({ page: 'show', id: show.id })}>{t('recap.viewShow')}</a>
+      </div>
+      {closed.length > 0 && <h2>{t('recap.results')}</h2>}
+      <ol>{closed.map((lot) => <LotResult key={lot.auction} lot={lot} sale={sales.get(lot.auction)} />)}</ol>
+      {lots.length > closed.length && <p class="hint">{tn('recap.notRun', lots.length - closed.length)}</p>}
+    </div>
+  );
+}
+
+function LotResult({ lot, sale }: { lot: Lot; sale: RecapLot | undefined }): VNode {
+  const { auction, winner } = lot;
+  const target = sale ? orderHref(sale, true) : href({ page: 'room', id: auction });
+  return (
+    <li class="item-row" data-lot={auction} data-status={sale?.status}>
+      <span class="thumb"><Cover id={auction} known={lot.cover ?? null} /></span>
+      <div class="item-text">
+        <a class="item-link truncate" href={target}>{lot.title}</a>
+        {winner && (
+          <p class="item-meta">
+            <strong class="money">{money(lot.price ?? 0, lot.currency)}</strong>
+            <span class="truncate">{partyName(winner, lot.winner_name)}</span>
+          </p>
+        )}
+      </div>
+      {sale ? <OrderBadge order={{ offer: sale.offer, state: sale.status }} />
+        : <span class="badge">{t(`outcome.${lot.outcome ?? 'unsold'}`)}</span>}
+    </li>
+  );
+}

@@ -1,0 +1,95 @@
+/** Printable packing slips, one to a page. On screen, each has a form that marks its parcel as shipped. */
+import type { VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { lotsIn, type ParcelDetails, type Shipment } from '../../core/parcels';
+import { money, t, tn } from '../../i18n';
+import { users } from '../../net/session';
+import { Back } from '../icons';
+import { partyName } from '../kit/names';
+import { AddressView } from '../orders/address';
+import { Totals } from '../orders/parts';
+import { ParcelShipForm, TrackingLink } from './shipform';
+
+interface SlipsProps { parcels: ParcelDetails[]; backHref: string; onShipped: () => void }
+
+export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsProps): VNode {
+  // The screen must keep matching the paper, so later changes to `parcels` are ignored.
+  const [parcels] = useState(initial);
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => heading.current?.focus(), []);
+  return (
+    <div class="slips" data-testid="slips">
+      <div class="panel-head slip-controls">
+        <div>
+          <a class="back" href={backHref}><Back />{t('parcels.tab')}</a>
+          <h2 ref={heading} tabIndex={-1}>{tn('slip.count', parcels.length)}</h2>
+        </div>
+        {parcels.length > 0 && <button type="button" class="button" onClick={() => print()}>{t('slip.print')}</button>}
+      </div>
+      {parcels.length === 0 && <p class="empty">{t('slip.none')}</p>}
+      {parcels.map((parcel) => (
+        <article key={parcel.reference} class="slip-sheet" data-slip={parcel.reference} aria-label={parcel.reference}>
+          <Slip parcel={parcel} />
+          <SlipShipping parcel={parcel} onShipped={onShipped} />
+        </article>
+      ))}
+    </div>
+  );
+}
+
+function Slip({ parcel }: { parcel: ParcelDetails }): VNode {
+  const { reference, buyer, address, currency } = parcel;
+  const lots = lotsIn(parcel, 'paid');
+  const sum = (field: 'amount' | 'shipping_fee') => lots.reduce((total, lot) => total + lot[field], 0);
+  const heldBack = parcel.lots.length - lots.length;
+  return (
+    <div class="slip" data-theme="light">
+      <div class="slip-head">
+        <div><h3>{t('slip.title')}</h3><p class="muted">{users.seller.value?.name}</p></div>
+        <p class="slip-reference digits">{reference}</p>
+      </div>
+      <div class="slip-parties">
+        <div>
+          <p class="hint">{t('slip.shipTo')}</p>
+          {address ? <AddressView address={address} /> : <p>{t('slip.noAddress')}</p>}
+        </div>
+        <div><p class="hint">{t('order.party.buyer')}</p><p>{partyName(buyer.id, buyer.name)}</p></div>
+      </div>
+      <table class="table">
+        <thead>
+          <tr><th scope="col">{tn('slip.items', lots.length)}</th><th scope="col">{t('parcels.price')}</th></tr>
+        </thead>
+        <tbody>
+          {lots.map((lot) => (
+            <tr key={lot.auction} data-lot={lot.auction}>
+              <td class="slip-item">{lot.title} <span class="hint digits">{lot.number}</span></td>
+              <td class="money">{money(lot.amount, currency)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      <Totals subtotal={sum('amount')} shipping={sum('shipping_fee')} currency={currency} />
+      {heldBack > 0 && <p class="hint">{tn('slip.heldBack', heldBack)}</p>}
+    </div>
+  );
+}
+
+function SlipShipping({ parcel, onShipped }: { parcel: ParcelDetails; onShipped: () => void }): VNode {
+  const [shipment, setShipment] = useState<Shipment | undefined>(undefined);
+  const result = useRef<HTMLParagraphElement>(null);
+  // The form had the focus. From here, Tab leads to the next slip's.
+  useEffect(() => result.current?.focus(), [shipment]);
+  const finish = (sent: Shipment) => {
+    setShipment(sent);
+    onShipped();
+  };
+  return (
+    <div class="slip-controls">
+      {shipment ? (
+        <p ref={result} class="banner good" role="status" tabIndex={-1} data-testid="slip-shipped">
+          {t('order.status.shipped')} · <TrackingLink {...shipment} />
+        </p>
+      ) : <ParcelShipForm parcel={parcel} onShipped={finish} />}
+    </div>
+  );
+}
