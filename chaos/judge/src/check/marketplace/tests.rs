@@ -63,7 +63,8 @@ fn each_marketplace_checker_catches_its_bugs() {
 
 #[test]
 fn pre_bids_are_replayed_first_and_in_the_order_placed() {
-    let table: [(&[(&str, u64)], &str, u64); 6] = [
+    type Row = (&'static [(&'static str, u64)], &'static str, u64);
+    let table: [Row; 6] = [
         (&[("ada", 2000), ("bo", 2000)], "ada", 2000),
         (&[("ada", 2000), ("bo", 2000), ("ada", 2000)], "ada", 2000),
         (&[("ada", 3000), ("bo", 2000), ("ada", 2000)], "bo", 2000),
