@@ -312,7 +312,7 @@ impl AppState {
             frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
         let search = search_state(&services, &ports);
         let item_media = wire!(ItemMediaState:
-            options, routes, limits, signer, audit, rooms, jobs, store;
+            options, routes, limits, signer, audit, rooms, commerce, jobs, store;
             galleries: SharedCache::new(gallery::CAPACITY), suspects: Default::default());
         let live_updates = wire!(LiveUpdates:
             options, routes, accounts, records, item_media, commerce, legacy;

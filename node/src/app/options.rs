@@ -157,6 +157,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
             commission_bps: config.orders_commission_bps,
             strike_lifetime_ms: config.bidders_strike_days * 86_400_000,
             payout_delay_ms: config.payments_payout_delay_days * 86_400_000,
+            upload_quota_bytes: config.items_quota_bytes,
             ..router::OrderOptions::default()
         },
         bidders: router::BidderPolicy {

@@ -11,6 +11,7 @@
 //!   orders, shows, announcements, webhooks       the features
 //!   wallet, payout_accounts                      what orders need to charge a buyer and to pay a seller
 //!   bidders                                      paid orders, strikes for unpaid wins, and bans of guests
+//!   upload_quota                                 the bytes that each seller has uploaded
 //!   follows, seller_status                       records that several features read
 //!   registry                                     the table of operations, jobs and record kinds
 //!   jobs                                         the `Job` trait and the runner
@@ -44,6 +45,7 @@ mod service;
 pub mod shows;
 #[cfg(test)]
 mod testing;
+pub mod upload_quota;
 pub mod wallet;
 pub mod webhooks;
 

@@ -17,6 +17,8 @@ pub struct Options {
     pub address_retention_ms: u64,
     /// The delay before the first retry of a webhook. Later ones are multiples of it.
     pub webhook_retry_ms: u64,
+    /// What one seller may upload in 30 days. 0 disables the quota.
+    pub upload_quota_bytes: u64,
 }
 
 impl Default for Options {
@@ -28,6 +30,7 @@ impl Default for Options {
             strike_lifetime_ms: 90 * 24 * HOUR_MS,
             address_retention_ms: 180 * 24 * HOUR_MS,
             webhook_retry_ms: 5_000,
+            upload_quota_bytes: 0,
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     processor, reconcile,
     records::Erasure,
     registry::Registry,
-    seller_status, shows, wallet, webhooks,
+    seller_status, shows, upload_quota, wallet, webhooks,
 };
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -25,6 +25,7 @@ fn registry() -> Registry {
     lifecycle::register(&mut registry);
     seller_status::register(&mut registry);
     bidders::register(&mut registry);
+    upload_quota::register(&mut registry);
     wallet::register(&mut registry);
     payout_accounts::register(&mut registry);
     follows::register(&mut registry);

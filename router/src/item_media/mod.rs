@@ -4,6 +4,7 @@ pub(crate) mod gallery;
 pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub(crate) mod lost;
+mod quota;
 pub(crate) mod tus;
 pub(crate) mod worker;
 
@@ -11,6 +12,7 @@ use crate::{
     audit::AuditLog, auth::signer::Signer, options::Options, ports::MediaJobs, rate_limits::RateLimits, room::Rooms,
     routing::ShardRouter,
 };
+use commerce::Commerce;
 use placement::{ClusterMap, NodeId, NodeState};
 use std::sync::Arc;
 
@@ -22,6 +24,7 @@ pub(crate) struct ItemMediaState {
     pub(crate) signer: Arc<Signer>,
     pub(crate) audit: AuditLog,
     pub(crate) rooms: Arc<Rooms>,
+    pub(crate) commerce: Arc<Commerce>,
     pub(crate) galleries: gallery::GalleryCache,
     pub(crate) suspects: lost::Suspects,
     pub(crate) jobs: Arc<dyn MediaJobs>,

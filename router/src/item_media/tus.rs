@@ -11,7 +11,7 @@
 //! The file type is sniffed from the first bytes. Uploads are never served as they are: [`super::worker`] converts
 //! them.
 
-use super::{ItemMediaState, worker};
+use super::{ItemMediaState, quota, worker};
 use crate::{
     auth::{AuthUser, User, visibility::read_visible},
     http::{
@@ -134,7 +134,7 @@ fn store_unavailable(why: object_store::Error) -> Problem {
 
 /// Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
 /// (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
-/// URL.
+/// URL. It fails with `upload_quota` if the file does not fit in the seller's quota.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/media",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
     responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
@@ -180,7 +180,11 @@ pub(crate) async fn create(
         bytes,
         since_ms: wall_ms(),
     };
-    store.create_upload(&upload, &meta).await.map_err(store_unavailable)?;
+    quota::charge(&state, &user.id, &upload, bytes).await?;
+    if let Err(why) = store.create_upload(&upload, &meta).await {
+        quota::refund(&state, &user.id, &upload).await;
+        return Err(store_unavailable(why));
+    }
     let mut response = tus_response(StatusCode::CREATED, &[]);
     // Without a shared store, the upload can continue only on this node.
     let is_alone = state.routes.map().nodes.len() < 2;
@@ -279,7 +283,7 @@ pub(crate) async fn append(
         .map_err(store_unavailable)?;
     let is_new = from < SNIFF_BYTES as u64 && position >= SNIFF_BYTES as u64;
     if is_new || position == meta.bytes {
-        sniff_kind(store, &upload, &meta).await?;
+        sniff_kind(&state, store, &upload, &meta).await?;
     }
     if position == meta.bytes {
         complete(&state, store, &upload, &meta, &user).await?;
@@ -287,8 +291,25 @@ pub(crate) async fn append(
     Ok(tus_response(StatusCode::NO_CONTENT, &[(OFFSET, position)]))
 }
 
+/// Deletes an upload, and refunds it unless it has become part of its item.
+async fn discard(state: &ItemMediaState, store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<(), Problem> {
+    store.delete_upload(upload).await.map_err(store_unavailable)?;
+    if commerce::upload_quota::is_enforced(&state.commerce)
+        && matches!(is_registered(state, upload, meta).await, Ok(false))
+        && let Some(owner) = Id::parse(&meta.owner)
+    {
+        quota::refund(state, &owner, upload).await;
+    }
+    Ok(())
+}
+
 /// Sniffs the upload's type. Deletes an upload that is unsupported or too large.
-async fn sniff_kind(store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<MediaKind, Problem> {
+async fn sniff_kind(
+    state: &ItemMediaState,
+    store: &MediaStore,
+    upload: &str,
+    meta: &UploadMeta,
+) -> Result<MediaKind, Problem> {
     let first = store.magic_bytes(upload).await.map_err(store_unavailable)?;
     let refused = match goods::sniff(&first) {
         Some(MediaKind::Image) if meta.bytes > IMAGE_BYTES_MAX => {
@@ -298,7 +319,7 @@ async fn sniff_kind(store: &MediaStore, upload: &str, meta: &UploadMeta) -> Resu
         None => Problem::edge(EdgeCode::Unsupported)
             .with_detail("JPEG, PNG, GIF, WebP, HEIC, AVIF; MP4, QuickTime, WebM, Matroska"),
     };
-    store.delete_upload(upload).await.map_err(store_unavailable)?;
+    discard(state, store, upload, meta).await?;
     Err(refused)
 }
 
@@ -322,7 +343,7 @@ async fn complete(
         Id::parse(&meta.auction).ok_or_else(not_found)?,
         Id::parse(upload).ok_or_else(not_found)?,
     );
-    let kind = match sniff_kind(store, upload, meta).await? {
+    let kind = match sniff_kind(state, store, upload, meta).await? {
         MediaKind::Image => marketplace::item_media::MediaKind::Image,
         MediaKind::Video => marketplace::item_media::MediaKind::Video,
     };
@@ -337,7 +358,7 @@ async fn complete(
         lease_ms: worker::LEASE.as_millis() as u64,
     };
     if let Err(reason) = worker::command(state, &auction, user.actor(), action).await? {
-        store.delete_upload(upload).await.map_err(store_unavailable)?;
+        discard(state, store, upload, meta).await?;
         return Err(Problem::reason(reason));
     }
     worker::spawn_job(state, auction, id, kind);
@@ -353,8 +374,8 @@ pub(crate) async fn terminate(
     AuthUser(user): AuthUser,
 ) -> Result<Response, Problem> {
     let store = store(&state)?;
-    own_upload(store, &upload, &user).await?;
-    store.delete_upload(&upload).await.map_err(store_unavailable)?;
+    let meta = own_upload(store, &upload, &user).await?;
+    discard(&state, store, &upload, &meta).await?;
     Ok(tus_response(StatusCode::NO_CONTENT, &[]))
 }
 

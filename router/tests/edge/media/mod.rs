@@ -8,3 +8,4 @@ pub(crate) mod media_jobs;
 pub(crate) mod publishing;
 pub(crate) mod recordings;
 pub(crate) mod small_chunks;
+mod upload_quota;
