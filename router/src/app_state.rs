@@ -324,7 +324,7 @@ impl AppState {
                 options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce,
                 auctions, social),
             admin: wire!(AdminState:
-                options, admin, authorizer; restore_permits: Semaphore::new(1),
+                options, admin, audit, authorizer; restore_permits: Semaphore::new(1),
                 api_tokens: wire!(ApiTokens: records, audit)),
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState: auctions, tokens),

@@ -20,11 +20,13 @@ use axum::{
 };
 use placement::NodeId;
 use serde::Deserialize;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use utoipa::IntoParams;
 
 /// Nodes keep their samples for this long.
 const ACTIVITY_SECONDS_MAX: u32 = 600;
+/// A node can be stopped while the audit log is unavailable. The entry is then retried in the background.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Get the status of nodes, shards, leaders and streams.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
@@ -90,7 +92,7 @@ async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCo
     Ok(StatusCode::ACCEPTED)
 }
 
-/// Stop a node as if it had crashed. Demo mode only.
+/// Stop a node as if it had crashed. Demo mode only. The request is recorded in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/stop", params(("id" = u64, Path)),
     responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn stop(
@@ -101,11 +103,14 @@ pub(crate) async fn stop(
     if !state.options.demo {
         return Err(Problem::reason(Reason::Auth).with_detail("stopping nodes requires demo mode"));
     }
-    let node = node
+    let node: u64 = node
         .parse()
         .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such node"))?;
     let who = user.map_or_else(|| "anonymous".to_owned(), |u| u.id.to_string());
     tracing::warn!(target: "rushroom::audit", who, node, "stopping a node from the cluster page");
+    // The entry comes first, because the node to stop may be this one.
+    let entry = state.audit.record_as(&who, &format!("stop node {node}"), None);
+    _ = tokio::time::timeout(AUDIT_TIMEOUT, entry.into_future()).await;
     match state.admin.stop_node(NodeId(node)).await {
         Ok(()) => Ok(StatusCode::ACCEPTED),
         Err(PortError::NotFound) => Err(Problem::reason(Reason::NotFound).with_detail("no such node")),

@@ -9,6 +9,7 @@ pub(crate) mod handlers;
 pub(crate) mod tokens;
 
 use crate::{
+    audit::AuditLog,
     auth::{Authorizer, User},
     http::problem::Problem,
     options::Options,
@@ -20,6 +21,7 @@ use std::sync::Arc;
 pub(crate) struct AdminState {
     pub(crate) options: Arc<Options>,
     pub(crate) admin: Arc<dyn Admin>,
+    pub(crate) audit: AuditLog,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) api_tokens: Arc<tokens::ApiTokens>,
     /// Admits one restore upload at a time.
