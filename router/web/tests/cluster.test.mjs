@@ -177,7 +177,7 @@ test('a node is added, receives shards, and is drained and decommissioned', real
   await confirmDespiteCloses(page);
   await page.waitForSelector('[data-node="4"]', { state: 'detached' });
   await ops.openTab(page, 'audit');
-  await page.getByText('node 4 is decommissioned').waitFor();
+  await page.getByText('Node 4 was decommissioned').waitFor();
   assert.deepEqual(errors, []);
   await context.close();
 });

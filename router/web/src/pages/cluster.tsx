@@ -12,12 +12,13 @@ import { ConsoleLogin } from '../ui/cluster/login';
 import { AddNodeButton, KillDialog, NodePanel, NodesTab } from '../ui/cluster/nodes';
 import { OperationDialog } from '../ui/cluster/operation';
 import { OverviewTab } from '../ui/cluster/overview';
-import { ErrorNote, OperationButton, StatusBadge } from '../ui/cluster/parts';
+import { ErrorNote, NodeText, OperationButton, StatusBadge } from '../ui/cluster/parts';
 import { MovesTab, ProgressStrip } from '../ui/cluster/progress';
 import { RegionsTab } from '../ui/cluster/regions';
 import { ShardPanel, ShardsTab } from '../ui/cluster/shards';
 import { TokensTab } from '../ui/cluster/tokens';
 import { VideoTab } from '../ui/cluster/video';
+import { translateReport } from '../ui/cluster/wording';
 import { Pause, Play, Warning } from '../ui/icons';
 import { SkeletonRows } from '../ui/kit/states';
 import '../styles/cluster.css';
@@ -68,7 +69,8 @@ function Heading(): VNode {
 
 function Notices(): VNode {
   const now = overview.value;
-  const warnings = [...new Set([...(now?.warnings ?? []), ...nodeWarnings.value])];
+  const reported = [...(now?.warnings ?? []), ...nodeWarnings.value];
+  const warnings = [...new Map(reported.map((text) => [translateReport(text) ?? text, text])).values()];
   return (
     <>
       {isStale.value && <p class="banner bad" role="status">{t('cluster.stale')}</p>}
@@ -76,7 +78,7 @@ function Notices(): VNode {
       {access.value?.enabled === false && <p class="banner" data-testid="disabled">{t('cluster.disabled')}</p>}
       {warnings.length > 0 && (
         <div class="banner warn ops-warnings" data-testid="missing">
-          <Warning /><ul lang="en" aria-label={t('cluster.warnings')}>{warnings.map((warning) => <li key={warning}>{warning}</li>)}</ul>
+          <Warning /><ul aria-label={t('cluster.warnings')}>{warnings.map((warning) => <li key={warning}><NodeText text={warning} /></li>)}</ul>
         </div>
       )}
     </>

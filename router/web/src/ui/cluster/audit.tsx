@@ -7,7 +7,8 @@ import { listNames } from '../../net/api';
 import { overview } from '../../state/cluster';
 import { findNames, shownName } from '../../state/names';
 import { SkeletonRows } from '../kit/states';
-import { ErrorNote, formatDate, Section, Table } from './parts';
+import { ErrorNote, formatDate, NodeText, Section, Table } from './parts';
+import { translateReport } from './wording';
 
 const TOKEN_PREFIX = 'token-';
 
@@ -29,7 +30,7 @@ export function AuditTab(): VNode {
   const isDenied = error?.status === 401 || error?.status === 403;
   const entries = log?.items ?? (error && overview.value?.audit.toReversed());
   const needle = filter.trim().toLowerCase();
-  const shown = entries?.filter(({ who, what, why }) => [who, shownName(who), what, why].join(' ').toLowerCase().includes(needle));
+  const shown = entries?.filter(({ who, what, why }) => [who, shownName(who), what, translateReport(what), why].join(' ').toLowerCase().includes(needle));
   const tools = (
     <div class="row ops-search">
       <input type="search" aria-label={t('cluster.filter')} placeholder={t('cluster.filter')} value={filter} onInput={(event) => setFilter(event.currentTarget.value)} />
@@ -47,7 +48,7 @@ export function AuditTab(): VNode {
             <tr key={`${entry.at_ms}/${entry.what}`} data-actor={entry.who}>
               <td class="faint">{formatDate(entry.at_ms)}</td>
               <td><Actor id={entry.who} /></td>
-              <td class="wrap" lang="en">{entry.what}</td>
+              <td class="wrap"><NodeText text={entry.what} /></td>
               <td class="wrap">{entry.why}</td>
             </tr>
           ))}

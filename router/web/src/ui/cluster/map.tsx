@@ -88,7 +88,7 @@ export function PlacementMap({ overview }: { overview: Overview }): VNode {
   };
   const legend = <ul class="ops-legend">{LEGEND.map((state) => <li key={state}><i class={`ops-cell ${state}`} />{t(`cluster.replica.${state}`)}</li>)}</ul>;
   return (
-    <Section title={t('cluster.map')} tools={legend}>
+    <Section title={t('cluster.map')} hint={t('cluster.map.hint')} tools={legend}>
       <div class="ops-map-scroll">
         <div class={`ops-map ${count > LABELS_MAX ? 'narrow-cells' : ''} ${rows.length > 8 ? 'short-rows' : ''}`} style={{ '--shards': String(count) }} data-testid="map">
           <ShardHeader overview={overview} />

@@ -22,9 +22,11 @@ function Tile({ label, value, of, note, tone = '' }: { label: string; value: str
 function Summary({ overview }: { overview: Overview }): VNode {
   const members = nodes.value.filter((node) => node.status !== 'removed');
   const down = members.filter((node) => !node.alive).length;
-  const health = overview.shards.map((shard) => shardHealth(shard, overview));
+  const health = overview.shards.filter(({ id }) => id !== 0).map((shard) => shardHealth(shard, overview));
+  const isMapDown = overview.shards.some((shard) => shard.id === 0 && shardHealth(shard, overview) === 'unavailable');
   const [degraded, unavailable] = [health.filter((one) => one === 'degraded').length, health.filter((one) => one === 'unavailable').length];
-  const shardNote = unavailable > 0 ? t('cluster.tile.unavailable', { n: unavailable }) : degraded > 0 ? t('cluster.tile.degraded', { n: degraded })
+  const shardNote = unavailable > 0 ? t('cluster.tile.unavailable', { n: unavailable })
+    : isMapDown ? t('cluster.tile.mapUnavailable') : degraded > 0 ? t('cluster.tile.degraded', { n: degraded })
     : pending.value.length > 0 ? t('cluster.tile.moving', { n: pending.value.length }) : t('cluster.tile.replicated');
   const live = activity.value?.shards.reduce((sum, shard) => sum + shard.auctions_live, 0);
   const builds = new Set(versions.value?.nodes.map((node) => node.build).filter(Boolean));
@@ -32,7 +34,7 @@ function Summary({ overview }: { overview: Overview }): VNode {
     <dl class="panel ops-tiles" data-testid="summary">
       <Tile label={t('cluster.tile.nodes')} value={String(members.length - down)} of={members.length} tone={down > 0 ? 'bad' : ''}
         note={down > 0 ? t('cluster.tile.down', { n: down }) : [...new Set(members.map((node) => node.region))].join(', ')} />
-      <Tile label={t('cluster.tile.shards')} value={String(health.length - unavailable)} of={health.length} note={shardNote} tone={unavailable > 0 ? 'bad' : degraded > 0 ? 'warn' : ''} />
+      <Tile label={t('cluster.tile.shards')} value={String(health.length - unavailable)} of={health.length} note={shardNote} tone={unavailable > 0 || isMapDown ? 'bad' : degraded > 0 ? 'warn' : ''} />
       <Tile label={t('cluster.liveAuctions')} value={live === undefined ? '–' : formatNumber(live)} note={tn('cluster.tile.streams', activity.value?.streams.length ?? 0)} />
       <Tile label={t('cluster.tile.version')} value={String(versions.value?.cluster_version ?? '–')} note={builds.size > 0 ? t('cluster.tile.release', { builds: [...builds].join(', ') }) : ''} tone={builds.size > 1 ? 'warn' : ''} />
     </dl>

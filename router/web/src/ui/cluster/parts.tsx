@@ -8,6 +8,7 @@ import { canChange, openDialog, openOperation, type Operation } from '../../stat
 import { Copy } from '../icons';
 import { copyText } from '../kit/share';
 import { toast } from '../kit/toast';
+import { translateReport } from './wording';
 
 export const formatNumber = (value: number): string => value.toLocaleString(locale.value, { maximumFractionDigits: value < 10 ? 1 : 0 });
 export const formatDate = (unixMs: number): string => new Date(unixMs).toLocaleString(locale.value, { dateStyle: 'medium', timeStyle: 'medium' });
@@ -63,6 +64,12 @@ export function LoadMeter({ load }: { load: Load | null }): VNode {
   if (!load) return <span class="faint">–</span>;
   const share = load.used / load.capacity;
   return <span class="ops-load"><span>{formatNumber(load.used)} <span class="faint">/ {formatNumber(load.capacity)}</span></span><Meter share={share} tone={share > 0.85 ? 'warn' : ''} /></span>;
+}
+
+/** Text from a node, in the reader's language if it is known. The tooltip has the original, which the logs have too. */
+export function NodeText({ text }: { text: string }): VNode {
+  const translated = translateReport(text);
+  return translated ? <span title={text}>{translated}</span> : <span lang="en">{text}</span>;
 }
 
 /** Explains a failure in plain words, followed by the server's own message. */

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { type Move, MOVE_STEPS, type Overview, type PlannedMove, type Shard } from '../../core/cluster';
 import { isKey, type Key, seconds, t } from '../../i18n';
 import { pending, pendingPeak } from '../../state/cluster';
-import { formatDate, Meter, nodeName, OperationButton, Section, ShardLink, shardName, Table } from './parts';
+import { formatDate, Meter, nodeName, NodeText, OperationButton, Section, ShardLink, shardName, Table } from './parts';
 
 /** The reconciler reports what a move waits for only as English text. */
 const WAIT_REASONS: [RegExp, Key][] = [
@@ -115,7 +115,7 @@ export function MovesTab({ overview }: { overview: Overview }): VNode {
               <tr key={move.id}>
                 <th scope="row"><ShardLink id={move.shard} /></th>
                 <td>{routeOf(move)} {move.back && <span class="badge warn">{t('cluster.moves.rolledBack')}</span>}</td>
-                <td lang="en">{move.reason}</td>
+                <td><NodeText text={move.reason} /></td>
                 <td>{formatDate(move.began_ms)}</td>
                 <td class="num">{seconds((move.ended_ms ?? move.began_ms) - move.began_ms)} s</td>
               </tr>

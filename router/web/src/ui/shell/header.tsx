@@ -15,13 +15,14 @@ import { SignOutButton } from '../signin';
 export function Header({ route }: { route: Route }): VNode {
   const current = (...pages: Route['page'][]) => (pages.includes(route.page) ? ('page' as const) : undefined);
   const user = users.bidder.value ?? users.seller.value;
+  const isStaffPage = route.page === 'staff' || route.page === 'cluster';
   return (
     <header class="top">
       <a class="skip" href="#main">{t('app.skip')}</a>
       <div class="top-in">
         <a class="brand" href="/" aria-label="Rushroom"><Brand /><span>Rushroom</span></a>
-        <SearchBox />
-        <nav class="main-nav" aria-label={t('nav.main')}>
+        {isStaffPage ? <strong class="top-area">{t(route.page === 'staff' ? 'nav.staff' : 'nav.cluster')}</strong> : <SearchBox />}
+        <nav class="main-nav" hidden={isStaffPage} aria-label={t('nav.main')}>
           <a href="/" aria-current={current('list', 'search')}><Home />{t('nav.home')}</a>
           <a href="/purchases" aria-current={current('purchases', 'checkout')}><Bag />{t('nav.purchases')}</a>
           <a href="/studio" class="nav-sell" aria-current={current('studio', 'studioShow')}><Camera />{t('nav.sell')}</a>
