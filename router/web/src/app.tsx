@@ -76,7 +76,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
 
   me: () => import('./pages/me'),
-  staff: () => import('./pages/staff'),
+  staff: () => withStrings(import('./pages/staff'), 'staff', 'dashboard'),
   developers: () => import('./pages/developers'),
   problem: () => import('./pages/problem'),
   missing: () => import('./pages/missing'),

@@ -37,6 +37,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/cluster')).cluster,
     ko: async () => (await import('./ko/cluster')).cluster,
   },
+  dashboard: {
+    en: async () => (await import('./en/dashboard')).dashboard,
+    ko: async () => (await import('./ko/dashboard')).dashboard,
+  },
   parcels: {
     en: async () => (await import('./en/parcels')).parcels,
     ko: async () => (await import('./ko/parcels')).parcels,
@@ -44,6 +48,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
   prebid: {
     en: async () => (await import('./en/prebid')).prebid,
     ko: async () => (await import('./ko/prebid')).prebid,
+  },
+  staff: {
+    en: async () => (await import('./en/staff')).staff,
+    ko: async () => (await import('./ko/staff')).staff,
   },
 };
 const areasInUse = new Set<Area>();

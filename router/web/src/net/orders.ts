@@ -2,6 +2,7 @@
 import { signal as createSignal } from '@preact/signals';
 import type { components } from '../core/openapi';
 import type { NextOffer, OrderActionRequest, OrderDetails, OrderPage, OrderRef, Quote, SellerSettings } from '../core/order';
+import type { OrderSearchParams } from '../core/salesreport';
 import { localStore } from '../storage';
 import { ask, call, problemOf } from './api';
 import { guestSession, hasAccount, type Hat, ready, type Session, signedIn, users } from './session';
@@ -69,7 +70,8 @@ export const getNextOffer = (id: string, hat: Hat): Promise<NextOffer> => ask('g
 export const makeOffer = (id: string, hat: Hat, body: Schemas['NewOffer']): Promise<OrderPage> => ask('post', '/api/v1/orders/{id}/offers', { at: { id }, body, hat });
 export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?: AbortSignal): Promise<OrderList> =>
   afterClaim(() => ask('get', `/api/v1/me/${side}`, { query: pageAt(cursor), hat: side === 'sales' ? 'seller' : 'bidder', signal })).then(completeList);
-export const listAllOrders = (cursor?: string): Promise<OrderList> => ask('get', '/api/v1/admin/orders', { query: pageAt(cursor), hat: 'bidder' }).then(completeList);
+export const listAllOrders = (cursor?: string, search: OrderSearchParams = {}, signal?: AbortSignal): Promise<OrderList> =>
+  ask('get', '/api/v1/admin/orders', { query: { ...search, ...pageAt(cursor) }, hat: 'bidder', signal }).then(completeList);
 export const getLedger = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['LedgerPage']> => ask('get', '/api/v1/ledger', { query: pageAt(cursor), hat: 'seller', signal });
 export const exportSales = async (format: 'xlsx' | 'csv'): Promise<Blob> => (await call(`/api/v1/me/sales.${format}`, { hat: 'seller', headers: { Accept: '*/*' }, ms: EXPORT_TIMEOUT_MS })).blob();
 export const getSellerSettings = (): Promise<SellerSettings> => ask('get', '/api/v1/me/seller-settings', { hat: 'seller' });

@@ -27,4 +27,7 @@ export const sendReport = (target: ReportTarget, reason: ReportReason, note: str
 export const listReports = (status: 'open' | 'closed', cursor?: string): Promise<Schemas['ReportCasePage']> => ask('get', '/api/v1/admin/reports', { query: { status, ...(cursor && { cursor }) }, hat });
 export const resolveReport = (id: string, outcome: 'actioned' | 'dismissed', note: string): Promise<unknown> =>
   ask('post', '/api/v1/admin/reports/{case}/resolve', { at: { case: id }, body: { outcome, note }, hat });
+/** Ends a reported show, and closes its case. */
+export const endReportedShow = (id: string, note: string): Promise<unknown> =>
+  ask('post', '/api/v1/admin/reports/{case}/resolve', { at: { case: id }, body: { outcome: 'actioned', note, end_show: true }, hat });
 export const searchUsers = async (q: string): Promise<UserMatch[]> => (await ask('get', '/api/v1/admin/users', { query: { q }, hat })).items;

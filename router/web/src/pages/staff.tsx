@@ -4,16 +4,19 @@ import { t } from '../i18n';
 import { hasAccount, isModerator, isOperator, oversees } from '../net/session';
 import { useTitle } from '../state/chrome';
 import { Server, Shield } from '../ui/icons';
+import { lazy } from '../ui/kit/lazy';
 import { EmptyState } from '../ui/kit/states';
 import { currentTab, Tabs } from '../ui/kit/tabs';
 import { Ways } from '../ui/signin';
 import { Auctions } from '../ui/staff/auctions';
 import { Disputes } from '../ui/staff/disputes';
-import { AuditLog, Orders } from '../ui/staff/records';
+import { AuditLog } from '../ui/staff/records';
 import { Reports } from '../ui/staff/reports';
 import { Users } from '../ui/staff/users';
 import { Work } from '../ui/work';
 import '../styles/staff.css';
+
+const Orders = lazy(async () => (await import('../ui/staff/sales')).SalesTab);
 
 const TABS = ['reports', 'disputes', 'users', 'auctions', 'orders', 'media', 'audit'] as const;
 const VIEWS = { reports: Reports, disputes: Disputes, users: Users, auctions: Auctions, orders: Orders, media: Work, audit: AuditLog };

@@ -2,6 +2,7 @@
 import { aftersale } from './aftersale';
 import { bidders } from './bidders';
 import type { cluster } from './cluster';
+import type { dashboard } from './dashboard';
 import { orders } from './orders';
 import type { parcels } from './parcels';
 import { payments } from './payments';
@@ -9,15 +10,17 @@ import type { prebid } from './prebid';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
-import { staff } from './staff';
+import type { staff } from './staff';
 import { studio } from './studio';
 
-export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
+export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...studio };
 
 export interface AreaKeys {
   cluster: keyof typeof cluster;
+  dashboard: keyof typeof dashboard;
   parcels: keyof typeof parcels;
   prebid: keyof typeof prebid;
+  staff: keyof typeof staff;
 }
 
 export type MainKey = keyof typeof en;

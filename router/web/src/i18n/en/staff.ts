@@ -7,7 +7,7 @@ export const staff = {
   'staff.tab.reports': 'Reports',
   'staff.tab.users': 'Users',
   'staff.tab.auctions': 'Auctions',
-  'staff.tab.orders': 'Orders',
+  'staff.tab.orders': 'Sales',
   'staff.tab.media': 'Media',
   'staff.tab.audit': 'Audit log',
 

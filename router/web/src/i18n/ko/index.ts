@@ -6,7 +6,6 @@ import { payments } from './payments';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
-import { staff } from './staff';
 import { studio } from './studio';
 
-export const ko = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...staff, ...studio };
+export const ko = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...studio };

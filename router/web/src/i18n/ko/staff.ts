@@ -9,7 +9,7 @@ export const staff: Record<keyof typeof english, string> = {
   'staff.tab.reports': '신고',
   'staff.tab.users': '회원',
   'staff.tab.auctions': '경매',
-  'staff.tab.orders': '주문',
+  'staff.tab.orders': '매출·주문',
   'staff.tab.media': '미디어',
   'staff.tab.audit': '감사 로그',
 

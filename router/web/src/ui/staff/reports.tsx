@@ -5,13 +5,15 @@ import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import { t, tn, when } from '../../i18n';
 import { isModerator, oversees } from '../../net/session';
-import { listReports, type ReportCase, resolveReport } from '../../net/social';
+import { endReportedShow, listReports, type ReportCase, resolveReport } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { usePaged } from '../../state/paged';
 import { Flag } from '../icons';
+import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { userName } from '../kit/names';
 import { EmptyState, ErrorLine, PageEnd } from '../kit/states';
+import { toast } from '../kit/toast';
 import { BidderPanel } from './bidder';
 
 const PAGES = { user: 'seller', auction: 'room', show: 'show' } as const;
@@ -50,6 +52,15 @@ function Case({ item, index, onResolved }: { item: ReportCase; index: number; on
   const { isBusy, problem, run } = useSingleAction();
   const [note, setNote] = useState('');
   const resolve = (outcome: 'actioned' | 'dismissed') => run(() => resolveReport(item.id, outcome, note.trim()).then(onResolved));
+  const [isConfirming, setConfirming] = useState(false);
+  const endShow = (): void => {
+    setConfirming(false);
+    run(async () => {
+      await endReportedShow(item.id, note.trim());
+      toast(t('dashboard.showEnded'));
+      onResolved();
+    });
+  };
   const { resolution } = item;
   const account = item.kind === 'user' ? item.subject : item.owner;
   return (
@@ -79,7 +90,15 @@ function Case({ item, index, onResolved }: { item: ReportCase; index: number; on
           <input name="note" maxLength={200} aria-label={t('staff.note')} placeholder={t('staff.note')} value={note} onInput={(e) => setNote(e.currentTarget.value)} />
           <GuardedButton meaning={index} class="button soft" data-verb="dismiss" aria-disabled={isBusy} onClick={() => resolve('dismissed')}>{t('staff.dismiss')}</GuardedButton>
           <GuardedButton meaning={index} class="button" data-verb="resolve" aria-disabled={isBusy} onClick={() => resolve('actioned')}>{t('staff.resolve')}</GuardedButton>
+          {item.kind === 'show' && (
+            <button type="button" class="button danger" data-verb="end-show" aria-disabled={isBusy}
+              onClick={() => setConfirming(!isBusy)}>{t('dashboard.endShow')}</button>
+          )}
         </div>
+      )}
+      {isConfirming && (
+        <Confirm danger title={t('dashboard.endShowAsk')} text={t('dashboard.endShowText')} yes={t('dashboard.endShow')}
+          onYes={endShow} onNo={() => setConfirming(false)}><p><strong>{item.title}</strong></p></Confirm>
       )}
       <ErrorLine problem={problem} />
     </article>

@@ -94,6 +94,10 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
   return (
     <div class="panel stack" data-testid="person" data-person={account.id} data-roles={account.roles.join(' ')} data-blocked={isBanned}>
       <div class="panel-head"><h3 class="case-title">{account.name}</h3><a class="link" href={href({ page: 'seller', id: account.id })}>{t('me.viewProfile')}</a></div>
+      <div class="case-links">
+        <a class="link" href={`/staff?tab=orders&seller=${account.id}`}>{t('dashboard.sales')}</a>
+        <a class="link" href={`/staff?tab=orders&buyer=${account.id}`}>{t('dashboard.purchases')}</a>
+      </div>
       <dl class="facts">
         <dt>{t('me.id')}</dt><dd><code>{account.id}</code></dd>
         <dt>{t('staff.provider')}</dt><dd>{issuerName(account.issuer)}</dd>
