@@ -268,6 +268,20 @@ fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
         closed_bodies: Cache::new(CacheCapacity::of(options.cache_bytes).summaries))
 }
 
+fn public_pages_state(search: &Arc<SearchState>, show_directory: &Arc<ShowDirectory>) -> Arc<PublicPagesState> {
+    let ShowDirectory {
+        options,
+        routes,
+        accounts,
+        rooms,
+        item_media,
+        ..
+    } = &**show_directory;
+    wire!(PublicPagesState:
+        options, routes, accounts, rooms, item_media, search, show_directory;
+        home: Default::default(), show_search: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY))
+}
+
 fn video_state(services: &Services, ports: &Ports) -> Arc<VideoState> {
     let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
     let (tokens, signer, authorizer) = (&services.tokens, &services.signer, &services.authorizer);
@@ -305,7 +319,8 @@ impl AppState {
         let (authorizer, legacy) = (&services.authorizer, &services.legacy_orders);
         let auctions = wire!(AuctionsState:
             options, routes, limits, audit, accounts, submitter, auction_lists, commerce, chats, admin);
-        let social = wire!(Social: options, routes, limits, audit, accounts, records, commerce);
+        let social = wire!(Social:
+            options, routes, limits, audit, accounts, records, commerce; images: Default::default());
         let history = wire!(HistoryState: routes, limits, audit, accounts, archive, chats);
         let orders = wire!(OrdersState:
             routes, limits, tokens, audit, accounts, records, history, commerce, legacy;
@@ -340,9 +355,7 @@ impl AppState {
             my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
             payments: wire!(PaymentsState: limits, commerce),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
-            public_pages: wire!(PublicPagesState:
-                options, routes, accounts, rooms, item_media, search, show_directory;
-                home: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY)),
+            public_pages: public_pages_state(&search, &show_directory),
             recordings: wire!(RecordingsState: routes, rooms, recordings, commerce; cache: Default::default()),
             redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
             shows: wire!(ShowsState: auctions, commerce, show_directory),
