@@ -134,6 +134,7 @@ async function handle(me, request, response) {
     setTimeout(() => stop(Number(parts[4])), 20);
     return send(202, {});
   }
+  if (url.pathname === '/api/v1/search/shows') return send(200, { shows: [], lots: [], lot_count: 0, auctions: [], approximate: false, partial: false });
   if (url.pathname === '/api/v1/search') return send(200, { items: [], next: null });
   if (url.pathname === '/api/v1/auctions' && request.method === 'GET') {
     const states = (url.searchParams.get('state') ?? '').split(',');

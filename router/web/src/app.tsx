@@ -59,23 +59,23 @@ function onClick(event: MouseEvent): void {
 
 type Page = ComponentType<{ id?: string }>;
 const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
-  list: () => import('./pages/home'),
+  list: () => withStrings(import('./pages/home'), 'discovery'),
   room: () => import('./pages/room') as Promise<{ default: Page }>,
   show: () => import('./pages/show') as Promise<{ default: Page }>,
 
-  search: () => import('./pages/search'),
+  search: () => withStrings(import('./pages/search'), 'discovery'),
   purchases: () => import('./pages/purchases'),
   sales: () => withStrings(import('./pages/sales'), 'parcels'),
   checkout: () => import('./pages/checkout'),
   order: () => import('./pages/order'),
-  seller: () => import('./pages/profile'),
+  seller: () => withStrings(import('./pages/profile'), 'discovery'),
 
   studio: () => import('./pages/studio'),
   studioShow: () => import('./pages/studioshow'),
 
   cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
 
-  me: () => import('./pages/me'),
+  me: () => withStrings(import('./pages/me'), 'discovery'),
   staff: () => withStrings(import('./pages/staff'), 'staff', 'dashboard'),
   developers: () => import('./pages/developers'),
   problem: () => import('./pages/problem'),

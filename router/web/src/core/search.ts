@@ -1,5 +1,6 @@
-/** Converts the search page's URL parameters to the search API's query. */
+/** Converts the search page's URL parameters to the search API's query, and applies its filters to shows. */
 import { parseMoney } from './money';
+import type { components } from './openapi';
 
 const PAGE_SIZE = 30;
 const DAY_MS = 86_400_000;
@@ -25,4 +26,31 @@ export function parseSearch(params: URLSearchParams, defaultCurrency: string, no
   const days = Number(text('days'));
   if (days > 0) query.from_ms = Math.max(0, Math.round(nowMs - days * DAY_MS));
   return { ok: true, query };
+}
+
+export type ShowResults = components['schemas']['ShowSearchResults'];
+export type QueuedLotCard = components['schemas']['QueuedLotCard'];
+
+/** Shows and queued lots are neither ended nor in the past. */
+export const wantsShows = ({ state, from_ms }: SearchQuery): boolean => state !== 'closed' && from_ms === undefined;
+
+export const countMatches = ({ shows, lots, auctions }: ShowResults): number =>
+  shows.length + lots.length + auctions.length;
+
+export const hasExactMatch = (found: ShowResults): boolean => !found.approximate && countMatches(found) > 0;
+
+/** Applies the state and price filters. A show has no price, and a queued lot counts as upcoming. */
+export function applyFilters(found: ShowResults, { state, currency, min = 0, max = Infinity }: SearchQuery): ShowResults {
+  const isInState = (isLive: boolean): boolean => !state || (state === 'live') === isLive;
+  const isInRange = (own: string, price: number): boolean =>
+    !currency || (own === currency && price >= min && price <= max);
+  const lots = found.lots.filter((lot) => isInState(false) && isInRange(lot.currency, lot.start_price));
+  const unlisted = isInState(false) ? found.lot_count - found.lots.length : 0;
+  return {
+    ...found,
+    shows: found.shows.filter((show) => !currency && isInState(show.phase === 'live')),
+    lots,
+    lot_count: lots.length + unlisted,
+    auctions: found.auctions.filter((one) => isInState(one.phase !== 'scheduled') && isInRange(one.currency, one.price)),
+  };
 }

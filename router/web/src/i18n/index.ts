@@ -45,6 +45,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/parcels')).parcels,
     ko: async () => (await import('./ko/parcels')).parcels,
   },
+  discovery: {
+    en: async () => (await import('./en/discovery')).discovery,
+    ko: async () => (await import('./ko/discovery')).discovery,
+  },
   prebid: {
     en: async () => (await import('./en/prebid')).prebid,
     ko: async () => (await import('./ko/prebid')).prebid,

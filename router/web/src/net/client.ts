@@ -39,7 +39,7 @@ const REPEATABLE = new Set(['timeout', 'unavailable', 'busy']);
 const TRIES = 4;
 const CALL_MS = 8_000;
 
-interface Call { method?: string; body?: unknown; headers?: Record<string, string>; hat?: Hat; raw?: { type: string; text: string }; signal?: AbortSignal | undefined; once?: boolean; ms?: number }
+interface Call { method?: string; body?: unknown; headers?: Record<string, string>; hat?: Hat; raw?: { type: string; text: string | Blob }; signal?: AbortSignal | undefined; once?: boolean; ms?: number }
 
 const nap = (ms: number) => new Promise((done) => setTimeout(done, ms));
 

@@ -22,7 +22,7 @@ export const listSellerShows = async (seller: string, signal: AbortSignal): Prom
 export const saveBio = (bio: string): Promise<unknown> => ask('put', '/api/v1/me/profile', { body: { bio }, hat });
 export const setFollowing = (id: string, following: boolean): Promise<unknown> => ask(following ? 'put' : 'delete', '/api/v1/me/following/{id}', { at: { id }, hat });
 export const listFollowing = (): Promise<Schemas['FollowedSellers']> => ask('get', '/api/v1/me/following', { hat });
-export const listNotifications = async (signal: AbortSignal): Promise<Schemas['Notification'][]> => (await ask('get', '/api/v1/me/notifications', { hat, signal })).items;
+export const listNotifications = (signal: AbortSignal): Promise<Schemas['Notifications']> => ask('get', '/api/v1/me/notifications', { hat, signal });
 export const sendReport = (target: ReportTarget, reason: ReportReason, note: string): Promise<unknown> => ask('post', '/api/v1/reports', { body: { ...target, reason, note }, hat });
 export const listReports = (status: 'open' | 'closed', cursor?: string): Promise<Schemas['ReportCasePage']> => ask('get', '/api/v1/admin/reports', { query: { status, ...(cursor && { cursor }) }, hat });
 export const resolveReport = (id: string, outcome: 'actioned' | 'dismissed', note: string): Promise<unknown> =>

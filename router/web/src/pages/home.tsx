@@ -1,17 +1,20 @@
-/** The home page. It polls instead of joining rooms, which would count its visitors as viewers. */
+/** The home page: a wall of shows by category. It polls, because joining rooms would count its visitors as viewers. */
 import type { VNode } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { t } from '../i18n';
+import { searchShows } from '../net/discovery';
+import { categoryName, useCategories } from '../state/catalog';
 import { useTitle } from '../state/chrome';
 import { home, refreshHome } from '../state/home';
 import { useLooks } from '../state/looks';
 import { navigate, query } from '../state/navigation';
-import { FeaturedShow, SkeletonCards } from '../ui/cards';
-import { Bolt, Camera } from '../ui/icons';
+import { SkeletonCards } from '../ui/cards';
+import { Camera } from '../ui/icons';
 import { EmptyState } from '../ui/kit/states';
 import { isEmpty, ListingSections } from '../ui/listing';
 
 const POLL_MS = 2_000;
+const CATEGORY_POLL_MS = 10_000;
 
 export default function Home(): VNode {
   useTitle(t('home.title'));
@@ -19,32 +22,69 @@ export default function Home(): VNode {
     // Release 0.1.0 linked to searches as `/?q=…`.
     if (/[?&](q|state|min|max|days)=/.test(query.value)) navigate(`/search${query.value}`, { replace: true });
   }, []);
-  const [, , failed] = useLooks(POLL_MS, refreshHome, []);
-  const listing = home.value;
-  const featured = listing?.shows.find((show) => show.phase === 'live');
+  const category = new URLSearchParams(query.value).get('category')?.slice(0, 32) ?? '';
   return (
     <>
-      <div class={featured ? 'home-top has-feature' : 'home-top'}>
-        <Pitch />
-        {featured && <FeaturedShow show={featured} />}
-      </div>
+      <section class="pitch">
+        <div>
+          <h1 tabIndex={-1}>{t('home.headline')}</h1>
+          <p>{t('home.pitch')}</p>
+        </div>
+        <a class="button small" href="/studio">{t('home.sell')}</a>
+      </section>
+      <CategoryChips current={category} />
+      {category ? <CategoryWall key={category} category={category} /> : <Wall />}
+    </>
+  );
+}
+
+function CategoryChips({ current }: { current: string }): VNode | null {
+  const categories = useCategories();
+  if (categories.length === 0) return null;
+  const chip = (id: string, name: string): VNode => (
+    <a key={id} class="chip" href={id ? `/?category=${id}` : '/'} aria-current={id === current ? 'true' : undefined}>
+      {name}
+    </a>
+  );
+  return (
+    <nav class="chips categories" aria-label={t('wall.categories')}>
+      {chip('', t('wall.all'))}
+      {categories.map((category) => chip(category.id, categoryName(category)))}
+    </nav>
+  );
+}
+
+function Wall(): VNode {
+  const [, , failed] = useLooks(POLL_MS, refreshHome, []);
+  const listing = home.value;
+  return (
+    <>
       {failed && <p class="banner warn" role="status">{t('home.error')}</p>}
       {!listing && !failed && <SkeletonCards />}
-      {listing && <ListingSections listing={{ ...listing, shows: listing.shows.filter((show) => show !== featured) }} linked />}
+      {listing && <ListingSections listing={listing} linked />}
       {listing && isEmpty(listing) && (
-        <EmptyState icon={<Camera />} title={t('home.empty')} text={t('home.emptyText')}><a class="button" href="/studio">{t('home.sell')}</a></EmptyState>
+        <EmptyState icon={<Camera />} title={t('home.empty')} text={t('home.emptyText')}>
+          <a class="button" href="/studio">{t('home.sell')}</a>
+        </EmptyState>
       )}
     </>
   );
 }
 
-function Pitch(): VNode {
+/** The home page's list has only the top shows of the whole site, so a category's shows come from the search. */
+function CategoryWall({ category }: { category: string }): VNode {
+  const [found, , failed] = useLooks(CATEGORY_POLL_MS, (signal) => searchShows({ category }, signal), []);
+  const listing = found && { shows: found.shows, open: [], ended: [], isPartial: false, isArchiveDown: false };
   return (
-    <section class="pitch">
-      <Bolt />
-      <h1 tabIndex={-1}>{t('home.headline')}</h1>
-      <p>{t('home.pitch')}</p>
-      <a class="button" href="/studio">{t('home.sell')}</a>
-    </section>
+    <>
+      {failed && <p class="banner warn" role="status">{t('home.error')}</p>}
+      {!listing && !failed && <SkeletonCards />}
+      {listing && <ListingSections listing={listing} />}
+      {listing && isEmpty(listing) && (
+        <EmptyState icon={<Camera />} title={t('wall.empty')}>
+          <a class="button soft" href="/">{t('wall.browse')}</a>
+        </EmptyState>
+      )}
+    </>
   );
 }

@@ -9,6 +9,7 @@ import { arriving, hasAccount, isModerator, oversees, users } from '../net/sessi
 import { getSeller } from '../net/social';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
+import { ProfileImages } from '../ui/account/images';
 import { Preferences } from '../ui/account/preferences';
 import { FollowedSellers, ProfileForm } from '../ui/account/profile';
 import { Devices, PersonalData, SignInMethods } from '../ui/account/security';
@@ -59,7 +60,7 @@ function Member({ user }: { user: User }): VNode {
   return (
     <>
       <div class="account-head">
-        <Avatar id={me.id} name={me.name} size={64} />
+        <Avatar id={me.id} name={me.name} size={64} photo />
         <div>
           <h2>{me.name}</h2>
           <a class="back small" href={href({ page: 'seller', id: me.handle ?? me.id })} data-testid="my-page">{t('me.viewProfile')}<Forward /></a>
@@ -74,6 +75,7 @@ function Member({ user }: { user: User }): VNode {
         {oversees.value && <a href="/cluster"><Server />{t('nav.cluster')}</a>}
       </nav>
       <ProfileForm me={me} bio={bio} onSaved={setLoaded} />
+      <ProfileImages id={me.id} name={me.name} />
       <WalletPanel />
       <FollowedSellers />
       <Preferences />

@@ -5,15 +5,16 @@ import { hue, isMember } from '../core/names';
 import { href } from '../core/routes';
 import { locale, t, tn } from '../i18n';
 import { ignoreNotFound } from '../net/api';
-import { users } from '../net/session';
+import { isModerator, users } from '../net/session';
 import { getSeller, listSellerShows, type Seller } from '../net/social';
 import { useTitle } from '../state/chrome';
 import { fetchListing, type Listing } from '../state/home';
 import { useLooks } from '../state/looks';
+import { TakeDownImages } from '../ui/account/images';
 import { FeaturedShow, SkeletonCards } from '../ui/cards';
 import { FollowButton } from '../ui/follow';
 import { Flag, Tag } from '../ui/icons';
-import { Avatar } from '../ui/kit/avatar';
+import { Avatar, SellerImage } from '../ui/kit/avatar';
 import { userName } from '../ui/kit/names';
 import { ShareButton } from '../ui/kit/share';
 import { EmptyState } from '../ui/kit/states';
@@ -22,6 +23,7 @@ import { SellerRatings } from '../ui/orders/aftersale/rating';
 import { SellerReputation } from '../ui/orders/aftersale/reputation';
 import { ReportDialog } from '../ui/report';
 import Missing from './missing';
+import '../styles/images.css';
 
 const PROFILE_POLL_MS = 30_000;
 const LISTING_POLL_MS = 5_000;
@@ -47,7 +49,9 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
   return (
     <>
       <section class="profile">
-        <div class="profile-banner" style={{ '--hue': hue(seller?.id ?? id) }} />
+        <div class="profile-banner" style={{ '--hue': hue(seller?.id ?? id) }}>
+          {seller && <SellerImage id={seller.id} kind="banner" />}
+        </div>
         {seller && <ProfileHeader seller={seller} isMine={seller.id === me} isLive={live !== undefined} onFollow={reload} />}
       </section>
       {failed || listingFailed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : !listing && <SkeletonCards />}
@@ -64,7 +68,7 @@ function ProfileHeader({ seller, isMine, isLive, onFollow }: { seller: Seller; i
   const name = userName(seller.id, seller.name);
   return (
     <div class="profile-row">
-      <Avatar id={seller.id} name={name} size={96} live={isLive} />
+      <Avatar id={seller.id} name={name} size={96} live={isLive} photo />
       <div class="profile-name">
         <h1 tabIndex={-1}>{name}</h1>
         <p class="profile-stats">
@@ -78,6 +82,7 @@ function ProfileHeader({ seller, isMine, isLive, onFollow }: { seller: Seller; i
       <div class="lever-row">
         {isMine && isMember(seller.id) && <a class="button soft" href="/me">{t('profile.edit')}</a>}
         <FollowButton seller={seller.id} known={seller.following} onChange={onFollow} />
+        {isModerator.value && !isMine && isMember(seller.id) && <TakeDownImages seller={seller.id} />}
         <ShareButton title={name} path={href({ page: 'seller', id: seller.handle ?? seller.id })} class="icon-button soft" />
         {!isMine && <button type="button" class="icon-button soft" aria-label={t('report.action')} data-testid="report-user" onClick={() => setReporting(true)}><Flag /></button>}
       </div>

@@ -1,29 +1,24 @@
 /** Search results and their filters. The whole search is in the URL, so it can be shared. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import type { Seen } from '../core/home';
-import { type ParsedSearch, parseSearch, type SearchQuery } from '../core/search';
+import { useMemo, useState } from 'preact/hooks';
+import { countMatches, type ParsedSearch, parseSearch, type SearchQuery } from '../core/search';
 import { lang, t } from '../i18n';
-import { findAuctions, listNames } from '../net/api';
+import { useCurrencies } from '../state/catalog';
 import { useTitle } from '../state/chrome';
-import { findNames } from '../state/names';
 import { navigate, query } from '../state/navigation';
-import { type PagedState, usePaged } from '../state/paged';
-import { auctionCards, SkeletonCards } from '../ui/cards';
+import { useSearch } from '../state/search';
+import { site } from '../state/site';
+import { auctionCards, CardSection, queuedLotCards, showCards, SkeletonCards } from '../ui/cards';
 import { Search as SearchIcon, Sliders } from '../ui/icons';
 import { Dialog } from '../ui/kit/dialog';
 import { submitted } from '../ui/kit/forms';
 import { EmptyState, PageEnd } from '../ui/kit/states';
 
 const STATES = ['', 'live', 'scheduled', 'closed'] as const;
-const CURRENCIES = ['KRW', 'USD', 'EUR', 'GBP', 'JPY'];
 const PERIOD_DAYS = [7, 30, 365] as const;
 const NO_FILTERS = { min: '', max: '', currency: '', days: '' };
 
-/** The last results, which Back returns to. */
-let lastResults: { search: string; state: PagedState<Seen> } | undefined;
-
-const defaultCurrency = (): string => (lang.value === 'ko' ? 'KRW' : 'USD');
+const defaultCurrency = (): string => site.value.currencies[0] ?? (lang.value === 'ko' ? 'KRW' : 'USD');
 const parse = (params: URLSearchParams): ParsedSearch => parseSearch(params, defaultCurrency(), Date.now());
 
 function changed(changes: Record<string, string>): URLSearchParams {
@@ -70,6 +65,7 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
     const value = submitted(event);
     apply(changed({ min: value('min'), max: value('max'), currency: value('min') || value('max') ? value('currency') : '', days: value('days') }));
   };
+  const currencies = useCurrencies();
   const [currency, setCurrency] = useState(params.get('currency') ?? defaultCurrency());
   const [days, setDays] = useState(params.get('days') ?? '');
   return (
@@ -85,7 +81,7 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
         {error && <p class="field-error" role="alert">{t(`search.price.${error.why}`)}</p>}
         <div class="field-pair">
           <label class="field">{t('search.currency')}
-            <select name="currency" value={currency} onChange={(e) => setCurrency(e.currentTarget.value)}>{CURRENCIES.map((code) => <option key={code} value={code}>{code}</option>)}</select>
+            <select name="currency" value={currency} onChange={(e) => setCurrency(e.currentTarget.value)}>{currencies.map((code) => <option key={code} value={code}>{code}</option>)}</select>
           </label>
           <label class="field">{t('search.period')}
             <select name="days" value={days} onChange={(e) => setDays(e.currentTarget.value)}>
@@ -104,27 +100,29 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
 }
 
 function Results({ search, request }: { search: string; request: SearchQuery }): VNode {
-  const [isPartial, setPartial] = useState(false);
-  // Only an entry that the user navigated away from has a history state.
-  const restored = history.state && lastResults?.search === search ? lastResults.state : undefined;
-  const list = usePaged<Seen>(async (cursor, signal) => {
-    const page = await findAuctions({ ...request, ...(cursor && { cursor }) }, signal);
-    if (page.missing?.length) setPartial(true);
-    void findNames(page.items.map(({ auction }) => auction.seller), listNames);
-    return { items: page.items.map(({ auction }) => ({ auction, at: performance.now() })), next: page.next };
-  }, restored);
-  useEffect(() => {
-    if (!list.isLoading && !list.problem) lastResults = { search, state: list };
-  });
-  if (!list.items && list.isLoading) return <SkeletonCards />;
+  const { auctions: list, shows, isFuzzy, isPartial } = useSearch(search, request);
+  const shownAt = useMemo(() => performance.now(), [shows]);
+  if (!shows || (!list.items && list.isLoading)) return <SkeletonCards />;
+  const [auctions, others] = [list.items ?? [], countMatches(shows)];
+  const isEmpty = list.items?.length === 0 && list.next === undefined && others === 0;
+  const described = shows.auctions.filter(({ id }) => !auctions.some(({ auction }) => auction.id === id));
   return (
-    <section class="group" data-testid="found" data-count={list.items?.length}>
-      <h2 class="quiet">{t('search.results')}</h2>
+    <div class="results" data-testid="found" data-count={list.items?.length}>
       {isPartial && <p class="banner warn" role="status">{t('home.partial')}</p>}
       {!list.items && <p class="banner warn" role="status">{t('search.unavailable')}</p>}
-      <ul class="cards">{auctionCards(list.items ?? [])}</ul>
-      {list.items?.length === 0 && list.next === undefined && <div role="status"><EmptyState icon={<SearchIcon />} title={t('search.none')} text={t('search.noneText')} /></div>}
+      {list.items && shows.partial && <p class="banner warn" role="status">{t('found.partial')}</p>}
+      {isFuzzy && auctions.length + others > 0 && <p class="muted" role="status">{t('found.approximate')}</p>}
+      <CardSection title={t('found.shows')}>{showCards(shows.shows)}</CardSection>
+      <CardSection title={t('found.lots')}>{queuedLotCards(shows.lots)}</CardSection>
+      {shows.lot_count > shows.lots.length && <p class="muted">{t('found.moreLots')}</p>}
+      <CardSection title={t('found.auctions')}>{auctionCards(auctions)}</CardSection>
       <PageEnd list={list} />
-    </section>
+      <CardSection title={t('found.described')}>
+        {auctionCards(described.map((auction) => ({ auction, at: shownAt })))}
+      </CardSection>
+      {isEmpty && (
+        <div role="status"><EmptyState icon={<SearchIcon />} title={t('search.none')} text={t('search.noneText')} /></div>
+      )}
+    </div>
   );
 }

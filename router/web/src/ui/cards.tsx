@@ -1,9 +1,11 @@
-/** Portrait cards for auctions and shows, and the titled grid that holds them. */
+/** Portrait cards for auctions, shows and queued lots, and the titled grid that holds them. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { formatClock, type Listed, type Seen, type ShowCard } from '../core/home';
 import { href } from '../core/routes';
+import type { QueuedLotCard } from '../core/search';
 import { compact, money, t, tn, when } from '../i18n';
+import { categoryName, useCategories } from '../state/catalog';
 import { Cover } from './cover';
 import { Calendar, Clock, Eye, Forward, Play } from './icons';
 import { Avatar } from './kit/avatar';
@@ -13,11 +15,20 @@ import '../styles/list.css';
 const URGENT_MS = 10_000;
 const DAY_MS = 86_400_000;
 
-/** Renders nothing without cards. `all` links to the complete list. */
-export function CardSection({ title, all, children }: { title: string; all?: { href: string; testId: string } | false; children: VNode[] }): VNode | null {
+interface CardSectionProps {
+  title: string;
+  /** Links to the complete list. */
+  all?: { href: string; testId: string } | false;
+  /** `wall` has taller pictures, and `minor` has small rows. */
+  layout?: 'wall' | 'minor';
+  children: VNode[];
+}
+
+/** Renders nothing without cards. */
+export function CardSection({ title, all, layout, children }: CardSectionProps): VNode | null {
   if (children.length === 0) return null;
   return (
-    <section class="group">
+    <section class="group" data-layout={layout}>
       <div class="group-head">
         <h2>{title}</h2>
         {all && <a class="back" href={all.href} data-testid={all.testId}>{t('home.seeAll')}<span class="quiet">: {title}</span><Forward /></a>}
@@ -29,6 +40,8 @@ export function CardSection({ title, all, children }: { title: string; all?: { h
 
 export const auctionCards = (items: Seen[]): VNode[] => items.map((item) => <AuctionTile key={item.auction.id} {...item} />);
 export const showCards = (shows: ShowCard[]): VNode[] => shows.map((show) => <ShowTile key={show.id} show={show} />);
+export const queuedLotCards = (lots: QueuedLotCard[]): VNode[] =>
+  lots.map((lot) => <QueuedLotTile key={lot.auction} lot={lot} />);
 
 export function SkeletonCards(): VNode {
   return (
@@ -58,7 +71,7 @@ function Tile({ url, title, seller, sellerName, picture, children }: TileProps):
   return (
     <li class="card">
       <div class="card-picture">{picture}</div>
-      <p class="card-seller"><Avatar id={seller} name={name} size={22} /><span class="truncate">{name}</span></p>
+      <p class="card-seller"><Avatar id={seller} name={name} size={24} photo /><span class="truncate">{name}</span></p>
       <h3 class="clamp"><a href={url}>{title}</a></h3>
       {children}
     </li>
@@ -68,6 +81,7 @@ function Tile({ url, title, seller, sellerName, picture, children }: TileProps):
 const StartBadge = ({ at }: { at: number }): VNode => <span class="badge dark"><Calendar />{when(at)}</span>;
 
 function ShowTile({ show }: { show: ShowCard }): VNode {
+  const category = useCategories().find(({ id }) => id === show.category);
   const picture = (
     <>
       <Cover id={show.id} known={show.cover ?? null} />
@@ -76,11 +90,31 @@ function ShowTile({ show }: { show: ShowCard }): VNode {
         {show.phase === 'upcoming' && (show.start_at_ms ? <StartBadge at={show.start_at_ms} /> : <span class="badge dark">{t('card.upcoming')}</span>)}
         {show.phase === 'ended' && <span class="badge dark">{t('card.ended')}</span>}
       </div>
+      {category && <span class="badge dark card-category"><span class="truncate">{categoryName(category)}</span></span>}
     </>
   );
   return (
     <Tile url={href({ page: 'show', id: show.id })} title={show.title} seller={show.seller} sellerName={show.seller_name} picture={picture}>
       <p class="card-note truncate">{show.current_title ? t('card.nowSelling', { title: show.current_title }) : tn('card.lots', show.lots)}</p>
+    </Tile>
+  );
+}
+
+function QueuedLotTile({ lot }: { lot: QueuedLotCard }): VNode {
+  const url = `${href({ page: 'show', id: lot.show })}?lot=${lot.auction}`;
+  const picture = (
+    <>
+      <Cover id={lot.auction} known={lot.cover ?? null} />
+      <div class="badges"><span class="badge dark">{t('found.queued')}</span></div>
+    </>
+  );
+  return (
+    <Tile url={url} title={lot.title} seller={lot.seller} sellerName={lot.seller_name} picture={picture}>
+      <p class="card-price">
+        <strong class="money">{money(lot.start_price, lot.currency)}</strong>
+        <span class="card-note card-label">{t('card.startPrice')}</span>
+      </p>
+      <p class="card-note truncate">{t('found.inShow', { show: lot.show_title })}</p>
     </Tile>
   );
 }
@@ -94,7 +128,7 @@ export function FeaturedShow({ show }: { show: ShowCard }): VNode {
       <div class="feature-text">
         <div class="lever-row"><LiveBadge viewers={show.viewers} /></div>
         <h2 class="clamp"><a href={href({ page: 'show', id: show.id })}>{show.title}</a></h2>
-        <p class="feature-seller"><Avatar id={show.seller} name={name} size={26} /><span class="truncate">{name}</span></p>
+        <p class="feature-seller"><Avatar id={show.seller} name={name} size={26} photo /><span class="truncate">{name}</span></p>
         <p class="feature-lot truncate">{show.current_title ? t('card.nowSelling', { title: show.current_title }) : tn('card.lots', show.lots)}</p>
         <span class="button ink" aria-hidden="true"><Play />{t('home.watch')}</span>
       </div>

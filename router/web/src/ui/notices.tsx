@@ -37,7 +37,9 @@ const TOLD_MAX = 200;
 
 /** A show that went live longer ago than this is no longer announced. */
 const LIVE_NEWS_MS = 30 * 60_000;
-const ICONS = { outbid: Up, soon: Bell, begun: Bolt, won: Trophy, offered: Tag, live: Camera };
+/** The same for a reminder, whose lot has probably closed by then. */
+const REMINDER_NEWS_MS = 10 * 60_000;
+const ICONS = { outbid: Up, soon: Bell, begun: Bolt, won: Trophy, offered: Tag, live: Camera, reminder: Bell };
 
 /** A notice as it is displayed. `url` is the page of the auction or show. */
 interface Shown { key: string; kind: keyof typeof ICONS; url: string; text: string }
@@ -67,7 +69,7 @@ function display(notice: Shown): void {
   window.setTimeout(() => drop(notice.key), SHOWN_MS);
   if (document.hidden) {
     // The tag is the id, as in the service worker, so that this notification and the pushed one replace each other.
-    notify(notice.text, notice.url.split('/').at(-1) ?? '', () => {
+    notify(notice.text, notice.url.split(/[/?]/)[2] ?? '', () => {
       window.focus();
       location.assign(notice.url);
     });
@@ -78,9 +80,16 @@ function tell({ key, kind, auction, title, price, currency }: Notice): void {
   display({ key, kind, url: href({ page: 'room', id: auction }), text: t(`notice.${kind}`, { title, amount: money(price, currency) }) });
 }
 
-/** Announces the followed sellers who have just gone live. */
+/** Announces the followed sellers who have just gone live, and the lots whose reminders were just sent. */
 async function announceShows(stopped: AbortSignal): Promise<void> {
-  const all = (await listNotifications(stopped).catch(ignoreNotFound)) ?? [];
+  const found = await listNotifications(stopped).catch(ignoreNotFound);
+  const all = found?.items ?? [];
+  // A node of release 0.2.0 sends no reminders. The query in the URL shows the notice inside the show's room too.
+  for (const { auction, show, title, sent_at_ms: at } of (found?.reminders ?? []).slice(0, SHOWN_MAX)) {
+    if (stopped.aborted || Date.now() - (at ?? 0) >= REMINDER_NEWS_MS) break;
+    const url = `${href({ page: 'show', id: show })}?lot=${auction}`;
+    display({ key: `reminder/${auction}/${at}`, kind: 'reminder', url, text: t('notice.reminder', { title }) });
+  }
   for (const { show, seller_name: seller, title } of all.filter(({ at_ms }) => Date.now() - at_ms < LIVE_NEWS_MS).slice(0, SHOWN_MAX)) {
     const notice = { key: `live/${show}`, kind: 'live', url: href({ page: 'show', id: show }), text: t('notice.live', { seller, title }) } as const;
     // A viewer who is already there is not told on leaving.

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseSearch } from '../search';
+import { applyFilters, hasExactMatch, parseSearch, type ShowResults, wantsShows } from '../search';
 
 const parse = (query: string) => parseSearch(new URLSearchParams(query), 'KRW', 10 * 86_400_000);
 
@@ -14,4 +14,35 @@ it.each([
 
 it.each([['min=cheap', 'min', 'format'], ['min=5&max=4', 'max', 'range']])('refuses %s', (query, field, why) => {
   expect(parse(query)).toEqual({ ok: false, field, why });
+});
+
+const FOUND = {
+  shows: [{ id: 'now', phase: 'live' }, { id: 'later', phase: 'upcoming' }],
+  lots: [{ auction: 'cheap', currency: 'KRW', start_price: 100 }, { auction: 'dear', currency: 'KRW', start_price: 900 }],
+  lot_count: 2,
+  auctions: [{ id: 'open', phase: 'paused', currency: 'USD', price: 900 }],
+  approximate: false,
+  partial: false,
+} as unknown as ShowResults;
+
+it.each([
+  [{}, 'now later cheap dear open'],
+  [{ state: 'live' }, 'now open'],
+  [{ state: 'scheduled' }, 'later cheap dear'],
+  [{ currency: 'KRW', min: 500 }, 'dear'],
+  [{ currency: 'USD', max: 900 }, 'open'],
+])('filters shows and queued lots by %o', (filters, expected) => {
+  const { shows, lots, lot_count, auctions } = applyFilters(FOUND, { limit: 30, ...filters });
+  const ids = [...shows.map(({ id }) => id), ...lots.map(({ auction }) => auction), ...auctions.map(({ id }) => id)];
+  expect(ids.join(' ')).toBe(expected);
+  expect(lot_count).toBe(lots.length);
+});
+
+it('looks for shows unless the search is for the past', () => {
+  const searches = ['q=a', 'state=live', 'state=closed', 'days=7'].map(parse);
+  expect(searches.map((parsed) => parsed.ok && wantsShows(parsed.query))).toEqual([true, true, false, false]);
+});
+
+it('does not count near matches as exact', () => {
+  expect([FOUND, { ...FOUND, approximate: true }].map(hasExactMatch)).toEqual([true, false]);
 });

@@ -3,6 +3,7 @@ import { aftersale } from './aftersale';
 import { bidders } from './bidders';
 import type { cluster } from './cluster';
 import type { dashboard } from './dashboard';
+import type { discovery } from './discovery';
 import { orders } from './orders';
 import type { parcels } from './parcels';
 import { payments } from './payments';
@@ -19,6 +20,7 @@ export interface AreaKeys {
   cluster: keyof typeof cluster;
   dashboard: keyof typeof dashboard;
   parcels: keyof typeof parcels;
+  discovery: keyof typeof discovery;
   prebid: keyof typeof prebid;
   staff: keyof typeof staff;
 }

@@ -67,9 +67,8 @@ export const site = {
   'card.ended': 'Show ended',
 
   'search.label': 'Search',
-  'search.placeholder': 'Search auctions',
-  'search.browse': 'All auctions',
-  'search.results': 'Results',
+  'search.placeholder': 'Search shows, lots and sellers',
+  'search.browse': 'All shows and auctions',
   'search.resultsFor': 'Results for “{text}”',
   'search.state.all': 'All',
   'search.state.live': 'Live',
@@ -191,6 +190,7 @@ export const site = {
   'notice.offered': 'Second chance: buy “{title}” for {amount}',
   'notice.delivered': 'The seller says that “{title}” has arrived. If it has not, report a problem',
   'notice.declined': 'Your card was declined. Pay {amount} to keep “{title}”',
+  'notice.reminder': 'Your reminder: “{title}” is up next',
   'notice.live': '{seller} is live: {title}',
 
   'api.title': 'API reference',

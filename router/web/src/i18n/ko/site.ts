@@ -69,9 +69,8 @@ export const site: Record<keyof typeof english, string> = {
   'card.ended': '라이브 종료',
 
   'search.label': '검색',
-  'search.placeholder': '상품 검색',
-  'search.browse': '전체 경매',
-  'search.results': '검색 결과',
+  'search.placeholder': '라이브, 상품, 판매자 검색',
+  'search.browse': '전체 라이브와 경매',
   'search.resultsFor': '‘{text}’ 검색 결과',
   'search.state.all': '전체',
   'search.state.live': '진행 중',
@@ -193,6 +192,7 @@ export const site: Record<keyof typeof english, string> = {
   'notice.offered': '‘{title}’ 상품을 {amount}에 구매할 기회가 생겼어요',
   'notice.delivered': '판매자가 ‘{title}’ 상품을 배송 완료로 표시했어요. 받지 못했다면 문제를 신고해 주세요',
   'notice.declined': '카드 결제가 거절됐어요. ‘{title}’ 상품을 받으려면 {amount} 결제를 마쳐 주세요',
+  'notice.reminder': '알림 신청한 ‘{title}’ 상품 차례가 다가왔어요',
   'notice.live': '{seller}님이 라이브를 시작했어요: {title}',
 
   'api.title': 'API 문서',

@@ -64,7 +64,7 @@ export function FollowedSellers(): VNode {
       <ul>
         {list.items?.map(({ id, name }) => (
           <li key={id} class="setting">
-            <Avatar id={id} name={userName(id, name)} />
+            <Avatar id={id} name={userName(id, name)} photo />
             <a class="setting-text" href={href({ page: 'seller', id })}>{userName(id, name)}</a>
             <FollowButton seller={id} known small />
           </li>

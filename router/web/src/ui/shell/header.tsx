@@ -78,7 +78,7 @@ function AccountMenu({ user }: { user: User }): VNode {
   };
   return (
     <details class="account-menu" ref={menu} data-testid="account-menu" data-user={user.id} onKeyDown={onKeyDown}>
-      <summary aria-label={t('nav.accountMenu')}><Avatar id={user.id} name={user.name} /></summary>
+      <summary aria-label={t('nav.accountMenu')}><Avatar id={user.id} name={user.name} photo /></summary>
       <div class="menu">
         <p class="menu-user"><strong class="truncate">{user.name}</strong>{!hasAccount.value && <span class="badge">{t('user.guest')}</span>}</p>
         {hasAccount.value && <a href={`/u/${user.id}`}><Person />{t('nav.profile')}</a>}

@@ -1,0 +1,32 @@
+/** Strings of the home page's categories, the search of shows, reminders and sellers' images. */
+import type { discovery as en } from '../en/discovery';
+
+export const discovery: Record<keyof typeof en, string> = {
+  'wall.categories': '카테고리',
+  'wall.all': '전체',
+  'wall.empty': '이 카테고리에는 지금 라이브가 없어요',
+  'wall.browse': '전체 라이브 보기',
+  'found.shows': '라이브',
+  'found.lots': '경매 예정 상품',
+  'found.auctions': '경매',
+  'found.described': '설명에서 찾은 경매',
+  'found.approximate': '정확히 일치하는 결과가 없어 비슷한 결과를 보여 드려요.',
+  'found.partial': '일부 라이브와 상품이 검색 결과에서 빠졌을 수 있어요.',
+  'found.moreLots': '일치하는 상품이 더 있어요. 검색어를 더 자세히 입력해 보세요.',
+  'found.queued': '대기 중',
+  'found.inShow': '라이브 · {show}',
+  'remind.action': '알림 받기',
+  'remind.set': '이 상품 차례가 다가오면 알려 드릴게요.',
+  'remind.signIn': '로그인하면 이 상품 차례가 다가올 때 알려 드려요.',
+  'images.title': '프로필 사진과 배너',
+  'images.hint': '프로필에 표시되고, 사진은 내 라이브 옆에도 보여요.',
+  'images.photo.choose': '사진 선택',
+  'images.photo.remove': '사진 삭제',
+  'images.banner.choose': '배너 선택',
+  'images.banner.remove': '배너 삭제',
+  'images.unreadable': '이 브라우저에서 열 수 없는 파일이에요. JPEG, PNG, WebP 이미지를 선택해 주세요.',
+  'images.removed': '삭제했어요',
+  'images.takeDown': '이미지 삭제',
+  'images.takeDownTitle': '이 판매자의 사진과 배너를 삭제할까요?',
+  'images.takeDownText': '삭제하면 되돌릴 수 없고, 감사 로그에 기록돼요.',
+};
