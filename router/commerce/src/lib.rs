@@ -10,6 +10,7 @@
 //!   processor                                    card setups, seller onboarding and events of a card processor
 //!   orders, shows, announcements, webhooks       the features
 //!   wallet, payout_accounts                      what orders need to charge a buyer and to pay a seller
+//!   site                                         the operator's settings, consent, and approval of sellers
 //!   bidders                                      paid orders, strikes for unpaid wins, and bans of guests
 //!   upload_quota                                 the bytes that each seller has uploaded
 //!   follows, seller_status                       records that several features read
@@ -43,6 +44,7 @@ pub mod registry;
 mod seller_status;
 mod service;
 pub mod shows;
+pub mod site;
 #[cfg(test)]
 mod testing;
 pub mod upload_quota;

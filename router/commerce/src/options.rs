@@ -7,7 +7,7 @@ const HOUR_MS: u64 = 3_600_000;
 pub struct Options {
     /// How long a buyer has to pay, from the close.
     pub payment_period_ms: u64,
-    /// The operator's share of each price, in hundredths of a percent.
+    /// The operator's share of each price, in hundredths of a percent, unless the site's settings have one.
     pub commission_bps: u32,
     /// How long a payout waits after a delivery that only the seller has confirmed.
     pub payout_delay_ms: u64,

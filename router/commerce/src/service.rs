@@ -13,7 +13,7 @@ use crate::{
     processor, reconcile,
     records::Erasure,
     registry::Registry,
-    seller_status, shows, upload_quota, wallet, webhooks,
+    seller_status, shows, site, upload_quota, wallet, webhooks,
 };
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -24,6 +24,7 @@ fn registry() -> Registry {
     registry.kind::<PartitionHead>().kind::<Restore>();
     lifecycle::register(&mut registry);
     seller_status::register(&mut registry);
+    site::register(&mut registry);
     bidders::register(&mut registry);
     upload_quota::register(&mut registry);
     wallet::register(&mut registry);

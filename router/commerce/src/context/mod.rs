@@ -5,6 +5,7 @@
 
 mod locks;
 mod restore;
+pub(crate) mod site;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -26,6 +27,7 @@ use locks::PartitionLocks;
 use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
+use site::SiteCopy;
 
 /// A transaction on one partition. Its JSON and that of its output cross between nodes, which may run different
 /// releases, so a new field needs a default. Register each operation in its feature's `register`.
@@ -67,6 +69,7 @@ pub struct Context {
     /// The kinds of records that declare `Erasure::Delete`.
     pub(crate) erased_kinds: Vec<&'static str>,
     pub(crate) erasure_hook: Option<ErasureHook>,
+    pub(crate) site: SiteCopy,
     locks: PartitionLocks,
 }
 
@@ -83,6 +86,7 @@ impl Context {
             ports,
             erased_kinds,
             erasure_hook,
+            site: SiteCopy::default(),
             locks: PartitionLocks::default(),
         }
     }

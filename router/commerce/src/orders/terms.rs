@@ -9,6 +9,7 @@ use crate::{
     error::Result,
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
+    site,
 };
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Currency, Id, Money, Phase};
@@ -85,6 +86,14 @@ impl SellerSettings {
     }
 
     /// The terms of a lot that opens at `at_ms`.
+    async fn site_terms_at(&self, cx: &Context, currency: Currency, at_ms: u64) -> Result<SaleTerms> {
+        Ok(SaleTerms {
+            commission_bps: site::commission_bps(cx, at_ms).await?,
+            ..self.terms_at(cx, currency, at_ms)
+        })
+    }
+
+    /// The terms of a lot that opens at `at_ms`, on a site without settings.
     #[must_use]
     pub fn terms_at(&self, cx: &Context, currency: Currency, at_ms: u64) -> SaleTerms {
         let earlier = self.earlier_rates.iter().find(|rates| at_ms < rates.until_ms);
@@ -154,9 +163,8 @@ impl Operation for FreezeTerms {
         if let Some(terms) = tx.get(self.auction.as_str()).await? {
             return Ok(terms);
         }
-        let terms = SellerSettings::read(tx)
-            .await?
-            .terms_at(tx.context(), self.currency, self.opened_ms);
+        let (cx, settings) = (tx.context(), SellerSettings::read(tx).await?);
+        let terms = settings.site_terms_at(cx, self.currency, self.opened_ms).await?;
         tx.put(self.auction.as_str(), &terms).await?;
         Ok(terms)
     }
@@ -179,7 +187,7 @@ pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool
     let (seller, currency) = (view.definition.seller.clone(), view.definition.terms.currency);
     let Some(opened_ms) = opened_ms(cx, view).await?.filter(|_| cx.has_outbox()) else {
         let settings = SellerSettings::of(cx, &seller).await?;
-        return Ok((settings.terms_at(cx, currency, u64::MAX), false));
+        return Ok((settings.site_terms_at(cx, currency, u64::MAX).await?, false));
     };
     let freeze = FreezeTerms {
         seller,
