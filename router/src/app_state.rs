@@ -55,6 +55,7 @@ use crate::{
     routing::ShardRouter,
     search::SearchState,
     shows::{ShowDirectory, ShowsState, feed::ShowFeeds},
+    site::{self, SiteState},
     social::{self, Social},
     util::cache_capacity::CacheCapacity,
     util::rate_limit::RateLimiter,
@@ -254,6 +255,7 @@ pub(crate) struct Features {
     recordings: Arc<RecordingsState>,
     redis_sync: Arc<RedisSync>,
     shows: Arc<ShowsState>,
+    pub(crate) site: Arc<SiteState>,
     social: Arc<Social>,
     pub(crate) video: Arc<VideoState>,
 }
@@ -301,6 +303,14 @@ fn after_sale_state(services: &Services) -> Arc<AfterSaleState> {
     wire!(AfterSaleState: limits, audit, accounts, commerce; reputations: SharedCache::new(ratings::CACHE_CAPACITY))
 }
 
+fn site_state(services: &Services) -> Arc<SiteState> {
+    let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
+    let (audit, accounts, commerce) = (&services.audit, &services.accounts, &services.commerce);
+    wire!(SiteState:
+        options, routes, limits, audit, accounts, commerce;
+        logos: Default::default(), documents: Default::default())
+}
+
 /// The axum router's state. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct AppState(Arc<Features>);
@@ -325,7 +335,7 @@ impl AppState {
         let orders = wire!(OrdersState:
             routes, limits, tokens, audit, accounts, records, history, commerce, legacy;
             frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
-        let search = search_state(&services, &ports);
+        let (search, site) = (search_state(&services, &ports), site_state(&services));
         let item_media = wire!(ItemMediaState:
             options, routes, limits, signer, audit, rooms, commerce, jobs, store;
             galleries: SharedCache::new(gallery::CAPACITY), suspects: Default::default());
@@ -351,7 +361,7 @@ impl AppState {
             },
             hls: Arc::new(HlsState::new(options, rooms.clone(), streams.clone())),
             link_previews: wire!(LinkPreviews:
-                social, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
+                social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
             payments: wire!(PaymentsState: limits, commerce),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
@@ -371,6 +381,7 @@ impl AppState {
             item_media,
             orders,
             search,
+            site,
             social,
             services,
         }))
@@ -389,6 +400,8 @@ impl AppState {
         }
         let bans_interval = Duration::from_millis(services.options.intervals.guest_bans_poll_ms);
         tokio::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
+        let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
+        tokio::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
@@ -469,6 +482,7 @@ substates! {
     RecordingsState => recordings,
     SearchState => search,
     ShowsState => shows,
+    SiteState => site,
     Social => social,
     SocketState => ws,
     VideoState => video,

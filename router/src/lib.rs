@@ -18,8 +18,8 @@
 //! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
 //! 2. `routing`, `commerce_ports`, `auth`, `rate_limits`, `redis_state`, `records`, `audit`, `account_store`,
 //!    `fulfillment`, `webhooks`
-//! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `hls`, `recordings`, `item_media`,
-//!    `push`, `search`, `history`, `orders`, `aftersale`, `payments_api`, `live_updates`, `shows`, `ws`,
+//! 3. The features, each with its own state: `site`, `room`, `chat`, `auctions`, `video`, `hls`, `recordings`,
+//!    `item_media`, `push`, `search`, `history`, `orders`, `aftersale`, `payments_api`, `live_updates`, `shows`, `ws`,
 //!    `public_pages`, `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
@@ -65,6 +65,7 @@ mod routing;
 mod search;
 mod server;
 mod shows;
+mod site;
 mod social;
 mod util;
 mod vetting;

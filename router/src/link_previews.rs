@@ -4,10 +4,15 @@
 
 use crate::{
     auth::visibility::authorize_view,
-    http::{problem::Problem, static_files},
+    http::problem::Problem,
     item_media::{ItemMediaState, gallery},
     ports::Freshness,
     shows::ShowDirectory,
+    site::{
+        SiteState,
+        shell::{self, escape},
+        summary::logo_path,
+    },
     social::{Social, profiles},
     util::shared_cache::SharedCache,
 };
@@ -17,7 +22,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use commerce::{ids::ShowId, shows::no_such_show};
+use commerce::{ids::ShowId, shows::no_such_show, site::Site};
 use std::{sync::Arc, time::Duration};
 
 /// Pages whose tags are cached.
@@ -33,6 +38,7 @@ const DEFAULT_IMAGE: &str = "/icon-512.png";
 /// State of these routes.
 pub(crate) struct LinkPreviews {
     pub(crate) social: Arc<Social>,
+    pub(crate) site: Arc<SiteState>,
     pub(crate) show_directory: Arc<ShowDirectory>,
     pub(crate) item_media: Arc<ItemMediaState>,
     /// The tags by path. Failures are cached as `None`, so that page loads do not queue behind a slow shard.
@@ -49,18 +55,19 @@ struct Preview {
 /// Serves `/s/{id}`, `/a/{id}` and `/u/{id}`.
 pub(crate) async fn page(State(state): State<Arc<LinkPreviews>>, uri: Uri, headers: HeaderMap) -> Response {
     let (path, options) = (uri.path().to_owned(), &state.social.options);
+    let site = shell::site_for_page(&state.site).await;
     let load = async {
         let preview = tokio::time::timeout(LOOKUP_TIMEOUT, Box::pin(find(&state, &path))).await;
         let base = state.social.routes.public_url(&options.public_url);
         Ok(preview
             .ok()
             .and_then(Result::ok)
-            .map(|preview| preview.tags(&base, &path).into()))
+            .map(|preview| preview.tags(&site, &base, &path).into()))
     };
     let is_fresh = |_: &Option<Arc<str>>, age| age < options.public_cache_ttl();
     match state.cache.get(&path, is_fresh, load).await {
-        Ok(Some(tags)) => static_files::page_with_tags(&tags, &headers),
-        _ => static_files::page(&path, &headers),
+        Ok(Some(tags)) => shell::page(&state.site, &site, Some(&*tags), &headers),
+        _ => shell::serve(&state.site, &site, &path, &headers),
     }
 }
 
@@ -109,19 +116,21 @@ async fn auction_cover(state: &LinkPreviews, auction: &Id) -> Option<String> {
 
 impl Preview {
     /// The `<title>` and `<meta>` elements.
-    fn tags(&self, base_url: &str, path: &str) -> String {
-        let title = if self.title.is_empty() { "Rushroom" } else { &self.title };
+    fn tags(&self, site: &Site, base_url: &str, path: &str) -> String {
+        let site_name = site.settings.name.as_str();
+        let title = if self.title.is_empty() { site_name } else { &self.title };
         let words: Vec<&str> = self.description.split_whitespace().collect();
         let description: String = match words.join(" ") {
             text if text.is_empty() => DEFAULT_DESCRIPTION.into(),
             text => text.chars().take(DESCRIPTION_MAX).collect(),
         };
-        let image = self.image.as_deref().unwrap_or(DEFAULT_IMAGE);
+        let logo = site.logo.as_ref().map(logo_path);
+        let image = self.image.as_deref().or(logo.as_deref()).unwrap_or(DEFAULT_IMAGE);
         let image_base = if image.starts_with('/') { base_url } else { "" };
         let mut tags = format!("<title>{}</title>", escape(title));
         for (property, content) in [
             ("og:type", "website"),
-            ("og:site_name", "Rushroom"),
+            ("og:site_name", site_name),
             ("og:title", title),
             ("og:description", &description),
             ("og:url", &format!("{base_url}{path}")),
@@ -134,10 +143,4 @@ impl Preview {
         }
         tags + r#"<meta name="twitter:card" content="summary_large_image" />"#
     }
-}
-
-/// Escapes text for an HTML element or a double-quoted attribute.
-fn escape(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('"', "&quot;");
-    text.replace('<', "&lt;").replace('>', "&gt;")
 }

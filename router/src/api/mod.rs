@@ -18,10 +18,7 @@ use crate::{
     bidders_api,
     chat::moderation,
     history, hls,
-    http::{
-        problem::{EdgeCode, Problem},
-        static_files,
-    },
+    http::problem::{EdgeCode, Problem},
     item_media::{self, jobs, tus},
     link_previews, orders, payments_api,
     public_pages::{home, show_search, snapshot},
@@ -30,6 +27,7 @@ use crate::{
     recordings::{self, receipt},
     search,
     shows::{self, lots, stage},
+    site::{SiteState, shell},
     social::{follows, images, notifications, profiles, reminders, reports, user_directory},
     video::{encoder, gateway, stream_key, whip_whep},
     ws,
@@ -39,18 +37,20 @@ use axum::{
     Router,
     extract::{Request, State},
     handler::Handler,
-    http::{HeaderName, HeaderValue, Method, StatusCode, Uri, header},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{self, Next},
     response::{IntoResponse, Response},
     routing::{delete, get, post, put},
 };
 use deprecated::RenamedRoute;
 pub use openapi::openapi;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tower_http::compression::CompressionLayer;
 
 /// Builds the edge's router.
 pub(crate) fn app(state: AppState, extra: Router) -> Router {
+    let site = state.site.clone();
+    let web_app = move |method: Method, uri: Uri, headers: HeaderMap| fallback(site, method, uri, headers);
     Router::new()
         .route("/api/v1/openapi.json", get(openapi::serve))
         .route("/api/v1/asyncapi.json", get(asyncapi::serve))
@@ -68,10 +68,11 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .route("/media/{session}/layer", put(whip_whep::select_layer))
         .merge(sharded_routes(&state))
         .merge(shared_page_routes())
+        .route("/themes/{file}", get(shell::theme))
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
         .with_state(state.clone())
         .merge(extra)
-        .fallback(fallback.layer(CompressionLayer::new()))
+        .fallback(web_app.layer(CompressionLayer::new()))
         .layer(middleware::from_fn_with_state(state.clone(), request_timeout))
         .layer(middleware::from_fn(rate_limit_headers))
         .merge(backup_routes(&state))
@@ -223,6 +224,7 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
         .merge(video_routes())
         .merge(account_routes())
         .merge(social_routes())
+        .merge(site_routes())
         .merge(item_media_routes())
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
 }
@@ -401,7 +403,6 @@ fn account_routes() -> Router<AppState> {
 /// Routes for profiles, follows, reminders and reports.
 fn social_routes() -> Router<AppState> {
     Router::new()
-        .route("/api/v1/site", get(profiles::site))
         .route("/api/v1/sellers/{id}", get(profiles::get))
         .route("/api/v1/me/profile", put(profiles::set))
         .route("/api/v1/me/following", get(follows::list))
@@ -422,6 +423,29 @@ fn social_routes() -> Router<AppState> {
         .route("/api/v1/admin/reports", get(reports::list))
         .route("/api/v1/admin/reports/{case}/resolve", post(reports::resolve))
         .route("/api/v1/admin/users", get(user_directory::search))
+}
+
+/// Routes for the site's settings and documents, consent, and the approval of sellers.
+fn site_routes() -> Router<AppState> {
+    use crate::site::{applications, consents, documents, logo, settings, summary};
+    Router::new()
+        .route("/api/v1/site", get(summary::get))
+        .route("/api/v1/site/logos/{id}", get(logo::get))
+        .route("/api/v1/site/documents/{document}", get(documents::get))
+        .route("/api/v1/admin/site", get(settings::get).put(settings::put))
+        .route("/api/v1/admin/site/logo", put(logo::put).delete(logo::delete))
+        .route(
+            "/api/v1/admin/site/documents/{document}",
+            put(documents::publish).delete(documents::withdraw),
+        )
+        .route("/api/v1/me/consents", get(consents::own).post(consents::accept))
+        .route("/api/v1/admin/users/{id}/consents", get(consents::of_user))
+        .route(
+            "/api/v1/me/seller-application",
+            get(applications::own).put(applications::submit),
+        )
+        .route("/api/v1/admin/seller-applications", get(applications::list))
+        .route("/api/v1/admin/seller-applications/{id}", put(applications::decide))
 }
 
 /// Routes for item images and videos.
@@ -462,7 +486,7 @@ async fn require_cluster_map(State(state): State<AppState>, request: Request, ne
 }
 
 /// Serves the web app, compressed. API responses are small and latency-sensitive, so they are not compressed.
-async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
+async fn fallback(site: Arc<SiteState>, method: Method, uri: Uri, headers: HeaderMap) -> Response {
     let api_prefixes = [
         "/api/",
         "/auth/",
@@ -480,7 +504,7 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
     if method != Method::GET && method != Method::HEAD {
         return Problem::edge(EdgeCode::Method).into_response();
     }
-    static_files::page(uri.path(), request.headers())
+    shell::fallback(&site, uri.path(), &headers).await
 }
 
 /// Limits the time until the response headers to `request_timeout_ms`. A streamed body may take longer.

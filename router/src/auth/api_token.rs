@@ -36,9 +36,10 @@ const USERS_READ: &str = "users:read";
 const USERS_WRITE: &str = "users:write";
 const ORDERS_READ: &str = "orders:read";
 const ORDERS_MARK_PAID: &str = "orders:mark-paid";
+const SITE_WRITE: &str = "site:write";
 
 /// The scopes of API tokens, each with what it allows.
-pub const API_SCOPES: [(&str, &str); 9] = [
+pub const API_SCOPES: [(&str, &str); 10] = [
     (
         CLUSTER_READ,
         "Read the cluster's status, traffic, placement and media jobs",
@@ -53,13 +54,23 @@ pub const API_SCOPES: [(&str, &str); 9] = [
     ),
     (BACKUPS_RESTORE, "Restore shards and run unsafe recovery"),
     (AUDIT_READ, "Read the audit log and the list of API tokens"),
-    (USERS_READ, "Read accounts"),
-    (USERS_WRITE, "Also ban accounts and grant any role, including operator"),
+    (
+        USERS_READ,
+        "Read accounts, their consent and their applications to sell",
+    ),
+    (
+        USERS_WRITE,
+        "Also approve sellers, ban accounts and grant any role, including operator",
+    ),
     (
         ORDERS_READ,
         "Search, export and sum all orders, and reconcile them with the card processor",
     ),
     (ORDERS_MARK_PAID, "Mark orders as paid"),
+    (
+        SITE_WRITE,
+        "Read and change the site's settings, logo, terms and privacy policy",
+    ),
 ];
 
 /// The scopes that correspond to the auditor role.
@@ -221,6 +232,11 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
         ("GET", "admin/orders" | "admin/orders.csv" | "admin/orders.xlsx")
         | ("GET", "admin/sales" | "admin/payments/reconciliation") => &[ORDERS_READ],
         ("POST", "admin/orders/{id}/mark-paid") => &[ORDERS_MARK_PAID],
+        ("GET", "admin/users/{id}/consents" | "admin/seller-applications") => &[USERS_READ, USERS_WRITE],
+        ("PUT", "admin/seller-applications/{id}") => &[USERS_WRITE],
+        ("GET" | "PUT", "admin/site") | ("PUT" | "DELETE", "admin/site/logo" | "admin/site/documents/{document}") => {
+            &[SITE_WRITE]
+        }
         _ => &[],
     }
 }

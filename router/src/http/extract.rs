@@ -160,25 +160,30 @@ impl<S: AsRef<ExtractorConfig> + Send + Sync, T: DeserializeOwned> FromRequest<S
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Json<T>, Problem> {
-        let json = has_content_type(request.headers(), "application/json");
-        let bytes = body(request, state.as_ref().body_max).await?;
-        if !json && !bytes.is_empty() {
-            return Err(Problem::edge(EdgeCode::Unsupported).with_detail("send application/json"));
-        }
-        let bytes: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
-        // Serde would also accept an array as a struct, field by field.
-        if bytes.trim_ascii_start().first() != Some(&b'{') {
-            let parsed = serde_json::from_slice::<serde::de::IgnoredAny>(bytes);
-            return Err(parsed.map_or_else(
-                |error| Problem::json(&error),
-                |_| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be a JSON object"),
-            ));
-        }
-        serde_json::from_slice(bytes)
-            .or_else(|error| serde_json::from_slice(&strip_zero_fractions(bytes)).map_err(|_| error))
-            .map(Json)
-            .map_err(|error| Problem::json(&error))
+        let max_bytes = state.as_ref().body_max;
+        json_body(request, max_bytes).await.map(Json)
     }
+}
+
+/// What [`Json`] does, for a route that has a size limit of its own.
+pub(crate) async fn json_body<T: DeserializeOwned>(request: Request, max_bytes: usize) -> Result<T, Problem> {
+    let json = has_content_type(request.headers(), "application/json");
+    let bytes = body(request, max_bytes).await?;
+    if !json && !bytes.is_empty() {
+        return Err(Problem::edge(EdgeCode::Unsupported).with_detail("send application/json"));
+    }
+    let bytes: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
+    // Serde would also accept an array as a struct, field by field.
+    if bytes.trim_ascii_start().first() != Some(&b'{') {
+        let parsed = serde_json::from_slice::<serde::de::IgnoredAny>(bytes);
+        return Err(parsed.map_or_else(
+            |error| Problem::json(&error),
+            |_| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be a JSON object"),
+        ));
+    }
+    serde_json::from_slice(bytes)
+        .or_else(|error| serde_json::from_slice(&strip_zero_fractions(bytes)).map_err(|_| error))
+        .map_err(|error| Problem::json(&error))
 }
 
 /// Converts a malformed query string into a problem response.

@@ -20,7 +20,7 @@ pub(crate) fn page(path: &str, request_headers: &HeaderMap) -> Response {
     match Dist::get(name) {
         Some(file) => serve(name, file, request_headers),
         // A missing file must be a 404, not the app's HTML.
-        None if name.rsplit('/').next().is_some_and(|n| n.contains('.')) => StatusCode::NOT_FOUND.into_response(),
+        None if !is_app_page(path) => StatusCode::NOT_FOUND.into_response(),
         None => match Dist::get("index.html") {
             Some(file) => serve("index.html", file, request_headers),
             None => StatusCode::NOT_FOUND.into_response(),
@@ -28,17 +28,15 @@ pub(crate) fn page(path: &str, request_headers: &HeaderMap) -> Response {
     }
 }
 
-/// Serves `index.html` with `tags` in place of its `<title>`.
-pub(crate) fn page_with_tags(tags: &str, request_headers: &HeaderMap) -> Response {
-    let Some(file) = Dist::get("index.html") else {
-        return page("/", request_headers);
-    };
-    let html = String::from_utf8_lossy(&file.data).replacen("<title>Rushroom</title>", tags, 1);
-    let headers = [
-        (header::CONTENT_TYPE, "text/html; charset=utf-8"),
-        (header::CACHE_CONTROL, "no-cache"),
-    ];
-    (headers, html).into_response()
+/// Whether [`page`] serves `index.html` for this path.
+pub(crate) fn is_app_page(path: &str) -> bool {
+    path == "/index.html" || path.rsplit('/').next().is_none_or(|name| !name.contains('.'))
+}
+
+/// The content of a text file. Empty if the app has none at this path.
+pub(crate) fn text(path: &str) -> String {
+    let file = Dist::get(path.trim_start_matches('/'));
+    file.map_or_else(String::new, |file| String::from_utf8_lossy(&file.data).into_owned())
 }
 
 fn serve(name: &str, file: EmbeddedFile, request_headers: &HeaderMap) -> Response {

@@ -1,6 +1,7 @@
 //! How this site takes payments.
 
 use super::PaymentsState;
+use crate::http::problem::Problem;
 use axum::extract::State;
 use serde::Serialize;
 use std::sync::Arc;
@@ -29,17 +30,18 @@ pub(crate) struct PaymentSettings {
 
 /// Get how this site takes payments.
 #[utoipa::path(get, path = "/api/v1/payments", tag = "payments", responses((status = 200, body = PaymentSettings)))]
-pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> axum::Json<PaymentSettings> {
+pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> Result<axum::Json<PaymentSettings>, Problem> {
     let (cx, payments) = (&state.commerce, &state.commerce.ports.payments);
     let (provider, simulated) = match payments.cards() {
         Some(cards) => (PaymentProviderName::Stripe, cards.is_simulated()),
         None if payments.is_direct() => (PaymentProviderName::Direct, false),
         None => (PaymentProviderName::Fake, true),
     };
-    axum::Json(PaymentSettings {
+    let commission_bps = commerce::site::commission_bps(cx, u64::MAX).await?;
+    Ok(axum::Json(PaymentSettings {
         provider,
         takes_cards: payments.cards().is_some() && cx.has_outbox(),
         simulated,
-        commission_bps: cx.options.commission_bps,
-    })
+        commission_bps,
+    }))
 }

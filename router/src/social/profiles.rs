@@ -1,4 +1,4 @@
-//! Public seller profiles, and the operator's links for the site's footer.
+//! Public seller profiles.
 
 use super::Social;
 use crate::{
@@ -126,26 +126,4 @@ pub(crate) async fn set(
     let bio = text_block("bio", &profile.bio, BIO_MAX)?;
     state.records.put(&user.id, "", &Profile { bio }).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// The links that the operator has configured.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct SiteLinks {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    terms_url: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    privacy_url: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    contact_url: Option<String>,
-}
-
-/// Get the links to the site's terms, privacy policy and contact.
-#[utoipa::path(get, path = "/api/v1/site", responses((status = 200, body = SiteLinks)))]
-pub(crate) async fn site(State(state): State<Arc<Social>>) -> axum::Json<SiteLinks> {
-    let link = |url: &String| Some(url.clone()).filter(|url| !url.is_empty());
-    axum::Json(SiteLinks {
-        terms_url: link(&state.options.urls.terms),
-        privacy_url: link(&state.options.urls.privacy),
-        contact_url: link(&state.options.urls.contact),
-    })
 }

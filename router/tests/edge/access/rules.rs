@@ -24,6 +24,8 @@ pub(super) enum Role {
 
 /// The request body for creating an auction or editing a draft.
 const LOT: &str = r#"{"title":"Tea","currency":"KRW","start_price":1000,"duration_ms":60000,"version":1}"#;
+/// Settings that fail validation, so that they change nothing for the other rows.
+const SITE: &str = r#"{"name":"","currencies":[],"categories":[],"selling":"open"}"#;
 const ADDRESS: &str = r#"{"address":{"name":"A","phone":"5550100","country":"KR","postal_code":"06236","line1":"B"}}"#;
 
 /// operation | phase of the auction | body | outcomes
@@ -211,6 +213,21 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/reports", "", r#"{"kind":"user","id":"guest-a","reason":"spam"}"#, "1+++++++++"),
     ("get /api/v1/sellers/{id}", "", "{}", "4444444444"),
     ("get /api/v1/site", "", "{}", "++++++++++"),
+    ("get /api/v1/site/logos/{id}", "", "{}", "4444444444"),
+    ("get /api/v1/site/documents/{document}", "", "{}", "4444444444"),
+    ("get /api/v1/admin/site", "", "{}", "133333++33"),
+    ("put /api/v1/admin/site", "", SITE, "133333+333"),
+    ("put /api/v1/admin/site/logo", "", "{}", "133333+333"),
+    ("delete /api/v1/admin/site/logo", "", "{}", "133333+333"),
+    ("put /api/v1/admin/site/documents/{document}", "", "{}", "1333334333"),
+    ("delete /api/v1/admin/site/documents/{document}", "", "{}", "1333334333"),
+    ("get /api/v1/me/consents", "", "{}", "1+++++++++"),
+    ("post /api/v1/me/consents", "", r#"{"terms":1}"#, "1+++++++++"),
+    ("get /api/v1/admin/users/{id}/consents", "", "{}", "133333++33"),
+    ("get /api/v1/me/seller-application", "", "{}", "1+++++++++"),
+    ("put /api/v1/me/seller-application", "", r#"{"message":"Pottery"}"#, "13++++++33"),
+    ("get /api/v1/admin/seller-applications", "", "{}", "133333++33"),
+    ("put /api/v1/admin/seller-applications/{id}", "", r#"{"approved":true}"#, "1333334333"),
     ("get /api/v1/shows", "", "{}", "1+++++++++"),
     ("post /api/v1/shows", "", r#"{"title":"Tea"}"#, "13++++++33"),
     ("get /api/v1/shows/{id}", "draft", "{}", "++++++++++"),
@@ -294,6 +311,15 @@ pub(super) const SCOPES: &[(&str, &[&str])] = &[
     ("get /api/v1/admin/users", &["users:read", "users:write"]),
     ("get /api/v1/admin/users/{id}", &["users:read", "users:write"]),
     ("put /api/v1/admin/users/{id}", &["users:write"]),
+    ("get /api/v1/admin/users/{id}/consents", &["users:read", "users:write"]),
+    ("get /api/v1/admin/seller-applications", &["users:read", "users:write"]),
+    ("put /api/v1/admin/seller-applications/{id}", &["users:write"]),
+    ("get /api/v1/admin/site", &["site:write"]),
+    ("put /api/v1/admin/site", &["site:write"]),
+    ("put /api/v1/admin/site/logo", &["site:write"]),
+    ("delete /api/v1/admin/site/logo", &["site:write"]),
+    ("put /api/v1/admin/site/documents/{document}", &["site:write"]),
+    ("delete /api/v1/admin/site/documents/{document}", &["site:write"]),
     ("get /api/v1/admin/orders", &["orders:read"]),
     ("get /api/v1/admin/sales", &["orders:read"]),
     ("get /api/v1/admin/orders.csv", &["orders:read"]),

@@ -1,0 +1,87 @@
+//! The operator's site: its settings and branding, legal documents, consent, and the approval of sellers. The rules
+//! and records are in `commerce::site`.
+//!
+//! ```text
+//!   summary     what every client may know           settings       the operator's settings
+//!   logo        the logo's upload and download       documents      the terms and the privacy policy
+//!   consents    who has accepted them                applications   applications to sell
+//!   gate        what selling requires                palette        readable colours from the accent
+//!   shell       the branded page, manifest and theme
+//! ```
+
+pub(crate) mod applications;
+pub(crate) mod consents;
+pub(crate) mod documents;
+pub(crate) mod gate;
+pub(crate) mod logo;
+mod palette;
+pub(crate) mod settings;
+pub(crate) mod shell;
+pub(crate) mod summary;
+
+use crate::{
+    account_store::AccountStore,
+    audit::AuditLog,
+    auth::User,
+    http::{problem::Problem, public_json::PublicJson},
+    options::Options,
+    rate_limits::RateLimits,
+    routing::ShardRouter,
+    util::shared_cache::SharedCache,
+};
+use auction::{Id, Reason, Rights};
+use bytes::Bytes;
+use commerce::{
+    Commerce,
+    ports::Consistency,
+    site::{Document, Site, SiteEdit},
+};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+/// State of the site's endpoints.
+pub(crate) struct SiteState {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) audit: AuditLog,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) commerce: Arc<Commerce>,
+    pub(crate) logos: SharedCache<Id, Bytes, Problem>,
+    /// By version.
+    pub(crate) documents: SharedCache<(Document, u64), Arc<PublicJson>, Problem>,
+}
+
+impl SiteState {
+    fn require_operator(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        let refused = || Problem::reason(Reason::Auth).with_detail("requires the operator role");
+        user.rights.has(Rights::OPERATOR).then_some(()).ok_or_else(refused)
+    }
+
+    fn require_auditor(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        let refused = || Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role");
+        user.can_audit().then_some(()).ok_or_else(refused)
+    }
+
+    /// Applies an operator's edit, and records `what` in the audit log.
+    async fn edit(&self, operator: &User, edit: SiteEdit, what: &str) -> Result<Arc<Site>, Problem> {
+        let site = commerce::site::edit(&self.commerce, edit).await?;
+        self.audit.record(operator, what, None).await?;
+        Ok(site)
+    }
+}
+
+/// Refreshes this node's copy of the settings until the edge is dropped. After a failed read the copy stays in use.
+pub(crate) async fn poll(commerce: Weak<Commerce>, interval: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        let Some(commerce) = commerce.upgrade() else { return };
+        if let Err(error) = commerce::site::refresh(&commerce, Consistency::Leader).await {
+            tracing::debug!(%error, "cannot read the site's settings");
+        }
+    }
+}
