@@ -17,6 +17,7 @@ use crate::{
         query,
     },
     ports::Freshness,
+    site::gate,
     util::{currency::is_iso_4217, ids::base32},
     vetting::levels,
 };
@@ -171,19 +172,24 @@ fn step_for(price: Money) -> Money {
         .unwrap_or(1)
 }
 
-/// Rejects a currency that ISO 4217 does not list, unless the auction that is being edited already has it.
+/// Rejects a currency that ISO 4217 or the site does not list, unless the auction that is being edited already has it.
 async fn check_currency(state: &AuctionsState, currency: Currency, edited: Option<&AuctionId>) -> Result<(), Problem> {
     let code = currency.as_str();
-    if is_iso_4217(code) {
-        return Ok(());
-    }
+    let refusal = if is_iso_4217(code) {
+        match commerce::site::check_currency(&state.commerce, currency).await {
+            Ok(()) => return Ok(()),
+            Err(error) => Problem::from(error),
+        }
+    } else {
+        Problem::reason(Reason::Invalid).with_detail(format!("currency: {code} is not a current ISO 4217 code"))
+    };
     if let Some(auction) = edited {
         let stored = state.routes.read(auction, Freshness::Linearizable).await?;
         if stored.definition.terms.currency == currency {
             return Ok(());
         }
     }
-    Err(Problem::reason(Reason::Invalid).with_detail(format!("currency: {code} is not a current ISO 4217 code")))
+    Err(refusal)
 }
 
 /// Converts the input and rejects relisting another seller's auction. An unreadable earlier auction passes the check.
@@ -316,6 +322,7 @@ pub(crate) async fn create(
     if !user.rights.has(Rights::SELLER) {
         return Err(Problem::reason(Reason::Auth).with_detail("only sellers create auctions"));
     }
+    gate::require_may_list(&state.commerce, &user).await?;
     let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
     let auction = match (&input.id, query(params)?.shard) {
         (Some(_), Some(_)) => return Err(invalid("shard: not allowed with an id, which determines the shard")),
@@ -441,6 +448,7 @@ pub(crate) async fn schedule(
     Json(input): Json<ScheduleInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
     check_start_time(input.start_at_ms)?;
     submit_and_read(
         state,
@@ -464,6 +472,7 @@ pub(crate) async fn start(
     key: IdempotencyKey,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
     submit_and_read(state, user, auction, key, Action::Start { schedule_version: None }).await
 }
 

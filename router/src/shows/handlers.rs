@@ -12,6 +12,7 @@ use crate::{
         problem::{EdgeCode, Problem},
         query,
     },
+    site::gate,
     util::time::wall_ms,
     vetting::levels,
 };
@@ -93,6 +94,7 @@ pub(crate) async fn create(
         return Err(Problem::reason(Reason::Auth).with_detail("only sellers create shows"));
     }
     state.auctions.limits.check_command(&user)?;
+    gate::require_may_list(&state.commerce, &user).await?;
     let details = input.details(&state)?;
     let (map, shard) = (state.auctions.routes.map(), query(params)?.shard);
     let id = new_id(&map, IdKind::Show, &user.id, key.as_ref(), shard)?;

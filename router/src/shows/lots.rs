@@ -10,6 +10,7 @@ use crate::{
     http::{IdempotencyKey, Json, problem::Problem},
     ports::Freshness,
     routing::RouteError,
+    site::gate,
     util::time::wall_ms,
     vetting::levels,
 };
@@ -196,6 +197,7 @@ pub(crate) async fn relist(
     Json(input): Json<Relist>,
 ) -> ShowResponse {
     require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
     let mut show = state.authorize(&id, &user, "relist a lot of").await?.value;
     let media_of = show.lot_mut(&lot)?.media_of.clone();
     let mut definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
@@ -305,6 +307,7 @@ pub(crate) async fn next(
     Json(input): Json<NextLot>,
 ) -> ShowResponse {
     require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
     let stored = state.authorize(&id, &user, "start the next lot of").await?;
     let key = key.map_or_else(rand::random, |key| stable_hash(key.as_str()));
     let show = Box::pin(shows::start_next(&state.commerce, stored, &input.after, key)).await?;
