@@ -278,6 +278,7 @@ def reported(house: House) -> dict[str, str]:
 # By operation: path parameters that fit it.
 FITTING = {
     "PUT /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
+    "POST /api/v1/shows/{id}/lot-batches": lambda house: {"lots": [{"auction": house.lot(live=False)}]},
     "DELETE /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
     "POST /api/v1/auctions/{id}/start": lambda house: {"id": house.lot(live=False)},
     "POST /api/v1/auctions/{id}/schedule": lambda house: {"id": house.lot(live=False)},
@@ -308,6 +309,7 @@ FITTING = {
     "POST /api/v1/shows": end_shows,
     "GET /api/v1/auctions/{id}/show": lambda house: {"id": queued(house)["lot"]},
     "POST /api/v1/shows/{id}/lots": queued,
+    "POST /api/v1/shows/{id}/lot-batches": queued,
     "PUT /api/v1/shows/{id}/lots": queued,
     "DELETE /api/v1/shows/{id}/lots/{lot}": queued,
     "GET /api/v1/shows/{id}/lots/{lot}": queued,

@@ -53,6 +53,9 @@ pub struct Show {
     /// The weakest bidder level of a lot that can be added.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bidder_level: Option<BidderLevel>,
+    /// The id of one of the site's categories. The operator may since have removed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub category: Option<String>,
     /// The lifecycle phase.
     pub phase: ShowPhase,
     /// The announced start in Unix milliseconds. Nothing starts automatically.

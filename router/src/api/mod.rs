@@ -338,6 +338,7 @@ fn show_routes() -> Router<AppState> {
             get(shows::handlers::get).put(shows::handlers::edit),
         )
         .route("/api/v1/shows/{id}/end", post(shows::handlers::end))
+        .route("/api/v1/shows/{id}/lot-batches", post(shows::batches::add))
         .route("/api/v1/shows/{id}/next", post(lots::next))
         .route("/api/v1/shows/{id}/lots", post(lots::add).put(lots::reorder))
         .route(

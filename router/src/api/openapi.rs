@@ -77,6 +77,7 @@ use utoipa::{
         guest_bans::ban, guest_bans::unban,
         shows::create, shows::get, shows::of_auction, shows::list, shows::edit, shows::end,
         lots::add, lots::reorder, lots::remove, lots::skip, lots::requeue, lots::relist, lots::next,
+        crate::shows::batches::add,
         stage::create_stream_key, stage::encoder_status, stage::chat, stage::chat_settings, stage::moderate, stage::set_bidder_status,
         media::publish, media::watch, media::patch, media::select_layer, media::end,
         media::get_whip, media::get_whep, media::get_session,

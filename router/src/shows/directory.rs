@@ -91,6 +91,7 @@ impl Lookups {
             title: show.details.title.clone(),
             description: show.details.description.clone(),
             bidder_level: show.details.bidder_level,
+            category: show.details.category.clone(),
             phase: show.phase(),
             start_at_ms: show.details.start_at_ms,
             created_at_ms: show.created_at_ms,

@@ -52,6 +52,9 @@ pub(crate) struct ShowInput {
     start_at_ms: Option<u64>,
     /// The weakest bidder level of the lots that are added from now on. Not stored below cluster version 6.
     bidder_level: Option<api::BidderLevel>,
+    /// The id of one of the `categories` in `GET /api/v1/site`. Not stored below cluster version 6.
+    #[schema(pattern = "^[a-z0-9-]{1,32}$")]
+    category: Option<String>,
 }
 
 impl ShowInput {
@@ -71,11 +74,20 @@ impl ShowInput {
         }
         Ok(ShowDetails {
             bidder_level: self.bidder_level.filter(|_| state.commerce.has_outbox()),
+            category: self.category.filter(|_| state.commerce.has_outbox()),
             title,
             description,
             start_at_ms: self.start_at_ms,
         })
     }
+}
+
+/// A show may keep its `current` category after the operator has removed it.
+async fn check_category(state: &ShowsState, details: &ShowDetails, current: Option<&str>) -> Result<(), Problem> {
+    if let Some(category) = details.category.as_deref().filter(|id| Some(*id) != current) {
+        commerce::site::check_category(&state.commerce, category).await?;
+    }
+    Ok(())
 }
 
 /// Create a show. Its lobby is open at once to anyone who has the link.
@@ -96,6 +108,7 @@ pub(crate) async fn create(
     state.auctions.limits.check_command(&user)?;
     gate::require_may_list(&state.commerce, &user).await?;
     let details = input.details(&state)?;
+    check_category(&state, &details, None).await?;
     let (map, shard) = (state.auctions.routes.map(), query(params)?.shard);
     let id = new_id(&map, IdKind::Show, &user.id, key.as_ref(), shard)?;
     let id = ShowId::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
@@ -163,7 +176,7 @@ pub(crate) async fn list(
     Ok(axum::Json(ShowList { items }))
 }
 
-/// Replace a show's title, description, announced start and bidder level.
+/// Replace a show's title, description, category, announced start and bidder level.
 #[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
     responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -174,8 +187,10 @@ pub(crate) async fn edit(
     Json(input): Json<ShowInput>,
 ) -> Result<axum::Json<api::Show>, Problem> {
     let details = input.details(&state)?;
+    let current = state.authorize(&id, &user, "edit").await?.value.details.category;
+    check_category(&state, &details, current.as_deref()).await?;
     let edit = |show: &mut Show| show.edit(details.clone(), shows::limits(&state.commerce));
-    state.change(&id, &user, "edit", edit).await
+    state.respond(shows::update(&state.commerce, &id, edit).await?).await
 }
 
 /// End a show. Its stream stops, and its waiting lots become ordinary drafts. The seller must wait for a running lot or

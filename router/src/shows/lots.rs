@@ -49,11 +49,26 @@ impl<S: Send + Sync> FromRequestParts<S> for LotPath {
     }
 }
 
-fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> {
+pub(super) fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> {
     let invalid = || Problem::reason(Reason::Invalid).with_detail(format!("{field}: must be an auction id"));
     Id::parse(text)
         .and_then(|id| RoomId::of(&id).auction())
         .ok_or_else(invalid)
+}
+
+/// Checks that a draft belongs to the show's seller and, unless the show already has it, meets the show's bidder level.
+pub(super) fn check_draft(show: &Show, draft: &AuctionView) -> commerce::Result<()> {
+    if draft.definition.seller != show.seller {
+        return Err(commerce::Error::Forbidden(
+            "auction: must belong to the show's seller".into(),
+        ));
+    }
+    let is_new = show.lot(&draft.id).is_none();
+    if is_new && Some(levels::effective(&draft.definition.terms)) < show.details.bidder_level {
+        let why = "its bidder_level is below the show's; edit the draft first";
+        return Err(commerce::Error::invalid("auction", why));
+    }
+    Ok(())
 }
 
 /// A draft to add to a show.
@@ -84,14 +99,7 @@ pub(crate) async fn add(
     let stored = stored?;
     state.check_access(&stored.value, &user, "add a lot to").await?;
     let draft = draft?;
-    if draft.view.definition.seller != stored.value.seller {
-        return Err(Problem::reason(Reason::Auth).with_detail("auction: must belong to the show's seller"));
-    }
-    let is_new = stored.value.lot(&auction).is_none();
-    if is_new && Some(levels::effective(&draft.view.definition.terms)) < stored.value.details.bidder_level {
-        let detail = "auction: its bidder_level is below the show's; edit the draft first";
-        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
-    }
+    check_draft(&stored.value, &draft.view)?;
     let (lot, before) = (Lot::queued(auction, &draft.view.definition), stored.value.clone());
     let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from), shows::limits(cx));
     // The running lot is read for the response meanwhile, which saves a sequential request.

@@ -3,6 +3,7 @@
 //! The stream, chat, moderation, bans and viewer count belong to the show's stage, so they work as for any auction and
 //! outlast each lot.
 
+pub(crate) mod batches;
 mod delta;
 mod directory;
 pub(crate) mod feed;

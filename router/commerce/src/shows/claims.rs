@@ -25,6 +25,7 @@ use crate::{
     registry::Registry,
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
+use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
 /// Conflicts after which adding a lot gives up. Each means that another change of the show succeeded.
@@ -65,6 +66,24 @@ pub struct ClaimedDraft {
     read_at_ms: u64,
 }
 
+impl ClaimedDraft {
+    fn check_is_draft(&self) -> Result<()> {
+        if self.view.phase != Phase::Draft {
+            return Err(Error::WrongState("auction: must be a draft".into()));
+        }
+        Ok(())
+    }
+
+    fn check_not_starting(&self) -> Result<()> {
+        let held_until_ms = self.claim.as_ref().and_then(|claim| claim.value.starting_until_ms);
+        if held_until_ms.is_some_and(|until_ms| self.read_at_ms < until_ms) {
+            let why = "auction: it is being started; if that fails, it can be added after five minutes";
+            return Err(Error::WrongState(why.into()));
+        }
+        Ok(())
+    }
+}
+
 /// Reads an auction that is about to be added to a show, or started directly.
 pub async fn read_draft(cx: &Context, auction: &AuctionId) -> Result<ClaimedDraft> {
     let (read_at_ms, view) = (
@@ -93,21 +112,62 @@ pub async fn add_lot(
         if stored.value.lot(&lot).is_some() {
             return Ok(stored.value);
         }
-        if draft.view.phase != Phase::Draft {
-            return Err(Error::WrongState("auction: must be a draft".into()));
-        }
+        draft.check_is_draft()?;
         add(&mut stored.value)?;
-        let held_until_ms = draft.claim.as_ref().and_then(|claim| claim.value.starting_until_ms);
-        if held_until_ms.is_some_and(|until_ms| draft.read_at_ms < until_ms) {
-            let why = "auction: it is being started; if that fails, it can be added after five minutes";
-            return Err(Error::WrongState(why.into()));
-        }
+        draft.check_not_starting()?;
         if claim(cx, &draft, id.as_id(), None).await? && replace(cx, &mut stored).await? {
             return Ok(stored.value);
         }
         (stored, draft) = tokio::try_join!(get(cx, &id), read_draft(cx, &lot))?;
     }
     Err(Error::Stale("the show kept changing while the lot was added".into()))
+}
+
+/// Like [`add_lot`] for distinct drafts, in one write of the show. `add` must insert the drafts that it is given, which
+/// are those that the show lacks.
+pub async fn add_lots(
+    cx: &Context,
+    mut stored: Stored<Show>,
+    lots: &[AuctionId],
+    add: impl Fn(&mut Show, &[&AuctionView]) -> Result<()> + Send + Sync,
+) -> Result<Show> {
+    let id = stored.value.id.clone();
+    for _ in 0..MAX_ATTEMPTS {
+        let mut reads = Vec::new();
+        for lot in lots {
+            if stored.value.lot(lot).is_none() {
+                reads.push(read_draft(cx, lot));
+            }
+        }
+        if reads.is_empty() {
+            return Ok(stored.value);
+        }
+        let drafts = try_join_all(reads).await?;
+        let views: Vec<&AuctionView> = drafts.iter().map(|draft| &draft.view).collect();
+        add(&mut stored.value, &views)?;
+        for draft in &drafts {
+            draft.check_is_draft()?;
+            draft.check_not_starting()?;
+        }
+        if claim_all(cx, &drafts, id.as_id()).await? && replace(cx, &mut stored).await? {
+            return Ok(stored.value);
+        }
+        stored = get(cx, &id).await?;
+    }
+    Err(Error::Stale("the show kept changing while the lots were added".into()))
+}
+
+/// Returns `false` after a conflict. Takeovers run one at a time, because those from one show would fence each other.
+async fn claim_all(cx: &Context, drafts: &[ClaimedDraft], owner: &Id) -> Result<bool> {
+    let mut concurrent = Vec::new();
+    for draft in drafts {
+        if draft.claim.as_ref().is_none_or(|old| old.value.show == *owner) {
+            concurrent.push(claim(cx, draft, owner, None));
+        } else if !claim(cx, draft, owner, None).await? {
+            return Ok(false);
+        }
+    }
+    Ok(!try_join_all(concurrent).await?.contains(&false))
 }
 
 /// Keeps a draft out of every show while a command that starts it is in flight. Fails if it is a lot.

@@ -62,6 +62,9 @@ pub struct ShowDetails {
     /// The weakest bidder level of a lot that can be added. Only set from cluster version 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bidder_level: Option<BidderLevel>,
+    /// The id of one of the site's categories, which may since have been removed. Only set from cluster version 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub category: Option<String>,
 }
 
 /// A seller's queue of lots, with their results.
@@ -336,6 +339,12 @@ impl Show {
         self.check_not_ended()?;
         let index = self.started().len().saturating_add(position.unwrap_or(usize::MAX));
         self.lots.insert(index.min(self.lots.len()), lot);
+        self.check_size(limits)
+    }
+
+    /// Checks that the show can take the lots that were appended to it. This encodes the show, so a batch checks once.
+    pub fn check_additions(&self, limits: ShowLimits) -> Result<()> {
+        self.check_not_ended()?;
         self.check_size(limits)
     }
 

@@ -242,6 +242,7 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/shows/{id}/end", "draft", "{}", "133+33+33+"),
     ("post /api/v1/shows/{id}/next", "draft", "{}", "133+33+333"),
     ("post /api/v1/shows/{id}/lots", "draft", r#"{"auction":"{lot}"}"#, "133+33+33+"),
+    ("post /api/v1/shows/{id}/lot-batches", "draft", r#"{"lots":[{"auction":"{lot}"}]}"#, "133+33+33+"),
     ("put /api/v1/shows/{id}/lots", "draft", r#"{"order":["{lot}"]}"#, "133+33+33+"),
     ("delete /api/v1/shows/{id}/lots/{lot}", "draft", "{}", "133+33+33+"),
     ("post /api/v1/shows/{id}/lots/{lot}/relist", "draft", "{}", "133+33+333"),

@@ -1,5 +1,7 @@
 //! Shows: the queue, starting lots exactly once, one socket across lots, and the show's stream and bans.
 
+mod preparing;
+
 use crate::harness::{TestEdge, TestUser, Ws, item, options, send_json};
 use auction::{Action, ApprovalStatus, Id, Phase, Reply, Rights};
 use futures_util::future::join_all;
