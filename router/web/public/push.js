@@ -34,7 +34,7 @@ async function tell(data) {
   } catch {
     // The notification shows only the app's name.
   }
-  await self.registration.showNotification('Rushroom', { ...content, icon: '/icon-192.png' });
+  await self.registration.showNotification(words.get('site') ?? 'Rushroom', { ...content, icon: '/icon-192.png' });
 }
 
 function pathOf(target) {

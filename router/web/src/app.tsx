@@ -9,6 +9,8 @@ import { useEffect, useState } from 'preact/hooks';
 import { CARD_RETURN, href, parseRoute, type Route } from './core/routes';
 import { lang, t, withStrings } from './i18n';
 import { arrived, reloadWhenBack } from './net/reload';
+import { users } from './net/session';
+import { site } from './state/branding';
 import { isImmersive, useImmersive, walletRequest } from './state/chrome';
 import { go, navigate, path } from './state/navigation';
 import { lazy } from './ui/kit/lazy';
@@ -58,6 +60,7 @@ function onClick(event: MouseEvent): void {
 }
 
 type Page = ComponentType<{ id?: string }>;
+const legalPage = () => withStrings(import('./pages/legal'), 'onboarding');
 const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   list: () => withStrings(import('./pages/home'), 'discovery'),
   room: () => import('./pages/room') as Promise<{ default: Page }>,
@@ -77,6 +80,8 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
 
   me: () => withStrings(import('./pages/me'), 'discovery'),
   staff: () => withStrings(import('./pages/staff'), 'staff', 'dashboard'),
+  terms: legalPage,
+  privacy: legalPage,
   developers: () => import('./pages/developers'),
   problem: () => import('./pages/problem'),
   missing: () => import('./pages/missing'),
@@ -156,11 +161,15 @@ function Later() {
 
 const CardReturn = lazy(async () => (await import('./ui/payments/cardreturn')).CardReturn);
 const WalletSheet = lazy(async () => (await import('./ui/payments/walletsheet')).WalletSheet);
+const ConsentGate = lazy(async () => (await withStrings(import('./ui/site/consent'), 'onboarding')).ConsentGate);
+/** Without consent, a user can still read the documents, export or delete their account, and run the site. */
+const WITHOUT_CONSENT: Route['page'][] = ['terms', 'privacy', 'me', 'staff', 'cluster'];
 const closeWallet = (): void => void (walletRequest.value = undefined);
 const isCardReturn = new URLSearchParams(location.search).has(CARD_RETURN);
 
 export function App() {
   const route = parseRoute(path.value);
+  const asksConsent = site.value.documents.length > 0 && !WITHOUT_CONSENT.includes(route.page);
   useEffect(() => {
     document.documentElement.lang = lang.value;
   }, [lang.value]);
@@ -176,6 +185,7 @@ export function App() {
       </main>
       {!isImmersive.value && <Footer />}
       <SignInDialog />
+      {asksConsent && (users.bidder.value ?? users.seller.value) && <ConsentGate />}
       {walletRequest.value && <WalletSheet needs={walletRequest.value} onDone={closeWallet} onClose={closeWallet} />}
       <Toasts />
       <Announcer />

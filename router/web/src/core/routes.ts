@@ -15,6 +15,8 @@ export type Route =
   | { page: 'cluster' }
   | { page: 'me' }
   | { page: 'staff' }
+  | { page: 'terms' }
+  | { page: 'privacy' }
   | { page: 'developers' }
   | { page: 'problem'; id: string }
   | { page: 'missing' };
@@ -23,7 +25,7 @@ const ID = /^[A-Za-z0-9_-]{1,64}$/;
 
 /** The path of each page that takes an id, without the id. */
 const PREFIXES = { room: 'a', show: 's', seller: 'u', studio: 'studio', studioShow: 'studio/shows', checkout: 'checkout', order: 'orders', problem: 'problems' } as const;
-const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'staff', 'developers'] as const;
+const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'staff', 'terms', 'privacy', 'developers'] as const;
 
 /** The query parameter that marks a return from saving a card. Its value is `tab` if that was done in a tab of its own. */
 export const CARD_RETURN = 'card-setup';

@@ -53,6 +53,14 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/prebid')).prebid,
     ko: async () => (await import('./ko/prebid')).prebid,
   },
+  onboarding: {
+    en: async () => (await import('./en/onboarding')).onboarding,
+    ko: async () => (await import('./ko/onboarding')).onboarding,
+  },
+  siteadmin: {
+    en: async () => (await import('./en/siteadmin')).siteadmin,
+    ko: async () => (await import('./ko/siteadmin')).siteadmin,
+  },
   staff: {
     en: async () => (await import('./en/staff')).staff,
     ko: async () => (await import('./ko/staff')).staff,

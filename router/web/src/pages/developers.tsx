@@ -4,6 +4,7 @@ import { kind, type Operation, operations, refName, type Schema, solid } from '.
 import type { ProblemCode } from '../core/types';
 import { lang, t } from '../i18n';
 import { call, listProblems } from '../net/api';
+import { useTitle } from '../state/chrome';
 import '../styles/developers.css';
 
 type Schemas = Record<string, Schema>;
@@ -18,9 +19,7 @@ export default function Developers() {
   const [api, setApi] = useState<Api | undefined>(undefined);
   const [failed, setFailed] = useState(false);
   const [wish, setWish] = useState('');
-  useEffect(() => {
-    document.title = `${t('api.title')} · Rushroom`;
-  });
+  useTitle(t('api.title'));
   useEffect(() => {
     fetchApi().then(setApi, () => setFailed(true));
   }, []);

@@ -3,13 +3,14 @@ import { useEffect, useState } from 'preact/hooks';
 import type { ProblemCode } from '../core/types';
 import { lang, t } from '../i18n';
 import { listProblems } from '../net/api';
+import { site } from '../state/branding';
 import Missing from './missing';
 
 export default function Problem({ id: code = '' }: { id?: string }) {
   const [all, setAll] = useState<ProblemCode[] | undefined>(undefined);
   const [failed, setFailed] = useState(false);
   useEffect(() => {
-    document.title = `${code} · Rushroom`;
+    document.title = `${code} · ${site.value.name}`;
   });
   useEffect(() => {
     listProblems().then(setAll, () => setFailed(true));

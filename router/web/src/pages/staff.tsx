@@ -1,6 +1,6 @@
 /** The staff page. Operators can change everything, auditors can only read, and moderators handle reports. */
 import type { VNode } from 'preact';
-import { t } from '../i18n';
+import { t, withStrings } from '../i18n';
 import { hasAccount, isModerator, isOperator, oversees } from '../net/session';
 import { useTitle } from '../state/chrome';
 import { Server, Shield } from '../ui/icons';
@@ -17,9 +17,11 @@ import { Work } from '../ui/work';
 import '../styles/staff.css';
 
 const Orders = lazy(async () => (await import('../ui/staff/sales')).SalesTab);
+const Sellers = lazy(async () => (await withStrings(import('../ui/site/sellers'), 'siteadmin')).SellersTab);
+const Site = lazy(async () => (await withStrings(import('../ui/site/settings'), 'siteadmin')).SiteTab);
 
-const TABS = ['reports', 'disputes', 'users', 'auctions', 'orders', 'media', 'audit'] as const;
-const VIEWS = { reports: Reports, disputes: Disputes, users: Users, auctions: Auctions, orders: Orders, media: Work, audit: AuditLog };
+const TABS = ['reports', 'disputes', 'users', 'sellers', 'auctions', 'orders', 'media', 'audit', 'site'] as const;
+const VIEWS = { reports: Reports, disputes: Disputes, users: Users, sellers: Sellers, auctions: Auctions, orders: Orders, media: Work, audit: AuditLog, site: Site };
 
 export default function Staff(): VNode {
   useTitle(t('staff.title'));

@@ -3,15 +3,17 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Body, formOf } from '../core/draft';
 import { href } from '../core/routes';
-import { t } from '../i18n';
+import { t, withStrings } from '../i18n';
 import { createAuction } from '../net/api';
 import { users } from '../net/session';
 import { again } from '../state/again';
+import { site } from '../state/branding';
 import { useTitle } from '../state/chrome';
 import { useListingDraft } from '../state/listing';
 import { navigate, query } from '../state/navigation';
 import { startUploads } from '../state/uploads';
 import { Back } from '../ui/icons';
+import { lazy } from '../ui/kit/lazy';
 import { AuctionStudio } from '../ui/studio/auction';
 import { StudioHome } from '../ui/studio/home';
 import { ListingForm } from '../ui/studio/listingform';
@@ -21,14 +23,17 @@ import '../styles/studio.css';
 import '../styles/studio-live.css';
 
 const DEFAULT_DURATION_MS = 120_000;
+const SellerGate = lazy(async () => (await withStrings(import('../ui/site/application'), 'onboarding')).SellerGate);
 
 export default function Studio({ id }: { id?: string }): VNode {
   const seller = users.seller.value?.id;
   const isNewListing = new URLSearchParams(query.value).get('new') === 'listing';
   useTitle(t(isNewListing ? 'studio.new' : 'studio.title'));
   if (seller === undefined) return <StudioWelcome />;
-  if (id === undefined) return isNewListing ? <NewListing key={seller} /> : <StudioHome seller={seller} />;
-  return <AuctionStudio key={seller} id={id} />;
+  // A seller whose approval is revoked can still pause and cancel a running auction.
+  if (id !== undefined) return <AuctionStudio key={seller} id={id} />;
+  const page = isNewListing ? <NewListing key={seller} /> : <StudioHome seller={seller} />;
+  return site.value.selling === 'approval' ? <SellerGate key={seller}>{page}</SellerGate> : page;
 }
 
 function NewListing(): VNode {

@@ -2,6 +2,7 @@
 import { computed, signal } from '@preact/signals';
 import { useEffect, useLayoutEffect } from 'preact/hooks';
 import type { Hat } from '../net/client';
+import { site } from './branding';
 
 const immersivePages = signal(0);
 export const isImmersive = computed(() => immersivePages.value > 0);
@@ -18,9 +19,10 @@ export function useImmersive(isOn = true): void {
 }
 
 export function useTitle(title: string | undefined): void {
+  const { name } = site.value;
   useEffect(() => {
-    document.title = title ? `${title} · Rushroom` : 'Rushroom';
-  }, [title]);
+    document.title = title ? `${title} · ${name}` : name;
+  }, [title, name]);
 }
 
 export interface SignInRequest {

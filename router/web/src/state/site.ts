@@ -1,16 +1,17 @@
-/** The operator's terms, privacy and contact links, fetched once per page load. */
-import { signal } from '@preact/signals';
+/** The site's settings, refreshed once per page load. */
 import { useEffect } from 'preact/hooks';
-import { getSiteLinks, type SiteLinks } from '../net/social';
+import { getSiteLinks } from '../net/social';
+import { type Site, site, withDefaults } from './branding';
 
-const links = signal<SiteLinks>({});
+export { site };
+
 let isRequested = false;
 
-export function useSiteLinks(): SiteLinks {
+export function useSite(): Site {
   useEffect(() => {
     if (isRequested) return;
     isRequested = true;
-    getSiteLinks().then((found) => (links.value = found), () => (isRequested = false));
+    getSiteLinks().then((found) => (site.value = withDefaults(found)), () => (isRequested = false));
   }, []);
-  return links.value;
+  return site.value;
 }

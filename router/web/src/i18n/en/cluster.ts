@@ -372,9 +372,10 @@ export const cluster = {
   'cluster.scope.backups:restore': 'Overwrite shards from backups',
   'cluster.scope.audit:read': 'Read the audit log and list tokens',
   'cluster.scope.users:read': 'Read accounts',
-  'cluster.scope.users:write': 'Also ban users and grant any role',
+  'cluster.scope.users:write': 'Also approve sellers, ban users and grant any role',
   'cluster.scope.orders:read': 'List all orders',
   'cluster.scope.orders:mark-paid': 'Mark orders as paid',
+  'cluster.scope.site:write': 'Change the site’s settings and terms',
 
   'cluster.text.joined': 'Node {id} joined',
   'cluster.text.rejoined': 'Node {id} came back without its data',

@@ -4,6 +4,7 @@ import { bidders } from './bidders';
 import type { cluster } from './cluster';
 import type { dashboard } from './dashboard';
 import type { discovery } from './discovery';
+import type { onboarding } from './onboarding';
 import { orders } from './orders';
 import type { parcels } from './parcels';
 import { payments } from './payments';
@@ -11,6 +12,7 @@ import type { prebid } from './prebid';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
+import type { siteadmin } from './siteadmin';
 import type { staff } from './staff';
 import { studio } from './studio';
 
@@ -22,6 +24,8 @@ export interface AreaKeys {
   parcels: keyof typeof parcels;
   discovery: keyof typeof discovery;
   prebid: keyof typeof prebid;
+  onboarding: keyof typeof onboarding;
+  siteadmin: keyof typeof siteadmin;
   staff: keyof typeof staff;
 }
 

@@ -202,7 +202,7 @@ export const orders = {
   'order.seller.awaiting_payment.title': 'Waiting for {amount}',
   'order.seller.awaiting_payment': 'Don’t ship until the order is paid.',
   'order.seller.payment_reported.title': 'Confirm payment of {amount}',
-  'order.seller.payment_reported': 'The buyer reports paying. Rushroom can’t verify this, so confirm that you received the money before you ship.',
+  'order.seller.payment_reported': 'The buyer reports paying. This site can’t verify that, so confirm that you received the money before you ship.',
   'order.seller.paid.title': 'Paid. Ready to ship.',
   'order.seller.paid': 'Send the order, then add the carrier and tracking number.',
   'order.seller.shipped.title': 'Shipped',

@@ -162,7 +162,7 @@ export const site = {
   'me.preferences': 'Preferences',
   'me.push': 'Notifications',
   'me.pushText': 'Get notified when you’re outbid or win, a watchlist item starts, or a seller you follow goes live.',
-  'me.pushBlocked': 'This browser doesn’t allow notifications. On an iPhone or iPad, add Rushroom to your Home Screen and open it from there.',
+  'me.pushBlocked': 'This browser doesn’t allow notifications. On an iPhone or iPad, add this site to your Home Screen and open it from there.',
   'me.methods': 'Sign-in methods',
   'me.methodsText': 'Any of these signs you in to this account. You can’t link one that already has its own account.',
   'me.primary': 'Primary',

@@ -9,6 +9,8 @@ export const staff = {
   'staff.tab.auctions': 'Auctions',
   'staff.tab.orders': 'Sales',
   'staff.tab.media': 'Media',
+  'staff.tab.sellers': 'Sellers',
+  'staff.tab.site': 'Site',
   'staff.tab.audit': 'Audit log',
 
   'staff.reports.open': 'Open',

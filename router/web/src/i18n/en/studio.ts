@@ -1,7 +1,7 @@
 /** English strings for the seller studio. */
 export const studio = {
   'studio.title': 'Seller studio',
-  'studio.welcome': 'Sell live on Rushroom',
+  'studio.welcome': 'Sell live on {site}',
   'studio.intro': 'Line up your lots, go live from your phone or computer, and start each auction with one tap.',
   'studio.signin': 'Seller name',
   'studio.notYours': 'Only the seller can open this studio. You’re signed in as someone else.',

@@ -374,9 +374,10 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.scope.backups:restore': '백업으로 샤드 덮어쓰기',
   'cluster.scope.audit:read': '감사 로그와 토큰 목록 조회',
   'cluster.scope.users:read': '계정 조회',
-  'cluster.scope.users:write': '이용 정지와 모든 역할 부여까지',
+  'cluster.scope.users:write': '판매자 승인, 이용 정지, 모든 역할 부여까지',
   'cluster.scope.orders:read': '전체 주문 조회',
   'cluster.scope.orders:mark-paid': '주문을 결제 완료로 처리',
+  'cluster.scope.site:write': '사이트 설정과 약관 변경',
 
   'cluster.text.joined': '노드 {id} 추가',
   'cluster.text.rejoined': '노드 {id} 데이터 없이 복귀',

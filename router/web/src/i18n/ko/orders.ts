@@ -204,7 +204,7 @@ export const orders: Record<keyof typeof english, string> = {
   'order.seller.awaiting_payment.title': '{amount} 결제 대기 중',
   'order.seller.awaiting_payment': '결제를 확인한 뒤 발송해 주세요.',
   'order.seller.payment_reported.title': '{amount} 입금을 확인해 주세요',
-  'order.seller.payment_reported': '구매자가 입금했다고 알렸어요. Rushroom은 입금 여부를 알 수 없으니 입금을 직접 확인한 뒤 발송해 주세요.',
+  'order.seller.payment_reported': '구매자가 입금했다고 알렸어요. 사이트에서는 입금 여부를 알 수 없으니 입금을 직접 확인한 뒤 발송해 주세요.',
   'order.seller.paid.title': '상품을 발송해 주세요',
   'order.seller.paid': '결제가 완료됐어요. 상품을 보낸 뒤 택배사와 운송장 번호를 입력해 주세요.',
   'order.seller.shipped.title': '상품이 배송 중이에요',

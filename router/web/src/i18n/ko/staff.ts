@@ -11,6 +11,8 @@ export const staff: Record<keyof typeof english, string> = {
   'staff.tab.auctions': '경매',
   'staff.tab.orders': '매출·주문',
   'staff.tab.media': '미디어',
+  'staff.tab.sellers': '판매자',
+  'staff.tab.site': '사이트',
   'staff.tab.audit': '감사 로그',
 
   'staff.reports.open': '처리 대기',

@@ -3,7 +3,7 @@ import type { studio as english } from '../en/studio';
 
 export const studio: Record<keyof typeof english, string> = {
   'studio.title': '판매자 스튜디오',
-  'studio.welcome': 'Rushroom에서 라이브로 판매하세요',
+  'studio.welcome': '{site}에서 라이브로 판매하세요',
   'studio.intro': '상품을 준비하고 휴대폰이나 PC로 방송을 켜세요. 경매는 버튼 한 번으로 시작돼요.',
   'studio.signin': '판매자 이름',
   'studio.notYours': '판매자 본인만 열 수 있는 스튜디오예요. 지금은 다른 계정으로 로그인되어 있어요.',

@@ -9,7 +9,7 @@ import { Confirm, Dialog } from '../kit/dialog';
 import { SkeletonRows } from '../kit/states';
 import { CopyBox, ErrorNote, formatDate, Section, Table } from './parts';
 
-const SCOPES = ['cluster:read', 'cluster:write', 'backups:create', 'backups:restore', 'audit:read', 'users:read', 'users:write', 'orders:read', 'orders:mark-paid'] as const;
+const SCOPES = ['cluster:read', 'cluster:write', 'backups:create', 'backups:restore', 'audit:read', 'users:read', 'users:write', 'orders:read', 'orders:mark-paid', 'site:write'] as const;
 const LIFETIMES_DAYS = [1, 30, 90, 365];
 
 function CreateDialog({ onClose }: { onClose: () => void }): VNode {

@@ -7,13 +7,14 @@ import { unratedCurrencies } from '../../core/payments';
 import { lang, t } from '../../i18n';
 import { saveSellerSettings } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
+import { site } from '../../state/branding';
+import { useCurrencies } from '../../state/catalog';
 import { usePaymentSetup } from '../../state/payments';
 import { Plus, Trash } from '../icons';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import '../../styles/orders.css';
 
-const CURRENCIES = ['KRW', 'USD', 'EUR', 'GBP', 'JPY'];
 const FEES = ['fee', 'additional_fee'] as const;
 
 /** A shipping rate as it is typed. */
@@ -28,7 +29,7 @@ function parseFee(text: string, currency: string): number | undefined {
 /** The saved rates, and a blank one for each currency that the seller uses without a rate. */
 function toDrafts(settings: SellerSettings, inUse: readonly string[]): RateDraft[] {
   const saved = settings.shipping.map(({ currency, fee, additional_fee }) => ({ currency, fee: plainMoney(fee, currency), additional_fee: plainMoney(additional_fee, currency) }));
-  const missing = saved.length + inUse.length === 0 ? [lang.value === 'ko' ? 'KRW' : 'USD'] : unratedCurrencies(settings, inUse);
+  const missing = saved.length + inUse.length === 0 ? [site.value.currencies[0] ?? (lang.value === 'ko' ? 'KRW' : 'USD')] : unratedCurrencies(settings, inUse);
   return [...saved, ...missing.map((currency) => ({ currency, fee: '', additional_fee: '' }))];
 }
 
@@ -40,7 +41,7 @@ export function SellerSettingsForm({ settings, currencies, onSaved }: { settings
   const [instructions, setInstructions] = useState(settings.payment_instructions);
   const [wasSubmitted, setSubmitted] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
-  const unused = CURRENCIES.filter((code) => !rates.some((rate) => rate.currency === code));
+  const unused = useCurrencies().filter((code) => !rates.some((rate) => rate.currency === code));
   const isValid = rates.every((rate) => FEES.every((name) => parseFee(rate[name], rate.currency) !== undefined));
   const submit = (event: Event) => {
     event.preventDefault();

@@ -1,7 +1,7 @@
 /** The site footer: the operator's legal and contact links, and the language switch. */
 import type { VNode } from 'preact';
 import { lang, setLang, t } from '../../i18n';
-import { useSiteLinks } from '../../state/site';
+import { useSite } from '../../state/site';
 import { Brand } from '../icons';
 
 export function LanguageSwitch({ class: extra = '' }: { class?: string }): VNode {
@@ -14,14 +14,14 @@ export function LanguageSwitch({ class: extra = '' }: { class?: string }): VNode
 }
 
 export function Footer(): VNode {
-  const links = useSiteLinks();
+  const site = useSite();
   return (
     <footer class="foot">
       <div class="foot-in">
-        <p class="foot-brand"><Brand /><strong>Rushroom</strong></p>
+        <p class="foot-brand"><Brand /><strong>{site.name}</strong></p>
         <nav aria-label={t('nav.footer')}>
           {(['terms', 'privacy', 'contact'] as const).map((name) => {
-            const url = links[`${name}_url`];
+            const url = site.documents.some(({ document }) => document === name) ? `/${name}` : site[`${name}_url`];
             return url && <a key={name} href={url} target="_blank" rel="noopener" data-site={name}>{t(`footer.${name}`)}</a>;
           })}
           <a href="/developers">{t('api.title')}</a>

@@ -5,6 +5,7 @@ import type { Route } from '../../core/routes';
 import type { User } from '../../core/types';
 import { t } from '../../i18n';
 import { hasAccount, isModerator, oversees, users } from '../../net/session';
+import { site } from '../../state/branding';
 import { openSignIn } from '../../state/chrome';
 import { navigate, path, query } from '../../state/navigation';
 import { isDark, setTheme } from '../../state/theme';
@@ -20,7 +21,7 @@ export function Header({ route }: { route: Route }): VNode {
     <header class="top">
       <a class="skip" href="#main">{t('app.skip')}</a>
       <div class="top-in">
-        <a class="brand" href="/" aria-label="Rushroom"><Brand /><span>Rushroom</span></a>
+        <a class="brand" href="/" aria-label={site.value.name}><Brand /><span class="truncate">{site.value.name}</span></a>
         {isStaffPage ? <strong class="top-area">{t(route.page === 'staff' ? 'nav.staff' : 'nav.cluster')}</strong> : <SearchBox />}
         <nav class="main-nav" hidden={isStaffPage} aria-label={t('nav.main')}>
           <a href="/" aria-current={current('list', 'search')}><Home />{t('nav.home')}</a>

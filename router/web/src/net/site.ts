@@ -1,0 +1,50 @@
+/** API calls for the site's settings and documents, consent, and applications to sell. */
+import type { components } from '../core/openapi';
+import { ask } from './api';
+import type { Hat } from './client';
+
+type Schemas = components['schemas'];
+type Site = Schemas['SiteLinks'];
+export type SiteSettings = Schemas['SiteSettings'];
+export type SiteDocument = Schemas['SiteDocument'];
+export type DocumentName = Schemas['DocumentName'];
+export type DocumentRef = Schemas['DocumentRef'];
+export type SellerApplication = Schemas['SellerApplication'];
+export type SellerApproval = Schemas['SellerApproval'];
+export type ApprovalStatus = Schemas['ApprovalStatus'];
+type ApplicationPage = Schemas['SellerApplicationPage'];
+
+const hat = 'bidder';
+const UPLOAD_TIMEOUT_MS = 30_000;
+
+export const getSettings = (signal: AbortSignal): Promise<SiteSettings> =>
+  ask('get', '/api/v1/admin/site', { hat, signal });
+export const saveSettings = (body: SiteSettings): Promise<SiteSettings> =>
+  ask('put', '/api/v1/admin/site', { body, hat });
+export const saveLogo = (png: string): Promise<Site> =>
+  ask('put', '/api/v1/admin/site/logo', { body: { png }, hat, ms: UPLOAD_TIMEOUT_MS });
+export const removeLogo = (): Promise<Site> => ask('delete', '/api/v1/admin/site/logo', { hat });
+
+/** Without a `version`, gets the one in force. */
+export const getDocument = (document: DocumentName, version?: number, signal?: AbortSignal): Promise<SiteDocument> =>
+  ask('get', '/api/v1/site/documents/{document}', { at: { document }, query: version ? { version } : {}, signal });
+export const publishDocument = (document: DocumentName, body: Schemas['NewDocument']): Promise<Site> =>
+  ask('put', '/api/v1/admin/site/documents/{document}', { at: { document }, body, hat, ms: UPLOAD_TIMEOUT_MS });
+export const withdrawDocument = (document: DocumentName): Promise<Site> =>
+  ask('delete', '/api/v1/admin/site/documents/{document}', { at: { document }, hat });
+
+export const getPendingDocuments = async (as: Hat, signal: AbortSignal): Promise<DocumentRef[]> =>
+  (await ask('get', '/api/v1/me/consents', { hat: as, signal })).pending;
+export function acceptDocuments(as: Hat, documents: DocumentRef[]): Promise<unknown> {
+  const body = Object.fromEntries(documents.map(({ document, version }) => [document, version]));
+  return ask('post', '/api/v1/me/consents', { body, hat: as });
+}
+
+export const getApproval = (signal: AbortSignal): Promise<SellerApproval> =>
+  ask('get', '/api/v1/me/seller-application', { hat: 'seller', signal });
+export const applyToSell = (message: string): Promise<SellerApproval> =>
+  ask('put', '/api/v1/me/seller-application', { body: { message }, hat: 'seller' });
+export const listApplications = (status: ApprovalStatus, cursor?: string): Promise<ApplicationPage> =>
+  ask('get', '/api/v1/admin/seller-applications', { query: { status, ...(cursor && { cursor }) }, hat });
+export const decideApplication = (id: string, approved: boolean, note: string): Promise<SellerApplication> =>
+  ask('put', '/api/v1/admin/seller-applications/{id}', { at: { id }, body: { approved, note }, hat });

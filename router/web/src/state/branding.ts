@@ -1,0 +1,14 @@
+/** The site's name, logo and rules. A branded site's page carries them, so the first paint needs no request. */
+import { signal } from '@preact/signals';
+import type { components } from '../core/openapi';
+
+export type Site = components['schemas']['SiteLinks'];
+
+const DEFAULTS: Site = { name: 'Rushroom', currencies: [], categories: [], selling: 'open', documents: [] };
+
+/** Fills in the fields that a node of an older release does not send. */
+export const withDefaults = (known: Partial<Site>): Site => ({ ...DEFAULTS, ...known });
+
+const embedded = globalThis.document?.querySelector<HTMLMetaElement>('meta[name=site]')?.content;
+
+export const site = signal(withDefaults(JSON.parse(embedded ?? '{}') as Partial<Site>));

@@ -1,0 +1,78 @@
+/** Uploads the site's logo. The browser fits any image into the square PNG that the server accepts. */
+import type { VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { t } from '../../i18n';
+import { removeLogo, saveLogo } from '../../net/site';
+import { useSingleAction } from '../../state/action';
+import { site } from '../../state/branding';
+import { Brand } from '../icons';
+import { GuardedButton } from '../kit/guarded';
+import { ErrorLine } from '../kit/states';
+import { applySite } from './apply';
+
+/** The smallest always fits, even uncompressed. */
+const SIZES_PX = [512, 384, 192];
+const MAX_BASE64_LENGTH = Math.floor((256 * 1024) / 3) * 4;
+
+/** The image as a PNG in Base64. Rejects if the browser cannot decode the file. */
+async function toSquarePng(file: File): Promise<string> {
+  const image = new Image();
+  image.src = URL.createObjectURL(file);
+  try {
+    await image.decode();
+    // An SVG file may have no size of its own.
+    const [width, height] = [image.naturalWidth || 1, image.naturalHeight || 1];
+    let png = '';
+    for (const size of SIZES_PX) {
+      const canvas = Object.assign(document.createElement('canvas'), { width: size, height: size });
+      const scale = size / Math.max(width, height);
+      const [left, top] = [(size - width * scale) / 2, (size - height * scale) / 2];
+      const context = canvas.getContext('2d');
+      if (!context) throw new Error('the browser has no 2D canvas');
+      context.imageSmoothingQuality = 'high';
+      context.drawImage(image, left, top, width * scale, height * scale);
+      png = canvas.toDataURL('image/png').replace(/^[^,]*,/, '');
+      if (png.length <= MAX_BASE64_LENGTH) break;
+    }
+    return png;
+  } finally {
+    URL.revokeObjectURL(image.src);
+  }
+}
+
+export function LogoPanel(): VNode {
+  const picker = useRef<HTMLInputElement>(null);
+  const { isBusy, problem, run } = useSingleAction();
+  const [isUnreadable, setUnreadable] = useState(false);
+  const upload = (input: HTMLInputElement): void => {
+    const file = input.files?.[0];
+    input.value = '';
+    if (!file) return;
+    run(async () => {
+      const png = await toSquarePng(file).catch(() => undefined);
+      setUnreadable(png === undefined);
+      if (png !== undefined) applySite(await saveLogo(png));
+    });
+  };
+  return (
+    <section class="panel stack" aria-labelledby="site-logo">
+      <h2 id="site-logo">{t('siteadmin.logo')}</h2>
+      <div class="lever-row site-logo">
+        <Brand />
+        <input ref={picker} type="file" accept="image/*" hidden data-testid="logo-file"
+          onChange={(event) => upload(event.currentTarget)} />
+        <button type="button" class="button soft" aria-disabled={isBusy} onClick={() => picker.current?.click()}>
+          {t('siteadmin.logo.upload')}
+        </button>
+        {site.value.logo_url && (
+          <GuardedButton class="button ghost-danger" onClick={() => run(() => removeLogo().then(applySite))}>
+            {t('siteadmin.logo.remove')}
+          </GuardedButton>
+        )}
+      </div>
+      <p class="hint">{t('siteadmin.logo.hint')}</p>
+      {isUnreadable && <p class="field-error" role="alert">{t('siteadmin.logo.unreadable')}</p>}
+      <ErrorLine problem={problem} />
+    </section>
+  );
+}

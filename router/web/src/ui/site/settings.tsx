@@ -1,0 +1,146 @@
+/** The staff's tab for the site's settings, logo and documents. Auditors can only read it. */
+import type { ComponentChildren, InputHTMLAttributes, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { parseAccent, parseCommission, parseCurrencies, withCategoryIds } from '../../core/site';
+import { t } from '../../i18n';
+import { isOperator } from '../../net/session';
+import { getSettings, saveSettings, type SiteSettings } from '../../net/site';
+import { useSingleAction } from '../../state/action';
+import { site } from '../../state/branding';
+import { usePaged } from '../../state/paged';
+import { ErrorLine, PageEnd } from '../kit/states';
+import { toast } from '../kit/toast';
+import { applySite } from './apply';
+import { CategoryEditor, type CategoryRow } from './categories';
+import { DocumentPanel } from './documents';
+import { LogoPanel } from './logo';
+import '../../styles/site.css';
+
+const DEFAULT_ACCENT = '#5b2bff';
+
+type TextField = 'name' | 'accent' | 'currencies' | 'commission';
+type Draft = Record<TextField, string> & {
+  revision: number;
+  categories: CategoryRow[];
+  selling: SiteSettings['selling'];
+};
+
+const toDraft = (settings: SiteSettings): Draft => ({
+  revision: settings.revision ?? 0,
+  name: settings.name,
+  accent: settings.accent ?? '',
+  currencies: settings.currencies.join(', '),
+  commission: typeof settings.commission_bps === 'number' ? String(settings.commission_bps / 100) : '',
+  categories: settings.categories.map((category) => ({ ...category, key: category.id })),
+  selling: settings.selling,
+});
+
+/** `undefined` if a field is invalid. */
+function toSettings(draft: Draft): SiteSettings | undefined {
+  const [accent, currencies] = [parseAccent(draft.accent), parseCurrencies(draft.currencies)];
+  const commission_bps = parseCommission(draft.commission);
+  if (accent === undefined || currencies === undefined || commission_bps === undefined) return undefined;
+  const categories = withCategoryIds(draft.categories).map(({ id, name, name_ko }) => ({ id, name, name_ko }));
+  const { revision, name, selling } = draft;
+  return { revision, name, accent, currencies, commission_bps, categories, selling };
+}
+
+export function SiteTab(): VNode {
+  const list = usePaged(async (_, signal) => ({ items: [await getSettings(signal)] }));
+  const settings = list.items?.[0];
+  return (
+    <fieldset class="stack" disabled={!isOperator.value} data-testid="site-settings">
+      <legend class="quiet">{t('staff.tab.site')}</legend>
+      {settings && <SettingsForm settings={settings} />}
+      <PageEnd list={list} />
+      <LogoPanel />
+      <DocumentPanel name="terms" />
+      <DocumentPanel name="privacy" />
+    </fieldset>
+  );
+}
+
+function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
+  const [draft, setDraft] = useState(() => toDraft(settings));
+  const [wasSubmitted, setSubmitted] = useState(false);
+  const { isBusy, problem, run } = useSingleAction();
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    const request = toSettings(draft);
+    setSubmitted(true);
+    if (!request) return;
+    run(async () => {
+      const saved = await saveSettings(request);
+      const { name, accent, currencies, categories, selling } = saved;
+      const theme_url = accent ? `/themes/${accent.slice(1)}.css` : null;
+      applySite({ ...site.value, name, currencies, categories, selling, theme_url });
+      setDraft(toDraft(saved));
+      setSubmitted(false);
+      toast(t('ui.saved'));
+    });
+  };
+  const field = (name: TextField, parsed: unknown): FieldProps => ({
+    name,
+    value: draft[name],
+    isInvalid: wasSubmitted && parsed === undefined,
+    onInput: (event) => setDraft({ ...draft, [name]: event.currentTarget.value }),
+  });
+  const accent = parseAccent(draft.accent);
+  return (
+    <form class="panel stack" aria-labelledby="site-general" onSubmit={submit}>
+      <h2 id="site-general">{t('siteadmin.general')}</h2>
+      <div class="site-fields">
+        <Field {...field('name', draft.name)} required maxLength={40} />
+        <Field {...field('accent', accent)} placeholder={DEFAULT_ACCENT} spellcheck={false}>
+          <input type="color" class="site-color" aria-label={t('siteadmin.pickColor')} value={accent ?? DEFAULT_ACCENT}
+            onInput={(event) => setDraft({ ...draft, accent: event.currentTarget.value })} />
+        </Field>
+        <Field {...field('currencies', parseCurrencies(draft.currencies))} autocapitalize="characters" />
+        <Field {...field('commission', parseCommission(draft.commission))} inputMode="decimal" />
+      </div>
+      <fieldset class="field">
+        <legend>{t('siteadmin.selling')}</legend>
+        {(['open', 'approval'] as const).map((selling) => (
+          <label key={selling} class="choice">
+            <input type="radio" name="selling" value={selling} checked={draft.selling === selling}
+              onChange={() => setDraft({ ...draft, selling })} />
+            <span class="site-choice">
+              {t(`siteadmin.selling.${selling}`)}<span class="hint">{t(`siteadmin.selling.${selling}.hint`)}</span>
+            </span>
+          </label>
+        ))}
+      </fieldset>
+      <CategoryEditor rows={draft.categories} onChange={(categories) => setDraft({ ...draft, categories })} />
+      <ErrorLine problem={problem} />
+      {problem?.code === 'invalid' && <p class="hint" lang="en">{problem.detail}</p>}
+      {wasSubmitted && !toSettings(draft) && <p class="field-error" role="alert">{t('reason.invalid')}</p>}
+      <p><button type="submit" class="button" aria-disabled={isBusy}>{t('siteadmin.save')}</button></p>
+    </form>
+  );
+}
+
+type InputProps = Pick<
+  InputHTMLAttributes<HTMLInputElement>,
+  'required' | 'maxLength' | 'placeholder' | 'spellcheck' | 'autocapitalize' | 'inputMode' | 'onInput'
+>;
+
+interface FieldProps extends InputProps {
+  name: TextField;
+  value: string;
+  isInvalid: boolean;
+  children?: ComponentChildren;
+}
+
+function Field({ name, isInvalid, children, ...input }: FieldProps): VNode {
+  const id = `site-${name}`;
+  return (
+    <div class="field">
+      <label for={id}>{t(`siteadmin.${name}`)}</label>
+      <div class="row">
+        {children}
+        <input {...input} id={id} autocomplete="off" aria-invalid={isInvalid} aria-describedby={`${id}-hint`} />
+      </div>
+      <p class={isInvalid ? 'field-error' : 'hint'} id={`${id}-hint`}>{t(`siteadmin.${name}.hint`)}</p>
+    </div>
+  );
+}
