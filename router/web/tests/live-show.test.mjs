@@ -169,9 +169,11 @@ test('a three-lot show keeps its audience through a leader failure, and an order
   await act.custom(mina, 94_000);
   await expectResult(everyone, 'sold', 'mina', 94_000);
   await b.shot(mina.page, 'live-show-won-phone');
-  const [checkout] = await Promise.all([mina.context.waitForEvent('page'), mina.page.click(`.room-dock ${b.at('checkout')}`)]);
-  await checkout.waitForSelector('#address-country');
-  await b.shot(checkout, 'live-show-checkout-phone');
+  await mina.page.click(`.room-dock ${b.at('checkout')}`);
+  await mina.page.waitForSelector(`${b.at('checkout-sheet')} #address-country`);
+  await b.shot(mina.page, 'live-show-checkout-phone');
+  await mina.page.keyboard.press('Escape');
+  await mina.page.waitForSelector(b.at('checkout-sheet'), { state: 'detached' });
 
   // The second lot loses its leader between two bids.
   const vase = await startLot(seller, shoppers, VASE, 'vase');
@@ -205,6 +207,7 @@ test('a three-lot show keeps its audience through a leader failure, and an order
   const viewer = { sockets: 1, whep: 1, whip: 0 };
   assert.deepEqual(connections, [{ sockets: 0, whep: 0, whip: 1 }, viewer, viewer]);
 
-  await followOrder(seller, checkout, jar);
+  await mina.page.click(`${b.at('show-ended')} ${b.at('checkout')}`);
+  await followOrder(seller, mina.page, jar);
   assert.deepEqual(everyone.flatMap(({ errors }) => errors), []);
 });

@@ -69,7 +69,7 @@ test('a Korean bidder enters 만 with only a numeric keyboard', { timeout: 120_0
   await b.fits(cho.page);
   await b.shot(cho.page, 'amount-ko-320');
   await cho.page.keyboard.press('Enter');
-  await cho.page.getByRole('alertdialog', { name: '35,000원으로 입찰할까요?' }).getByTestId('yes').click();
-  await b.awaitPrice(cho.page, 35_000);
+  await cho.page.getByRole('alertdialog', { name: '35,000원까지 자동 입찰할까요?' }).getByTestId('yes').click();
+  await cho.page.waitForSelector(`${b.at('maximum')}:has-text("35,000원")`);
   await Promise.all([seller, cho].map(({ context }) => context.close()));
 });

@@ -5,6 +5,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import * as b from './lib/browser.mjs';
 import { isMock, startCluster } from './lib/cluster.mjs';
+import { ADDRESS } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { translate } from './lib/translator.mjs';
 
@@ -96,7 +97,7 @@ test('a max bid placed by keyboard shows in a second tab and after a reload, unt
   await tab.goto(ann.page.url());
   await standing(tab, 'none');
 
-  await b.press(ann.page, '#max', 'Space');
+  assert.ok(await ann.page.isChecked('#max'), 'a custom bid is a max bid by default');
   await b.reach(ann.page, '#amount');
   await ann.page.keyboard.type('100000');
   assert.equal(await ann.page.inputValue('#amount'), '100,000');
@@ -176,7 +177,10 @@ test('the one bid button follows the typed amount, and ignores stray taps but no
   const button = b.at('bid-now');
   await act.enter(cluster, ann, node(), auction, 'Ann');
   await page.click(b.at('custom-bid'));
-  await page.fill('#amount', '15000');
+  await page.fill('#amount', '14000');
+  await page.click('[data-step-by="1"]');
+  assert.equal(await page.textContent(button), 'Set max ₩15,000');
+  await page.uncheck('#max');
   assert.deepEqual(await page.getByRole('button', { name: /^Bid\b/ }).allTextContents(), ['Bid ₩15,000']);
   await b.shot(page, 'room-custom-en-390');
   for (const [typed, label] of [['1.2.3', 'Bid'], ['1000000', 'Buy now ₩900,000']]) {
@@ -219,12 +223,14 @@ test('a refused chat message returns to the field', OPTIONS, async () => {
   await ann.context.close();
 });
 
-test('a lot leads to its show, and the winner checks out without leaving it', OPTIONS, async () => {
+test('a lot leads to its show, and Back closes the winner’s checkout without leaving it', OPTIONS, async () => {
   const show = await post('/shows', { title: 'Friday ceramics' });
   const lots = [await draft('Moon jar'), await draft('Teapot')];
   for (const lot of lots) await post(`/shows/${show.id}/lots`, { auction: lot.id });
   const { page, context, errors } = await b.person(chrome, PHONE);
   await page.goto(`${cluster.base(node())}/a/${lots[1].id}`);
+  await page.waitForSelector(`${b.at('lot-sheet')} [data-lot="${lots[1].id}"]`);
+  await page.keyboard.press('Escape');
   await page.waitForURL(`**/s/${show.id}`);
   await page.waitForSelector(`${b.at('up-next')}[data-lot="${lots[0].id}"]`);
   await b.shot(page, 'room-lobby-en-390');
@@ -233,9 +239,10 @@ test('a lot leads to its show, and the winner checks out without leaving it', OP
   await post(`/shows/${show.id}/next`, {});
   await page.click(b.at('buy-now'));
   await page.click(b.at('yes'));
-  const [checkout] = await Promise.all([context.waitForEvent('page'), page.click(`${b.at('celebration')} ${b.at('checkout')}`)]);
-  await checkout.waitForURL(`**/checkout/${lots[0].id}`);
-  await checkout.close();
+  await page.click(`${b.at('celebration')} ${b.at('checkout')}`);
+  await page.waitForSelector(`${b.at('checkout-sheet')} #address-country`);
+  await page.goBack();
+  await page.waitForSelector(b.at('checkout-sheet'), { state: 'detached' });
 
   await post(`/shows/${show.id}/next`, { after: lots[0].id });
   await page.waitForSelector(`${b.at('room')}[data-lot="${lots[1].id}"]`);
@@ -251,4 +258,120 @@ test('a lot leads to its show, and the winner checks out without leaving it', OP
   await b.shot(page, 'room-ended-en-390');
   assert.deepEqual(errors, []);
   await context.close();
+});
+
+async function queue(title, lotTitles) {
+  const show = await post('/shows', { title });
+  const lots = [];
+  for (const lotTitle of lotTitles) {
+    lots.push(await draft(lotTitle));
+    await post(`/shows/${show.id}/lots`, { auction: lots.at(-1).id });
+  }
+  const shopper = await b.person(chrome, PHONE);
+  await shopper.page.goto(`${cluster.base(node())}/s/${show.id}`);
+  await b.signIn(shopper.page, 'bidder', 'Ann');
+  return { show, lots, ...shopper };
+}
+
+async function preBid(page, amount) {
+  await page.fill('#pre-bid', String(amount));
+  await page.click(b.at('place-pre-bid'));
+  await page.waitForSelector(`${b.at('own-pre-bid')}[data-minor="${amount}"]`);
+}
+
+test('a queued lot opens beside the running one, and its pre-bid leads when it starts', OPTIONS, async () => {
+  const { show, lots, page, context, errors } = await queue('Saturday ceramics', ['Moon jar', 'Teapot']);
+  await post(`/shows/${show.id}/next`, {});
+  await page.waitForSelector(b.at('bid-now'));
+  await page.click(b.at('open-lots'));
+  await page.click(b.at('open-lot'));
+  await page.fill('#pre-bid', '900000');
+  await page.click(b.at('place-pre-bid'));
+  assert.match(await page.textContent('#pre-bid-error'), /below the buy-now price of ₩900,000/);
+  await preBid(page, 15_000);
+  await page.click(b.at('withdraw-pre-bid'));
+  await page.waitForSelector(b.at('withdraw-pre-bid'), { state: 'detached' });
+  await preBid(page, 25_000);
+  await onScreen(page, ['price', 'countdown', 'bid-now'].map(b.at));
+  await b.shot(page, 'room-pre-bid-en-390');
+
+  await page.goBack();
+  await page.waitForSelector(b.at('lot-sheet'), { state: 'detached' });
+  await b.shot(page, 'room-lots-en-390');
+  await page.goBack();
+  await page.waitForSelector(b.at('room-sheet'), { state: 'detached' });
+  await page.goto(`${cluster.base(node())}/s/${show.id}?lot=${lots[1].id}`);
+  await page.waitForSelector(`${b.at('own-pre-bid')}[data-minor="25000"]`);
+
+  await post(`/auctions/${lots[0].id}/cancel`, { reason: 'Chipped' });
+  await page.waitForSelector(b.at('outcome'));
+  await post(`/shows/${show.id}/next`, { after: lots[0].id });
+  await page.waitForSelector(b.at('lot-sheet'), { state: 'detached' });
+  await standing(page, 'leading');
+  await page.waitForSelector(`${b.at('maximum')}:has-text("25,000")`);
+  assert.equal(await b.price(page), 10_000);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+test('the winner checks out in a sheet, which has the address for the next win', OPTIONS, async () => {
+  const { show, lots, page, context, errors, loads } = await queue('Sunday ceramics', ['Vase', 'Bowl']);
+  const sheet = b.at('checkout-sheet');
+  const win = async (after) => {
+    await post(`/shows/${show.id}/next`, { after });
+    await page.click(b.at('buy-now'));
+    await page.click(b.at('yes'));
+    await page.click(`${b.at('celebration')} ${b.at('checkout')}`);
+  };
+  await win(null);
+  await page.selectOption('#address-country', 'KR');
+  await onScreen(page, [`${sheet} button[type=submit]`]);
+  for (const [field, value] of Object.entries(ADDRESS)) await page.fill(`#address-${field}`, value);
+  await page.click(`${sheet} button[type=submit]`);
+  await page.waitForSelector(b.at('room-order'));
+  await b.shot(page, 'room-order-en-390');
+  await page.getByRole('dialog').getByRole('button', { name: 'Keep watching' }).click();
+
+  await win(lots[0].id);
+  assert.match(await page.textContent(`${sheet} ${b.at('address')}`), new RegExp(ADDRESS.line1));
+  await b.shot(page, 'room-checkout-en-390');
+  assert.equal(loads(), 1);
+  assert.equal(context.pages().length, 1);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+test('on a small phone the menu is within reach, the overlay hides, and only a slide bids', OPTIONS, async () => {
+  const auction = await liveAuction('Incense burner');
+  const ann = await b.person(chrome, { width: 320, height: 568 });
+  const { page } = ann;
+  const sent = sentBids(page);
+  await act.enter(cluster, ann, node(), auction, 'Ann');
+  await page.mouse.click(120, 110);
+  await page.waitForSelector('#chat-text', { state: 'hidden' });
+  await page.click(b.at('room-menu'));
+  await onScreen(page, ['open-details', 'open-report'].map(b.at));
+  await b.shot(page, 'room-menu-en-320');
+  await page.click(b.at('clear'));
+  await page.waitForSelector('#chat-text');
+
+  await page.click(b.at('room-menu'));
+  await page.click(b.at('slide'));
+  const button = page.locator(`${b.at('bid-now')}[data-slider=true]`);
+  await button.click();
+  const { x, y, width, height } = await button.boundingBox();
+  const slide = async (share) => {
+    await page.mouse.move(x + 20, y + height / 2);
+    await page.mouse.down();
+    await page.mouse.move(x + 20 + width * share, y + height / 2, { steps: 4 });
+    await page.mouse.up();
+  };
+  await slide(0.3);
+  assert.equal(await button.getAttribute('data-state'), 'ready');
+  assert.deepEqual(sent(), []);
+  await slide(0.8);
+  await standing(page, 'leading');
+  assert.deepEqual(sent(), [[10_000, false]]);
+  assert.deepEqual(ann.errors, []);
+  await ann.context.close();
 });

@@ -34,7 +34,7 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ starts 
     await page.focus('input[name=login]');
     await page.keyboard.type(`buyer${width}`);
     await page.keyboard.press('Enter');
-    if (width < 1100) await press(page, b.at('open-details'));
+    if (width < 1100) for (const id of ['room-menu', 'open-details']) await press(page, b.at(id));
     await press(page, b.at('watch'));
     await page.waitForSelector(`${b.at('watch')}[aria-pressed=true]`);
     await page.keyboard.press('Escape');
@@ -172,7 +172,7 @@ for (const [lang, width, height, lost, offered] of [
 
     // The seller's list says how each of them stands.
     const openSale = async (auction, status, number = 1) => {
-      await seller.page.goto(`${base}/sales`);
+      await seller.page.goto(`${base}/sales?tab=orders`);
       await seller.page.click(`[data-order="${auction.id}"][data-offer="${number}"][data-status=${status}] a`);
     };
     const offer = async (auction) => {

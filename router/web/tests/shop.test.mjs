@@ -133,7 +133,7 @@ test('a guest combines two wins, keeps them at sign-in, and the order is paid, s
 
   await page.fill('input[name=note]', '김민지');
   await step(page, 'report_payment');
-  await seller.page.goto(url('/sales'));
+  await seller.page.goto(url('/sales?tab=orders'));
   await seller.page.click(`[data-order="${show.lots[1]}"][data-status=payment_reported] a`);
   assert.equal(await seller.page.textContent(b.at('payment-note')), '김민지');
   assert.equal(await seller.page.locator('[data-milestone=paid].done, [data-action=ship]').count(), 0, 'a reported payment is not a payment');
@@ -271,7 +271,7 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
   await b.shot(page, 'shop-erase');
   await page.click(b.at('yes'));
   await page.waitForSelector(b.at('erase-refused'));
-  await page.goto(url('/sales'));
+  await page.goto(url('/sales?tab=orders'));
   await page.click(`[data-order="${soup}"][data-state=refund_due] a`);
   await step(page, 'confirm_refund');
   await awaitStatus(buyer.page, 'refunded');
@@ -298,7 +298,7 @@ test('shipping is fixed at the start, an unpaid lot is offered on or run again, 
   await setRates(seller, 300_000);
   await post(second, `/auctions/${lot}/bids`, { amount: 10_000 });
   await second.page.goto(url(`/s/${show.id}`));
-  await second.page.waitForSelector('.dock-facts:has-text("₩3,000 shipping")');
+  await second.page.waitForSelector(`${b.at('terms-line')}:text-is("₩3,000 shipping · Pay the seller directly")`);
   await b.shot(second.page, 'shop-room-shipping');
   await second.page.click('.dock-item');
   assert.match(await second.page.textContent(b.at('sale-terms')), /₩3,000 shipping₩500 instead[^%]*$/);
@@ -315,7 +315,7 @@ test('shipping is fixed at the start, an unpaid lot is offered on or run again, 
   await page.check('input[name=below_reserve]');
   await page.click(b.at('yes'));
   await page.waitForSelector(`${b.at('order-page')}[data-offer="2"]`);
-  await page.goto(url('/sales'));
+  await page.goto(url('/sales?tab=orders'));
   await page.waitForSelector(`[data-order="${lot}"][data-offer="2"][data-state=awaiting_checkout]`);
   await look(page, 'offers');
   await page.click(`[data-order="${lot}"][data-offer="1"] a`);

@@ -200,11 +200,12 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
 
     // Shut out, she is so in the page that she has open, and at once.
     await onLine('Eve', 'bar');
+    await act.chatHas([sora, eve, mia], 'Again: my shop', false);
     await act.tap(eve);
     await eve.page.waitForSelector(`${b.at('bid-status')} .refused`);
     assert.match(await eve.page.textContent(b.at('bid-status')), /banned from this auction/);
     const barred = `${b.at('bidders')} [data-standing=barred]`;
-    if (width < 1100) await b.press(page, b.at('open-details'));
+    if (width < 1100) for (const id of ['room-menu', 'open-details']) await b.press(page, b.at(id));
     await page.waitForSelector(barred);
     await b.fits(page);
     await b.shot(page, `moderator-${lang}-${width}`, { fullPage: true });

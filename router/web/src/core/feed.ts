@@ -65,17 +65,13 @@ export function join(feed: Feed): Step {
   return { feed: { ...feed, joining: true }, effects: [effect] };
 }
 
-/** Events as the log shows them: holds that follow one another are one line, with all the time that did not count. */
-export function logRows(events: readonly AuctionEvent[], me: string | undefined): AuctionEvent[] {
-  const rows: AuctionEvent[] = [];
-  for (const event of events) {
-    if (event.ty === 'raise' && event.actor !== me) continue;
-    const last = rows.at(-1);
-    if (event.ty === 'held' && last?.ty === 'held') rows[rows.length - 1] = { ...event, dms: (last.dms ?? 0) + (event.dms ?? 0) };
-    else rows.push(event);
-  }
-  return rows;
-}
+/** The events that the bid history lists: no clock stalls, and no one else's raise of a hidden maximum. */
+export const logRows = (events: readonly AuctionEvent[], me: string | undefined): AuctionEvent[] =>
+  events.filter(({ ty, actor }) => ty !== 'held' && (ty !== 'raise' || actor === me));
+
+/** The time for which clock stalls held the countdown. */
+export const heldMs = (events: readonly AuctionEvent[]): number =>
+  events.reduce((sum, { ty, dms }) => sum + (ty === 'held' ? (dms ?? 0) : 0), 0);
 
 /** History for display (older events, fetched aside): never beyond where the feed is, never over what it has. */
 export function prefill(feed: Feed, older: readonly AuctionEvent[]): Feed {
@@ -181,7 +177,7 @@ function onEvent(feed: Feed, event: AuctionEvent): Step {
     offset: event.seq,
     auction: applyEvent(feed.auction, event),
     events: [...feed.events, event].slice(-EVENTS_KEPT),
-    ...(event.ty === 'bid' && { chat: [...feed.chat, bidLine(event, feed.auction)].slice(-CHAT_KEPT) }),
+    ...(isChatEvent(event) && { chat: [...feed.chat, bidLine(event, feed.auction)].slice(-CHAT_KEPT) }),
   };
   return { feed: next, effects: [{ do: 'show', event, before: feed.auction }] };
 }
@@ -201,18 +197,27 @@ function onState(feed: Feed, state: Extract<ServerMessage, { t: 'state' }>, even
   }
   const newest = bids.at(-1);
   if (newest) effects.push({ do: 'show', event: { ...newest, cut_ms: Math.max(0, -moved), extended_ms: Math.max(0, moved) }, before: feed.auction });
+  const lines = fresh.filter(isChatEvent).map((event) => bidLine(event, auction));
   const next: Feed = {
     ...feed,
     offset: state.seq,
     auction: { ...auction, seq: state.seq, price: state.price, least: state.least, leader: state.leader ?? null, ends_at: state.ends_at ?? null, bids: state.bids ?? auction.bids },
     events: [...feed.events, ...fresh].slice(-EVENTS_KEPT),
-    ...(newest && { chat: [...feed.chat, ...bids.map((bid) => bidLine(bid, auction))].slice(-CHAT_KEPT) }),
+    ...(lines.length > 0 && { chat: [...feed.chat, ...lines].slice(-CHAT_KEPT) }),
   };
   return { feed: next, effects };
 }
 
-/** A bid among the lines of chat. */
+const isChatEvent = ({ ty }: AuctionEvent): boolean => ty === 'bid' || ty === 'close';
+
+/** A bid, or the close that follows the last one, among the lines of chat. */
 const bidLine = (bid: AuctionEvent, { id, currency }: Auction): ChatLine => ({ chat_epoch: -1, cseq: bid.seq, from: bid.actor ?? '', name: '', id, text: '', bid, currency });
+
+/** The chat over the video, which has space for a few lines: the messages, and the newest bid while its lot runs. */
+export function overlayLines(chat: readonly ChatLine[]): ChatLine[] {
+  const newest = chat.findLast((line) => line.bid);
+  return chat.filter((line) => !line.bid || (line === newest && line.bid.ty === 'bid'));
+}
 
 /** Appends a lot's bids to its show's chat. */
 export const withLines = (feed: Feed, lines: readonly ChatLine[]): Feed => ({ ...feed, chat: [...feed.chat, ...lines].slice(-CHAT_KEPT) });

@@ -17,6 +17,12 @@ export function leastNext(auction: Pick<Auction, 'bids' | 'start_price' | 'incre
   return Math.min(next, auction.buy_now ?? next);
 }
 
+/** An amount one increment up or down, but never below `least`, which is also where an empty field starts. */
+export function stepAmount(amount: number | undefined, direction: 1 | -1, least: number, ladder: [number, number][]): number {
+  if (amount === undefined) return least;
+  return Math.max(least, direction > 0 ? amount + increment(ladder, amount) : amount - increment(ladder, amount - 1));
+}
+
 /** How much of `left` a raise from `price` to `next` cuts, in ms. */
 export function rushCut(rush: Rush, price: number, next: number, left: number): number {
   if (next <= price) return 0;

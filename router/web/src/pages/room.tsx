@@ -6,21 +6,26 @@ import { hasLost, type Told } from '../core/order';
 import { href } from '../core/routes';
 import { asLot, wonBy } from '../core/show';
 import type { Auction } from '../core/types';
-import { t } from '../i18n';
+import { t, withStrings } from '../i18n';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
 import { useSaleTerms } from '../state/saleterms';
+import { closeSheet, sheetValue } from '../state/sheets';
 import { useWinOrders } from '../state/wins';
 import { coverOf } from '../ui/cover';
+import { lazy } from '../ui/kit/lazy';
 import { OrderCard } from '../ui/order';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
 import { LotDock } from '../ui/room/dock';
-import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
+import { RoomLayout, RoomLoading } from '../ui/room/layout';
 import { Player, ReplayButtons, SaleRecord, useRecordings, type Watched } from '../ui/room/replay';
 import { Celebration, Outcome } from '../ui/room/result';
+import { RoomSheet } from '../ui/room/sheet';
 import { Video } from '../ui/room/video';
 import { WatchStar } from '../ui/watch';
 import Missing from './missing';
+
+const PreBidSection = lazy(async () => (await withStrings(import('../ui/room/prebid'), 'prebid')).PreBidSection);
 
 export default function RoomPage({ id = '' }: { id?: string }): VNode {
   const room = useMemo(() => new Room(id), [id]);
@@ -29,14 +34,13 @@ export default function RoomPage({ id = '' }: { id?: string }): VNode {
   const show = room.show.value;
   const leadsToShow = show !== undefined && auction?.phase !== 'closed';
   useEffect(() => {
-    if (leadsToShow) navigate(href({ page: 'show', id: show.id }), { replace: true });
+    if (leadsToShow) navigate(`${href({ page: 'show', id: show.id })}?lot=${encodeURIComponent(id)}`, { replace: true });
   }, [leadsToShow]);
   if (auction) return <AuctionRoom room={room} auction={auction} show={show} />;
   return room.missing.value && !leadsToShow ? <Missing /> : <RoomLoading room={room} />;
 }
 
 function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; show: Feed['show'] }): VNode {
-  const [panel, setPanel] = useState<Panel | undefined>(undefined);
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isClosed = auction.phase === 'closed';
   const found = useRecordings(auction.id, isClosed, { seq: auction.seq, isSold: auction.outcome === 'sold', hadStream: auction.stream != null || show !== undefined });
@@ -45,6 +49,11 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   const terms = useSaleTerms(auction, room.hat);
   const wins = wonBy([{ ...asLot(auction), cover: cover ?? null }], me);
   useWinOrders(wins, me);
+  const [isPreBidding, isScheduled] = [sheetValue('lot') !== null, auction.phase === 'scheduled'];
+  useEffect(() => void (isPreBidding && !isScheduled && !show && closeSheet()), [isPreBidding, isScheduled]);
+  const sheet = isPreBidding && isScheduled && (
+    <RoomSheet title={t('room.preBid')} testId="lot-sheet"><PreBidSection auction={auction} /></RoomSheet>
+  );
   const showLink = show && <a class="link" href={href({ page: 'show', id: show.id })}>{t('room.toShow', { title: show.title })}</a>;
   const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={auction.title} />
     : <Video room={room} title={auction.title} cover={cover} stream={isClosed || auction.phase === 'draft' ? undefined : auction.stream?.id} />;
@@ -54,7 +63,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
       <ReplayButtons found={found} watched={watched} onWatch={watch} />
       {showLink}
     </div>
-  ) : <LotDock room={room} auction={auction} cover={cover} terms={terms} studioPath={href({ page: 'studio', id: auction.id })} onDetails={() => setPanel('details')} />;
+  ) : <LotDock room={room} auction={auction} cover={cover} terms={terms} studioPath={href({ page: 'studio', id: auction.id })} />;
   const details = (
     <>
       <ItemDetails room={room} auction={auction} terms={terms} isInShow={show !== undefined}>{me !== auction.seller && <WatchStar id={auction.id} />}</ItemDetails>
@@ -64,7 +73,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   );
   const state = { 'data-lot': auction.id, 'data-phase': auction.phase, 'data-seq': auction.seq, 'data-bids': auction.bids };
   return (
-    <RoomLayout room={room} kind="auction" title={auction.title} seller={auction.seller} state={state} stage={stage} dock={dock} details={details} panel={panel} onPanel={setPanel}>
+    <RoomLayout room={room} kind="auction" title={auction.title} seller={auction.seller} state={state} stage={stage} dock={dock} details={details} sheet={sheet}>
       {!watched && <Celebration key={me} wins={wins} isShowRunning={false} />}
     </RoomLayout>
   );

@@ -3,25 +3,31 @@ import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../core/routes';
 import { lastClosed, listedLots, type Lot, type Show, upcoming, wonBy } from '../core/show';
-import { t, tn, when } from '../i18n';
+import { t, tn, when, withStrings } from '../i18n';
 import { isModerator } from '../net/session';
 import { useSaleTerms } from '../state/saleterms';
+import { closeSheet, sheetValue } from '../state/sheets';
 import { ShowRoom } from '../state/show';
 import { useWinOrders } from '../state/wins';
 import { Bidders } from '../ui/admission';
 import { announce } from '../ui/announce';
 import { coverOf } from '../ui/cover';
 import { Trophy, Warning } from '../ui/icons';
+import { lazy } from '../ui/kit/lazy';
 import { progressOf, WinLink, WinStatus } from '../ui/payments/win';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
 import { LotDock, SignInButton } from '../ui/room/dock';
 import { Readiness } from '../ui/room/readiness';
-import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
+import { openLots, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { LotList, UpNext } from '../ui/room/lots';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
 import { Celebration, Outcome } from '../ui/room/result';
+import { RoomSheet } from '../ui/room/sheet';
 import { Video } from '../ui/room/video';
 import Missing from './missing';
+
+const QueuedLot = lazy(async () => (await withStrings(import('../ui/room/queuedlot'), 'prebid')).QueuedLot);
+const RoomCheckout = lazy(async () => (await import('../ui/room/checkout')).RoomCheckout);
 
 export default function ShowPage({ id = '' }: { id?: string }): VNode {
   const room = useMemo(() => new ShowRoom(id), [id]);
@@ -32,7 +38,6 @@ export default function ShowPage({ id = '' }: { id?: string }): VNode {
 }
 
 function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
-  const [panel, setPanel] = useState<Panel | undefined>(undefined);
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isEnded = show.phase === 'ended';
   const found = useRecordings(show.id, isEnded, { hadStream: show.live_at_ms != null });
@@ -45,18 +50,19 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const wins = wonBy(show.lots, me);
   useWinOrders(wins, me);
   const hasFailedCharge = wins.some((win) => progressOf(win) === 'failed');
-  const openLots = () => setPanel('lots');
+  const keptWins = wins.filter((win) => progressOf(win) !== 'canceled');
+  const sheet = useSheet(show, me);
   useEffect(() => current && announce(t('say.lot', { title: current.title })), [current?.auction]);
 
   const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={show.title} />
     : <Video room={room} title={show.title} cover={current?.cover ?? show.cover} stream={isEnded ? undefined : show.stream?.id} isBetweenLots={show.current == null}>
       {show.phase === 'upcoming' && <Lobby show={show} />}
     </Video>;
-  const dock = isEnded ? <Ended show={show} wins={wins} onLots={openLots}><ReplayButtons found={found} watched={watched} onWatch={watch} /></Ended>
+  const dock = isEnded ? <Ended show={show} wins={keptWins}><ReplayButtons found={found} watched={watched} onWatch={watch} /></Ended>
     : lot && current && auction?.id === current.auction ? (
       <LotDock key={lot.id} room={lot} auction={auction} terms={terms} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={href({ page: 'studioShow', id: show.id })}
-        position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })} onDetails={() => setPanel('details')} />
-    ) : <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} onLots={openLots} />;
+        position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })} />
+    ) : <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} />;
   const details = (
     <>
       {lot && auction && <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} isInShow />}
@@ -72,10 +78,31 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const state = { 'data-show': show.phase, 'data-lot': auction?.id, 'data-phase': auction?.phase, 'data-seq': auction?.seq, 'data-bids': auction?.bids };
   const lots = { count: upcoming(show).length, list: <LotList show={show} me={me} /> };
   return (
-    <RoomLayout room={room} kind="show" title={show.title} seller={show.seller} state={state} stage={stage} dock={dock} details={details} lots={lots} panel={panel} onPanel={setPanel}>
-      {wins.length > 0 && !isEnded && <button type="button" class="button small room-wins" data-testid="wins" data-failed={hasFailedCharge} onClick={openLots}>{hasFailedCharge ? <><Warning />{t('win.attention')}</> : <><Trophy />{tn('room.wins', wins.length)}</>}</button>}
+    <RoomLayout room={room} kind="show" title={show.title} seller={show.seller} state={state} stage={stage} dock={dock} details={details} lots={lots} sheet={sheet}>
+      {keptWins.length > 0 && !isEnded && <button type="button" class="button small room-wins" data-testid="wins" data-failed={hasFailedCharge} onClick={openLots}>{hasFailedCharge ? <><Warning />{t('win.attention')}</> : <><Trophy />{tn('room.wins', keptWins.length)}</>}</button>}
       <Celebration key={me} wins={wins} isShowRunning={!isEnded} />
     </RoomLayout>
+  );
+}
+
+/** The sheet that the URL names. A lot's sheet closes when the lot leaves the queue, which uncovers its bid controls. */
+function useSheet(show: Show, me: string | undefined): VNode | undefined {
+  const [lotId, wonId] = [sheetValue('lot'), sheetValue('checkout')];
+  const queued = show.phase === 'ended' ? undefined : upcoming(show).find((lot) => lot.auction === lotId);
+  const won = wonBy(show.lots, me).find((lot) => lot.auction === wonId);
+  const isOutdated = lotId !== null && !queued;
+  useEffect(() => void (isOutdated && closeSheet()), [isOutdated]);
+  if (won) {
+    return (
+      <RoomSheet key={won.auction} title={t('checkout.title')} testId="checkout-sheet" isTall>
+        <RoomCheckout lot={won.auction} />
+      </RoomSheet>
+    );
+  }
+  return queued && (
+    <RoomSheet key={queued.auction} title={queued.title} testId="lot-sheet" isTall>
+      <QueuedLot show={show} lot={queued} />
+    </RoomSheet>
   );
 }
 
@@ -90,13 +117,13 @@ function Lobby({ show }: { show: Show }): VNode {
   );
 }
 
-function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undefined; me: string | undefined; onLots: () => void }): VNode {
+function BetweenLots({ show, next, me }: { show: Show; next: Lot | undefined; me: string | undefined }): VNode {
   const last = lastClosed(show);
   return (
     <div class="dock-stack">
-      {last && <Outcome key={last.auction} lot={last} me={me} />}
-      {last && me !== undefined && last.winner === me && <><WinStatus lot={last} />{progressOf(last) !== 'paid' && progressOf(last) !== 'charging' && <WinLink lot={last} newTab />}</>}
-      {next && <UpNext lot={next} isFirst={!last} onOpen={onLots} />}
+      {last && <Outcome key={last.auction} lot={last} me={me} isForfeited={progressOf(last) === 'canceled'} />}
+      {last && me !== undefined && last.winner === me && <><WinStatus lot={last} />{progressOf(last) !== 'paid' && progressOf(last) !== 'charging' && <WinLink lot={last} isShowRunning />}</>}
+      {next && <UpNext lot={next} isFirst={!last} />}
       {me === undefined ? <SignInButton />
         : me === show.seller ? <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>{t('room.toStudio')}</a>
           : <Readiness guests={(show.bidder_level ?? 'anyone') === 'anyone'} level={show.bidder_level}><p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p></Readiness>}
@@ -104,7 +131,7 @@ function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undef
   );
 }
 
-function Ended({ show, wins, onLots, children }: { show: Show; wins: Lot[]; onLots: () => void; children: VNode }): VNode {
+function Ended({ show, wins, children }: { show: Show; wins: Lot[]; children: VNode }): VNode {
   const sold = show.lots.filter((lot) => lot.outcome === 'sold').length;
   const firstWin = wins.find((win) => ['checkout', 'unpaid', 'failed'].includes(progressOf(win) ?? '')) ?? wins[0];
   return (
@@ -112,8 +139,8 @@ function Ended({ show, wins, onLots, children }: { show: Show; wins: Lot[]; onLo
       <div role="status"><h2>{t('show.ended')}</h2>{sold > 0 && <p class="muted">{tn('show.sold', sold)}</p>}</div>
       {firstWin ? (
         <div class="dialog-actions">
-          <button type="button" class="button soft" onClick={onLots}><Trophy />{tn('room.wins', wins.length)}</button>
-          <WinLink lot={firstWin} newTab={false} />
+          <button type="button" class="button soft" onClick={openLots}><Trophy />{tn('room.wins', wins.length)}</button>
+          <WinLink lot={firstWin} isShowRunning={false} />
         </div>
       ) : <a class="button" href="/">{t('room.browse')}</a>}
       {children}

@@ -52,6 +52,14 @@ export function navigate(url: string, { replace = false } = {}): void {
   else proceed();
 }
 
+/** Changes the page's query string in place. With `pushed`, it adds a history entry that has this state. */
+export function setQuery(search: string, pushed?: object): void {
+  const url = location.pathname + (search && `?${search}`);
+  if (pushed) history.pushState(pushed, '', url);
+  else history.replaceState(history.state, '', url);
+  publishLocation();
+}
+
 export const go = (route: Route): void => navigate(href(route));
 
 addEventListener('popstate', (event) => {

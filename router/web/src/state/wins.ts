@@ -12,6 +12,15 @@ import { useOnReturn } from './returning';
 /** By auction. `null`: the order could not be read. */
 export const winOrders = signal<Readonly<Record<string, OrderPage | null>>>({});
 
+/** The open room's orders, by auction. */
+let inRoom = new Map<string, Refetcher>();
+
+export function publishWinOrder(order: OrderPage): void {
+  winOrders.value = { ...winOrders.peek(), [order.auction]: order };
+}
+
+export const refreshWinOrders = (): void => inRoom.forEach((fetcher) => fetcher.run());
+
 function follow(auction: string): Refetcher {
   const startedMs = Date.now();
   let timer = 0;
@@ -38,6 +47,7 @@ function follow(auction: string): Refetcher {
 /** Keeps `winOrders` current for these wins of the user `me`. */
 export function useWinOrders(wins: readonly Lot[], me: string | undefined): void {
   const followed = useRef(new Map<string, Refetcher>()).current;
+  inRoom = followed;
   useEffect(() => () => {
     followed.forEach((fetcher) => fetcher.stop());
     followed.clear();
@@ -47,5 +57,5 @@ export function useWinOrders(wins: readonly Lot[], me: string | undefined): void
     for (const { auction } of wins) if (!followed.has(auction)) followed.set(auction, follow(auction));
   }, [me, wins.length]);
   // The user may have paid in another tab.
-  useOnReturn(() => followed.forEach((fetcher) => fetcher.run()));
+  useOnReturn(refreshWinOrders);
 }

@@ -1,17 +1,21 @@
 /** The chat of an auction or show. It follows the newest message unless the reader has scrolled up. */
 import { Fragment, type VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { overlayLines } from '../core/feed';
 import { hue, isGuest, tailIfAmbiguous } from '../core/names';
 import type { AuctionEvent, ChatLine } from '../core/types';
-import { money, reason, t, when } from '../i18n';
+import { reason, t, when } from '../i18n';
 import { pastChat } from '../net/api';
 import { isModerator } from '../net/session';
 import { type Channel, OUTBOX_MAX } from '../state/channel';
 import { openSignIn } from '../state/chrome';
 import { Down, Gavel, More, Send, Shield } from './icons';
-import { personName } from './log';
-import { ChatSettings, LineActions } from './moderation';
+import { lazy } from './kit/lazy';
+import { eventText } from './log';
 import '../styles/chat.css';
+
+const ChatSettings = lazy(async () => (await import('./moderation')).ChatSettings);
+const LineActions = lazy(async () => (await import('./moderation')).LineActions);
 
 const MESSAGE_MAX = 300;
 /** Within this distance of the end, the list keeps following new messages. */
@@ -34,9 +38,7 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
   const [selected, select] = useState<ChatLine | undefined>(undefined);
   const canBan = me !== undefined && (me.id === room.seller.value || isModerator.value);
   const canModerate = canBan || (me !== undefined && house?.hosts.includes(me.id) === true);
-  // The overlay has space for a few lines, and the dock already shows the price.
-  const newestBid = chat.findLast((line) => line.bid);
-  const lines = overlay ? chat.filter((line) => !line.bid || line === newestBid) : chat;
+  const lines = overlay ? overlayLines(chat) : chat;
   const scrolledTo = useRef({ top: 0, height: 0 });
   const scrollToEnd = () => {
     if (!list.current) return;
@@ -101,8 +103,7 @@ function Message({ from, name, text, isSeller = false }: { from: string; name: s
 }
 
 function BidLine({ bid, currency, me }: { bid: AuctionEvent; currency: string; me: string | undefined }): VNode {
-  const values = { name: personName(bid.actor, me), amount: money(bid.amount ?? bid.price, currency) };
-  return <li class="chat-bid" data-bid={bid.seq}><Gavel />{t(bid.actor === me ? 'log.bidYou' : 'log.bid', values)}</li>;
+  return <li class="chat-bid" data-bid={bid.ty === 'bid' ? bid.seq : undefined}><Gavel />{eventText(bid, currency, me)}</li>;
 }
 
 function Composer({ room, canModerate, onSend }: { room: Channel; canModerate: boolean; onSend: () => void }): VNode {

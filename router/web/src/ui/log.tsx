@@ -69,7 +69,7 @@ function Row({ auction, event, me }: { auction: Auction; event: AuctionEvent; me
   const change = (event.extended_ms ?? 0) - (event.cut_ms ?? 0);
   return (
     <li class={`log-${event.ty} ${mine ? 'mine' : ''}`} data-seq={event.seq}>
-      <span class="log-text">{words(auction, event, me)}</span>
+      <span class="log-text">{eventText(event, auction.currency, me)}</span>
       {event.ty === 'bid' && change !== 0 && (
         <span class={`log-cut ${change < 0 ? 'cut' : 'more'}`}>
           {formatShift(change)}
@@ -91,8 +91,8 @@ export function sellerName(id: string): string {
   return shownName(id) ?? t(isMember(id) ? 'person.member' : 'person.guest');
 }
 
-function words(auction: Auction, event: AuctionEvent, me: string | undefined): string {
-  const money = (n: number) => formatMoney(n, auction.currency, locale.value);
+export function eventText(event: AuctionEvent, currency: string, me: string | undefined): string {
+  const money = (n: number) => formatMoney(n, currency, locale.value);
   switch (event.ty) {
     case 'open':
       return t('log.open', { amount: money(event.price) });
@@ -113,7 +113,7 @@ function words(auction: Auction, event: AuctionEvent, me: string | undefined): s
     case 'extend':
       return t('log.extend', { time: formatSpan(event.dms ?? 0) });
     case 'held':
-      return t('log.held', { time: formatSpan(event.dms ?? 0) });
+      return t('room.held');
     case 'stream':
       return event.node == null ? t('log.streamDown') : t('log.streamUp');
     case 'close':

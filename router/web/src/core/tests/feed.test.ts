@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { applyEvent, type Effect, EVENTS_KEPT, type Feed, fillGaps, gapsBefore, join, logRows, newFeed, prefill, reduce, withPast } from '../feed';
+import { applyEvent, type Effect, EVENTS_KEPT, type Feed, fillGaps, gapsBefore, heldMs, join, logRows, newFeed, overlayLines, prefill, reduce, withPast } from '../feed';
 import type { Auction, AuctionEvent, ServerMessage } from '../types';
 
 const auction = (over: Partial<Auction> = {}): Auction => ({
@@ -102,10 +102,21 @@ describe('feed', () => {
     }
   });
 
-  it('shows holds in a row as one, and other people\u2019s hidden raises not at all', () => {
+  it('lists neither holds nor other people\u2019s hidden raises, and sums the holds', () => {
     const held = (seq: number, dms: number) => event(seq, { ty: 'held', dms });
-    const rows = logRows([event(1), held(2, 100), held(3, 250), event(4), held(5, 50), event(6, { ty: 'raise', actor: 'c' }), event(7, { ty: 'raise', actor: 'me' })], 'me');
-    expect(rows.map((e) => [e.seq, e.ty, e.dms])).toEqual([[1, 'bid', undefined], [3, 'held', 350], [4, 'bid', undefined], [5, 'held', 50], [7, 'raise', undefined]]);
+    const events = [event(1), held(2, 100), held(3, 250), event(4), held(5, 50), event(6, { ty: 'raise', actor: 'c' }), event(7, { ty: 'raise', actor: 'me' })];
+    expect(logRows(events, 'me').map((e) => e.seq)).toEqual([1, 4, 7]);
+    expect(gapsBefore(logRows(events, 'me'), events).size).toBe(0);
+    expect(heldMs([...events, event(8, { ty: 'extend', dms: 10_000 })])).toBe(400);
+  });
+
+  it('shows the newest bid over the video only until its lot closes', () => {
+    const shown = (messages: ServerMessage[]) => overlayLines(run(messages).feed.chat).map((line) => line.bid?.seq);
+    const close = event(4, { ty: 'close', outcome: 'sold' });
+    const state: ServerMessage = { t: 'state', a: 'a1', seq: 4, price: 13_000, least: 14_000, events: [close] };
+    expect(shown([snap(1), ev(2), ev(3)])).toEqual([3]);
+    expect(shown([snap(1), ev(2), ev(3), ev(4, close)])).toEqual([]);
+    expect(shown([snap(1), ev(2), state])).toEqual([]);
   });
 
   it('keeps a bounded history', () => {

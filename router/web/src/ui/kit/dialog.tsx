@@ -1,9 +1,13 @@
 /** Modal dialogs on the native `<dialog>` element: a bottom sheet on phones, centered on wider screens. */
+import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { t } from '../../i18n';
 import { Close } from '../icons';
 import { GuardedButton } from './guarded';
+
+/** Set by a page that is dark in either theme. */
+export const dialogTheme = signal<'dark' | undefined>(undefined);
 
 interface DialogProps {
   title: string;
@@ -27,6 +31,7 @@ export function Dialog({ title, onClose, children, class: extra = '', role, test
   }, []);
   return (
     <dialog ref={element} class={`dialog ${extra}`} role={role} aria-labelledby={titleId} data-testid={testId}
+      data-theme={dialogTheme.value}
       onClose={(event) => event.currentTarget.isConnected && onClose()}
       onPointerDown={(event) => (pressedBackdrop.current = event.target === event.currentTarget)}
       onClick={(event) => pressedBackdrop.current && event.target === event.currentTarget && onClose()}>

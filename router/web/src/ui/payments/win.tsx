@@ -5,6 +5,7 @@ import { href } from '../../core/routes';
 import type { Lot } from '../../core/show';
 import { money, t, when } from '../../i18n';
 import { usePaymentSetup } from '../../state/payments';
+import { openSheet } from '../../state/sheets';
 import { winOrders } from '../../state/wins';
 import { Check, Warning } from '../icons';
 
@@ -35,10 +36,15 @@ export function WinStatus({ lot }: { lot: Lot }): VNode {
   );
 }
 
-/** The winner's next step. `newTab`: the show is still running, and leaving the page would drop its video and chat. */
-export function WinLink({ lot, newTab, class: style = 'button' }: { lot: Lot; newTab: boolean; class?: string }): VNode | null {
+/** The winner's next step. While the show runs it opens a sheet or a second tab, because leaving would drop the video and chat. */
+export function WinLink({ lot, isShowRunning, class: style = 'button' }: { lot: Lot; isShowRunning: boolean; class?: string }): VNode | null {
   const progress = progressOf(lot);
   if (!progress) return null;
   const [page, label] = progress === 'checkout' ? (['checkout', 'room.checkout'] as const) : (['order', progress === 'failed' || progress === 'unpaid' ? 'order.next.pay' : 'order.view'] as const);
-  return <a class={style} href={href({ page, id: lot.auction })} {...(newTab && { target: '_blank', rel: 'noopener' })} data-testid={page === 'checkout' ? 'checkout' : 'win-order'}>{t(label)}</a>;
+  const shared = { class: style, 'data-testid': page === 'checkout' ? 'checkout' : 'win-order' };
+  const isPaidDirectly = progress === 'unpaid' && winOrders.value[lot.auction]?.payment_mode === 'direct';
+  if (isShowRunning && (page === 'checkout' || isPaidDirectly)) {
+    return <button type="button" {...shared} onClick={() => openSheet('checkout', lot.auction)}>{t(label)}</button>;
+  }
+  return <a {...shared} href={href({ page, id: lot.auction })} {...(isShowRunning && { target: '_blank', rel: 'noopener' })}>{t(label)}</a>;
 }

@@ -1,4 +1,4 @@
-/** The bid controls: the next bid in one tap, a custom or max bid, and buy now. */
+/** The bid controls: the next bid in one tap, a custom bid, which is a max bid by default, and buy now. */
 import type { VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { groupDigits, parseMoney, plainMoney } from '../../core/money';
@@ -8,11 +8,12 @@ import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
 import { startBidding } from '../../state/bidding';
 import type { Room } from '../../state/room';
-import { AmountInput } from '../amount';
-import { Bolt, Check, Close } from '../icons';
+import { Bolt, Check, Close, Forward } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { formatSpan } from '../words';
+import { slidesToBid, useSlide } from './slide';
+import { BidStepper, keepFocus } from './stepper';
 
 /** A tap this soon after a change of the bid button was probably aimed at what it showed before. */
 const REACTION_MS = 300;
@@ -43,7 +44,7 @@ const buyNowAt = ({ buy_now: buyNow }: Auction, amount: number): number | undefi
 
 function useCustomBid(room: Room, auction: Auction): CustomBid {
   const [text, setText] = useState('');
-  const [wantsMax, setWantsMax] = useState(false);
+  const [wantsMax, setWantsMax] = useState(true);
   const [error, setError] = useState('');
   const { currency } = auction;
   const { is, max } = room.standing.value;
@@ -75,7 +76,7 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const isTyped = custom.text !== '';
   const isOpen = isCustomOpen || isTyped;
   // A desktop always shows the custom bid panel, so nothing opens it. Safari does not focus a checkbox on a click.
-  const isEngaged = isOpen || hasFocus || custom.isMax || unconfirmed !== undefined || room.latest.value !== undefined || room.ownBids.value.hasBid;
+  const isEngaged = isOpen || hasFocus || !custom.isMax || isLeading || unconfirmed !== undefined || room.latest.value !== undefined || room.ownBids.value.hasBid;
   useEffect(() => (isEngaged ? startBidding() : undefined), [isEngaged]);
   const closeCustom = () => {
     custom.edit('');
@@ -134,9 +135,6 @@ function offerLabel(auction: Auction, offer: Offer | undefined): string {
   return t(buyNow !== undefined ? 'room.buyNow' : offer.isMax ? 'room.maxGo' : 'room.bidNow', { amount: money(buyNow ?? offer.amount, auction.currency) });
 }
 
-/** Cancelling mousedown keeps the focus in the field, and so the keyboard open. */
-const keepFocus = (event: Event): void => event.preventDefault();
-
 interface BidButtonProps extends LotProps {
   state: 'ready' | 'busy' | 'leading';
   /** Whether it offers the minimum bid or the typed amount, or lies behind a confirmation. */
@@ -152,13 +150,17 @@ function BidButton({ room, auction, state, mode, offer, onBid }: BidButtonProps)
   // The timer is not cancelled by the next change, so `seenLeast` trails the price even while it keeps moving.
   useEffect(() => void window.setTimeout(() => setSeenLeast(least), REACTION_MS), [least]);
   const hasJumped = mode === 'next' && least - seenLeast > JUMP_INCREMENTS * increment(auction.increments, auction.price);
-  const tap = () => {
+  const slide = useSlide();
+  const isSlider = slidesToBid.value && state !== 'leading';
+  const tap = ({ detail }: MouseEvent) => {
+    if (isSlider && detail > 0) return;
     if (hasJumped) setSeenLeast(least);
     else if (state === 'ready') onBid(offer);
   };
   return (
     <GuardedButton meaning={mode} settleMs={REACTION_MS} class="button bid-now" aria-disabled={state !== 'ready' || hasJumped} data-testid="bid-now" data-state={state} data-minor={offer?.amount}
-      onMouseDown={mode === 'typed' ? keepFocus : undefined} onClick={tap}>
+      onMouseDown={mode === 'typed' ? keepFocus : undefined} onClick={tap} data-slider={isSlider} {...(isSlider && slide)}>
+      {isSlider && <span class="bid-knob"><Forward /></span>}
       {state === 'busy' && <span class="spinner" aria-hidden="true" />}
       {state === 'leading' ? <><Check /><span class="money">{t('room.yourBid', { amount: money(auction.price, auction.currency) })}</span></> : (
         <span class="bid-now-text">
@@ -196,15 +198,8 @@ function CustomBidPanel({ room, auction, custom, takesFocus, onSubmit }: LotProp
   };
   return (
     <form class="custom-bid" onSubmit={submit} noValidate>
-      <div class="row">
-        <AmountInput id="amount" inputRef={input} currency={currency} value={text} onValue={edit} enterkeyhint="go" aria-label={t('room.customLabel')}
-          placeholder={t('room.customHint', { amount: money(standing.max === undefined ? base : base + step, currency) })} aria-invalid={error !== ''} aria-describedby={error ? 'amount-error' : undefined} />
-        {/* A phone's numeric keyboard has no 만. */}
-        {locale.value === 'ko-KR' && currency === 'KRW' && (
-          <button type="button" class="button soft" data-testid="ten-thousand" onMouseDown={keepFocus} onClick={() => edit(text.includes('만') ? text : `${text}만`)}>만</button>
-        )}
-      </div>
-      {error && <p class="field-error" id="amount-error" role="alert">{error}</p>}
+      <BidStepper id="amount" label={t('room.customLabel')} auction={auction} inputRef={input} text={text} onText={edit}
+        least={standing.max === undefined ? base : base + step} error={error} />
       <div class="chips">
         {SUGGESTIONS.map((steps) => base + steps * step).map((amount, index) => (
           <button key={index} type="button" class="chip money" onMouseDown={keepFocus} onClick={() => edit(groupDigits(plainMoney(amount, currency)))}>{money(amount, currency)}</button>

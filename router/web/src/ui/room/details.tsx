@@ -1,5 +1,6 @@
 /** An auction's photos, description, rules and bid history, and the technical details that most shoppers never need. */
 import type { ComponentChildren, VNode } from 'preact';
+import { heldMs } from '../../core/feed';
 import type { SaleTerms } from '../../core/order';
 import { href } from '../../core/routes';
 import { increment, rushWords } from '../../core/terms';
@@ -11,6 +12,7 @@ import type { Room } from '../../state/room';
 import { Bidders } from '../admission';
 import { Gauge } from '../icons';
 import { BidLog } from '../log';
+import { formatSpan } from '../words';
 import { Gallery } from './gallery';
 import { SaleTermsSection } from './terms';
 
@@ -34,7 +36,7 @@ export function ItemDetails({ room, auction, terms, isInShow, children }: ItemDe
   );
 }
 
-function Rules({ auction }: { auction: Auction }): VNode {
+export function Rules({ auction }: { auction: Auction }): VNode {
   const { rush, soft_close: soft, buy_now: buyNow, currency } = auction;
   const cut = rush && rushWords(rush);
   return (
@@ -54,6 +56,7 @@ export function TechnicalDetails({ channel, lot }: { channel: Channel; lot: Room
   const meter = channel.meter.value;
   const auction = lot?.auction.value;
   const errorMs = lot?.clockKnown.value ? lot.clockErr.value : undefined;
+  const held = heldMs(lot?.feed.value.events ?? []);
   return (
     <details class="disclosure room-technical" data-testid="technical">
       <summary>{t('room.technical')}</summary>
@@ -62,6 +65,7 @@ export function TechnicalDetails({ channel, lot }: { channel: Channel; lot: Room
           {node && <><dt>{t('room.server')}</dt><dd>{t('link.via', { region: node.region, node: node.node })}</dd></>}
           {errorMs !== undefined && <><dt>{t('room.clockErr')}</dt><dd>±{t('delay.ms', { ms: Math.max(1, Math.ceil(errorMs)) })}</dd></>}
           {lot?.clockKnown.value && auction?.phase === 'live' && <><dt>{t('room.allowance')}</dt><dd>{t('room.allowanceValue', { ms: lot.allowanceMs.value })}</dd></>}
+          {held > 0 && <><dt>{t('room.heldTotal')}</dt><dd data-testid="held-total">{formatSpan(held)}</dd></>}
           {auction && <><dt>{t('room.hash')}</dt><dd><samp>{auction.h}</samp></dd></>}
         </dl>
         {meter && <button type="button" class="chip" aria-pressed={meter.isShown.value} aria-keyshortcuts="d" data-testid="delay-show" onClick={() => meter.toggle()}><Gauge />{t('delay.show')}</button>}

@@ -7,6 +7,7 @@ import { money, reason, t, tn } from '../../i18n';
 import { hasAccount, renewStanding } from '../../net/session';
 import { openSignIn } from '../../state/chrome';
 import type { Room } from '../../state/room';
+import { openSheet } from '../../state/sheets';
 import { Admission } from '../admission';
 import { CountdownView } from '../countdown';
 import { Cover } from '../cover';
@@ -16,7 +17,7 @@ import { personName } from '../log';
 import { BidForm } from './bidform';
 import { useBidFeedback } from './feedback';
 import { Readiness } from './readiness';
-import { shippingLabel } from './terms';
+import { TermsLine } from './terms';
 
 const VERDICT_VISIBLE_MS = 5_000;
 
@@ -28,16 +29,15 @@ interface DockProps {
   /** The lot's position in its show. */
   position?: string;
   studioPath: string;
-  onDetails: () => void;
 }
 
-export function LotDock({ room, auction, cover, terms, position, studioPath, onDetails }: DockProps): VNode {
+export function LotDock({ room, auction, cover, terms, position, studioPath }: DockProps): VNode {
   useBidFeedback(room);
   const { bids, currency, reserve_met: isReserveMet } = auction;
-  const facts = [position, terms && shippingLabel(terms), isReserveMet != null && t(isReserveMet ? 'room.reserve.met' : 'room.reserve.not'), bids > 0 && tn('room.bids', bids)];
+  const facts = [position, isReserveMet != null && t(isReserveMet ? 'room.reserve.met' : 'room.reserve.not'), bids > 0 && tn('room.bids', bids)];
   return (
     <div class="dock-lot" data-running={auction.phase === 'live'}>
-      <button type="button" class="dock-item" onClick={onDetails}>
+      <button type="button" class="dock-item" onClick={() => openSheet('panel', 'details')}>
         <span class="thumb"><Cover id={auction.id} known={cover ?? null} /></span>
         <span class="dock-item-text">
           <strong class="clamp">{auction.title}</strong>
@@ -49,6 +49,7 @@ export function LotDock({ room, auction, cover, terms, position, studioPath, onD
         <p key={auction.price} class="price money" data-testid="price" data-minor={auction.price}>{money(bids > 0 ? auction.price : auction.start_price, currency)}</p>
       </div>
       <CountdownView room={room} />
+      <TermsLine terms={terms} />
       <Standing room={room} auction={auction} />
       <div class="dock-controls"><Controls room={room} auction={auction} studioPath={studioPath} /></div>
       <p class="bid-status" role="status" data-testid="bid-status"><BidStatus room={room} currency={currency} /></p>
@@ -63,6 +64,11 @@ function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'aucti
   return (
     <Readiness guests={auction.guests} level={auction.bidder_level}>
       {auction.phase === 'live' && <Admission room={room} auction={auction}><BidForm room={room} auction={auction} /></Admission>}
+      {auction.phase === 'scheduled' && !auction.approval && (
+        <button type="button" class="button big" data-testid="open-lot" onClick={() => openSheet('lot', auction.id)}>
+          {t('room.preBid')}
+        </button>
+      )}
     </Readiness>
   );
 }

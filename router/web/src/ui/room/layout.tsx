@@ -3,29 +3,36 @@
  * screens put bidding and chat beside the video, and the widest also the lots and details, which are sheets otherwise.
  */
 import type { ComponentChildren, VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import { compact, t, tn } from '../../i18n';
 import type { ReportTarget } from '../../net/social';
 import type { Channel } from '../../state/channel';
 import { openSignIn, useImmersive, useTitle } from '../../state/chrome';
+import { closeSheet, openSheet, sheetValue, WIDE_ROOM } from '../../state/sheets';
 import { Chat } from '../chat';
 import { FollowButton } from '../follow';
-import { Back, Bag, Brand, Eye, Flag, Info, Share } from '../icons';
+import { Back, Bag, Brand, Eye, Flag, Forward, Info, Share } from '../icons';
 import { Avatar } from '../kit/avatar';
-import { Sheet } from '../kit/dialog';
+import { dialogTheme } from '../kit/dialog';
+import { lazy } from '../kit/lazy';
 import { share } from '../kit/share';
 import { LinkState } from '../link';
 import { sellerName } from '../log';
 import { SellerReputation } from '../orders/aftersale/reputation';
-import { ReportDialog } from '../report';
+import { RoomMenu } from './menu';
 import { Reactions } from './reactions';
+import { RoomSheet } from './sheet';
+import { slidesToBid, toggleSlideToBid } from './slide';
 import { useMediaQuery, useVisualViewport } from './viewport';
 import '../../styles/room.css';
 import '../../styles/dock.css';
 
-export type Panel = 'lots' | 'details';
+const ReportDialog = lazy(async () => (await import('../report')).ReportDialog);
+
+export const openLots = (): void => openSheet('panel', 'lots');
+const openDetails = (): void => openSheet('panel', 'details');
 
 interface LayoutProps {
   room: Channel;
@@ -38,52 +45,71 @@ interface LayoutProps {
   dock: VNode;
   details: VNode;
   lots?: { count: number; list: VNode };
-  /** The panel that the user last opened. */
-  panel: Panel | undefined;
-  onPanel: (panel: Panel | undefined) => void;
+  /** The open sheet of a queued lot or a checkout, which covers the panel. */
+  sheet?: ComponentChildren;
   /** Drawn over the video. */
   children?: ComponentChildren;
 }
 
-export function RoomLayout({ room, title, seller, kind, state, stage, dock, details, lots, panel, onPanel, children }: LayoutProps): VNode {
+export function RoomLayout({ room, title, seller, kind, state, stage, dock, details, lots, sheet, children }: LayoutProps): VNode {
   const frame = useRef<HTMLDivElement>(null);
   const isPhone = useMediaQuery('(max-width: 720px) and (min-height: 480px), (max-width: 540px)');
-  const isWide = useMediaQuery('(min-width: 1100px) and (min-height: 560px)');
+  const isWide = useMediaQuery(WIDE_ROOM);
   const [isReporting, setReporting] = useState(false);
+  const [wantsClear, setClear] = useState(false);
   useImmersive();
   useTitle(title);
   useVisualViewport(frame);
-  const shownPanel = panel ?? (lots ? 'lots' : 'details');
-  const content = shownPanel === 'lots' ? lots?.list : details;
-  const panelTitle = t(shownPanel === 'lots' ? 'show.lots' : 'room.details');
+  useLayoutEffect(() => {
+    dialogTheme.value = isPhone ? 'dark' : undefined;
+    return () => void (dialogTheme.value = undefined);
+  }, [isPhone]);
+  const panel = sheetValue('panel');
+  const showsLots = lots !== undefined && panel !== 'details';
+  const content = showsLots ? lots.list : details;
+  const panelTitle = t(showsLots ? 'show.lots' : 'room.details');
+  const hasPanelSheet = !isWide && panel !== null;
+  const isClear = isPhone && wantsClear;
+  const tapStage = ({ target }: MouseEvent) => {
+    if (!isPhone || (target as Element).closest('button, a, .player')) return;
+    if (hasPanelSheet || sheet) closeSheet();
+    // Otherwise the tap may only be meant to dismiss the keyboard or the menu.
+    else if (isClear || !frame.current?.matches('[data-short], :has(.room-menu-items)')) setClear(!isClear);
+  };
+  const menu = [
+    !isWide && { icon: <Info />, label: t('room.details'), testId: 'open-details', onChoose: openDetails },
+    { icon: <Share />, label: t('share.action'), testId: 'share', onChoose: () => void share(title) },
+    { icon: <Forward />, label: t('room.slide'), testId: 'slide', isOn: slidesToBid.value, onChoose: toggleSlideToBid },
+    isPhone && { icon: <Eye />, label: t('room.clear'), testId: 'clear', isOn: isClear, onChoose: () => setClear(!isClear) },
+    { icon: <Flag />, label: t('report.action'), testId: 'open-report', onChoose: () => setReporting(true) },
+  ];
   return (
     <>
-      <div ref={frame} class={`room ${isPhone ? 'room-phone' : 'room-columns'}`} data-theme={isPhone ? 'dark' : undefined} data-testid="room" {...state}>
+      <div ref={frame} class={`room ${isPhone ? 'room-phone' : 'room-columns'}`} data-theme={isPhone ? 'dark' : undefined} data-testid="room" data-clear={isClear} {...state}>
         <Header room={room} title={title} seller={seller} isPhone={isPhone} />
-        <div class="room-stage" data-theme="dark">{stage}</div>
+        <div class="room-stage" data-theme="dark" onClick={tapStage}>{stage}</div>
         <section class="room-dock" aria-label={t('room.bidding')}>{dock}</section>
         <div class="room-chat"><Chat room={room} overlay={isPhone} /></div>
         <div class="room-rail" role="group" aria-label={t('room.actions')} data-theme="dark">
-          <RailButton icon={<Flag />} label={t('report.action')} testId="open-report" onClick={() => setReporting(true)} />
-          <RailButton icon={<Share />} label={t('share.action')} testId="share" onClick={() => void share(title)} />
-          {!isWide && <RailButton icon={<Info />} label={t('room.details')} testId="open-details" onClick={() => onPanel('details')} />}
-          {!isWide && lots && <RailButton icon={<Bag />} label={t('show.lots')} count={lots.count} testId="open-lots" onClick={() => onPanel('lots')} />}
+          <RoomMenu items={menu} />
+          {!isWide && lots && <LotsButton count={lots.count} />}
           {!room.isOver.value && <Reactions room={room} />}
         </div>
         {isWide && (
           <div class="room-side">
             {lots && (
               <div class="tabs">
-                <button type="button" aria-pressed={shownPanel === 'lots'} data-testid="open-lots" onClick={() => onPanel('lots')}>{t('show.lots')}</button>
-                <button type="button" aria-pressed={shownPanel === 'details'} data-testid="open-details" onClick={() => onPanel('details')}>{t('room.details')}</button>
+                <button type="button" aria-pressed={showsLots} data-testid="open-lots" onClick={openLots}>{t('show.lots')}</button>
+                <button type="button" aria-pressed={!showsLots} data-testid="open-details" onClick={openDetails}>{t('room.details')}</button>
               </div>
             )}
-            <section key={shownPanel} class="room-panel" aria-label={panelTitle} tabIndex={0}>{content}</section>
+            <section key={String(showsLots)} class="room-panel" aria-label={panelTitle} tabIndex={0}>{content}</section>
           </div>
         )}
         {children}
+        {hasPanelSheet && <RoomSheet key={panel} title={panelTitle} testId="room-sheet">{content}</RoomSheet>}
+        {sheet}
       </div>
-      {!isWide && panel && <Sheet title={panelTitle} testId="room-sheet" onClose={() => onPanel(undefined)}><div class="room-panel">{content}</div></Sheet>}
       {isReporting && <ReportDialog target={{ kind, id: room.id }} name={title} onClose={() => setReporting(false)} />}
     </>
   );
@@ -108,7 +134,7 @@ function Header({ room, title, seller, isPhone }: Pick<LayoutProps, 'room' | 'ti
     <div class="room-head">
       <a class="icon-button room-home" href="/" aria-label={t('room.back')}>{isPhone ? <Back /> : <Brand />}</a>
       <div class="room-seller">
-        <Avatar id={seller} name={name} size={isPhone ? 34 : 38} />
+        <Avatar id={seller} name={name} size={isPhone ? 34 : 38} photo />
         <div>
           {isMember(seller) ? <a class="truncate" href={href({ page: 'seller', id: seller })}>{name}</a> : <strong class="truncate">{name}</strong>}
           <SellerReputation seller={seller} />
@@ -120,16 +146,16 @@ function Header({ room, title, seller, isPhone }: Pick<LayoutProps, 'room' | 'ti
       <p class="room-viewers money" data-testid="viewers" data-count={viewers} hidden={room.isOver.value}>
         <Eye /><span aria-hidden="true">{compact(viewers)}</span><span class="quiet">{tn('room.viewers', viewers)}</span>
       </p>
-      {!isPhone && (me ? <a class="room-account" href="/me" data-testid="whoami" data-user={me.id}><Avatar id={me.id} name={me.name} size={28} /><span class="truncate">{me.name}</span></a>
+      {!isPhone && (me ? <a class="room-account" href="/me" data-testid="whoami" data-user={me.id}><Avatar id={me.id} name={me.name} size={28} photo /><span class="truncate">{me.name}</span></a>
         : <button type="button" class="button small ink" onClick={() => openSignIn()}>{t('room.signIn')}</button>)}
     </div>
   );
 }
 
-function RailButton({ icon, label, count = 0, testId, onClick }: { icon: VNode; label: string; count?: number; testId: string; onClick: () => void }): VNode {
+function LotsButton({ count }: { count: number }): VNode {
   return (
-    <button type="button" class="rail-button" data-testid={testId} onClick={onClick}>
-      <span class="rail-icon">{icon}</span>{label}{count > 0 && <span class="rail-count">{count}</span>}
+    <button type="button" class="rail-button" data-testid="open-lots" onClick={openLots}>
+      <span class="rail-icon"><Bag /></span>{t('show.lots')}{count > 0 && <span class="rail-count">{count}</span>}
     </button>
   );
 }

@@ -3,7 +3,9 @@ import type { VNode } from 'preact';
 import { href } from '../../core/routes';
 import { listedLots, type Lot, type Show } from '../../core/show';
 import { money, t } from '../../i18n';
+import { openSheet } from '../../state/sheets';
 import { Cover } from '../cover';
+import { Forward } from '../icons';
 import { personName } from '../log';
 import { WinLink, WinStatus } from '../payments/win';
 
@@ -23,14 +25,26 @@ export function LotList({ show, me }: { show: Show; me: string | undefined }): V
         <li key={lot.auction} data-lot={lot.auction} data-status={lot.status}>
           <span class="thumb"><Cover id={lot.auction} known={lot.cover ?? null} /><span class="show-lot-number">{number}</span></span>
           <div>
-            {lot.status === 'closed' && !isRunning ? <a class="clamp" href={href({ page: 'room', id: lot.auction })}>{lot.title}</a> : <strong class="clamp">{lot.title}</strong>}
+            <LotTitle lot={lot} isRunning={isRunning} />
             <LotState lot={lot} me={me} />
             {me !== undefined && lot.winner === me && <WinStatus lot={lot} />}
           </div>
-          {me !== undefined && lot.winner === me && <WinLink lot={lot} newTab={isRunning} class="button small" />}
+          {me !== undefined && lot.winner === me && <WinLink lot={lot} isShowRunning={isRunning} class="button small" />}
+          {lot.status === 'queued' && isRunning && <Forward />}
         </li>
       ))}
     </ol>
+  );
+}
+
+function LotTitle({ lot, isRunning }: { lot: Lot; isRunning: boolean }): VNode {
+  const { auction: id, status, title } = lot;
+  if (status === 'closed' && !isRunning) return <a class="clamp" href={href({ page: 'room', id })}>{title}</a>;
+  if (status !== 'queued' || !isRunning) return <strong class="clamp">{title}</strong>;
+  return (
+    <button type="button" class="show-lot-open" data-testid="open-lot" onClick={() => openSheet('lot', id)}>
+      <span class="clamp">{title}</span>
+    </button>
   );
 }
 
@@ -42,15 +56,17 @@ function LotState({ lot, me }: { lot: Lot; me: string | undefined }): VNode {
   return lot.winner === me ? <p class="won">{t('show.wonFor', { amount })}</p> : <p>{t('log.sold', { name: personName(lot.winner, me), amount })}</p>;
 }
 
-export function UpNext({ lot, isFirst, onOpen }: { lot: Lot; isFirst: boolean; onOpen: () => void }): VNode {
+export function UpNext({ lot, isFirst }: { lot: Lot; isFirst: boolean }): VNode {
+  const open = () => (lot.status === 'queued' ? openSheet('lot', lot.auction) : openSheet('panel', 'lots'));
   return (
-    <button type="button" class="dock-item up-next" data-testid="up-next" data-lot={lot.auction} onClick={onOpen}>
+    <button type="button" class="dock-item up-next" data-testid="up-next" data-lot={lot.auction} onClick={open}>
       <span class="thumb"><Cover id={lot.auction} known={lot.cover ?? null} /></span>
       <span class="dock-item-text">
         <span class="up-next-label">{t(isFirst ? 'show.upFirst' : 'show.upNext')}</span>
         <strong class="clamp">{lot.title}</strong>
         <span class="dock-facts">{t('show.startsAt', { amount: money(lot.start_price, lot.currency) })}</span>
       </span>
+      {lot.status === 'queued' && <span class="badge accent">{t('room.preBid')}</span>}
     </button>
   );
 }

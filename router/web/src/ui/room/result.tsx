@@ -51,8 +51,7 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
         <p class="clamp">{lot.title}</p>
         <p class="price money">{money(lot.price ?? 0, lot.currency)}</p>
         <WinStatus lot={lot} />
-        <WinLink lot={lot} newTab={isShowRunning} class="button big ink" />
-        {isShowRunning && progressOf(lot) && <p class="celebration-hint">{t('room.newTab')}</p>}
+        <WinLink lot={lot} isShowRunning={isShowRunning} class="button big ink" />
         <button type="button" class="button ghost" onClick={() => dismiss(lot.auction)}>{t(isShowRunning ? 'room.keepWatching' : 'ui.close')}</button>
       </div>
     </section>

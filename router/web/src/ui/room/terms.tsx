@@ -4,9 +4,19 @@ import type { SaleTerms } from '../../core/order';
 import { money, t } from '../../i18n';
 import { usePaymentSetup } from '../../state/payments';
 
-export const shippingLabel = ({ shipping_fee: fee, currency }: SaleTerms): string => (fee === 0 ? t('room.shipping.free') : t('room.shipping.fee', { amount: money(fee, currency) }));
+type Terms = Pick<SaleTerms, 'currency' | 'shipping_fee' | 'additional_shipping_fee' | 'commission_bps' | 'frozen'>;
 
-export function SaleTermsSection({ terms, isInShow, isSeller }: { terms: SaleTerms | undefined; isInShow: boolean; isSeller: boolean }): VNode | null {
+const shippingLabel = ({ shipping_fee: fee, currency }: Terms): string => (fee === 0 ? t('room.shipping.free') : t('room.shipping.fee', { amount: money(fee, currency) }));
+
+/** The line under a price. It keeps its height while it loads, so that the bid button does not move. */
+export function TermsLine({ terms }: { terms: Terms | undefined }): VNode {
+  const site = usePaymentSetup();
+  const method = site?.takes_cards ? t('room.payBy.card') : site?.provider === 'direct' && t('room.payBy.direct');
+  const parts = [terms && shippingLabel(terms), method].filter(Boolean);
+  return <p class="dock-terms truncate" data-testid="terms-line">{parts.join(' · ')}</p>;
+}
+
+export function SaleTermsSection({ terms, isInShow, isSeller }: { terms: Terms | undefined; isInShow: boolean; isSeller: boolean }): VNode | null {
   const site = usePaymentSetup();
   if (!terms) return null;
   const { shipping_fee: fee, additional_shipping_fee: additional, commission_bps: commission } = terms;

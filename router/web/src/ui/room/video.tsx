@@ -70,12 +70,15 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
   const picture = hls?.overflow.picture.value ?? webrtcPicture;
   const isPlaying = picture === 'playing' && !isOver;
   const { frames, width, height } = watcher.stats.value;
-  const hasFrame = hls ? hls.overflow.shape.value !== undefined : frames > 0;
+  // The last frame of a stopped stream may show an earlier lot, so the cover replaces it.
+  const isStopped = !isUp && !isPlaying;
+  const hasFrame = !isStopped && (hls ? hls.overflow.shape.value !== undefined : frames > 0);
   const isPortrait = hls ? hls.overflow.shape.value === 'portrait' : height > width;
   const label = t('video.label', { title });
-  const status = isOver ? 'ended' : picture === 'playing' ? undefined : picture;
+  const status = isOver ? 'ended' : picture === 'playing' ? undefined : picture === 'waiting' ? 'idle' : picture;
   return (
-    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit} data-portrait={isPortrait} data-transport={hls && 'hls'}>
+    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit} data-portrait={isPortrait} data-transport={hls && 'hls'}
+      data-stopped={isStopped}>
       {fit === 'whole' && <Glow video={shown} isOn={isPlaying} />}
       {!hasFrame && cover && <img class="video-backdrop" src={cover} alt="" />}
       <video ref={video} autoPlay playsInline muted={isMuted || hls !== undefined} aria-label={label} aria-hidden={hls && true} data-testid="video" />

@@ -1,0 +1,18 @@
+/** API calls for a lot that has not started: its details, and the user's pre-bid. */
+import type { components } from '../core/openapi';
+import { ask } from './api';
+
+export type LotDetails = components['schemas']['LotDetails'];
+export type PreBid = components['schemas']['PreBid'];
+
+const PRE_BID = '/api/v1/auctions/{id}/pre-bid';
+const hat = 'bidder';
+
+export const getLotDetails = (id: string, lot: string, signal: AbortSignal): Promise<LotDetails> =>
+  ask('get', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, signal });
+export const getPreBid = (id: string, signal: AbortSignal): Promise<PreBid> =>
+  ask('get', PRE_BID, { at: { id }, hat, signal });
+/** Fails with `stale` if the lot has been edited since `version`. */
+export const placePreBid = (id: string, amount: number, version: number): Promise<PreBid> =>
+  ask('put', PRE_BID, { at: { id }, body: { amount, version }, hat });
+export const withdrawPreBid = (id: string): Promise<unknown> => ask('delete', PRE_BID, { at: { id }, hat });

@@ -1,0 +1,148 @@
+/** Checkout: the winner enters a shipping address, sees the fee, and may combine the lots won in one show. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { type AddressField, blankAddress, cleanAddress, missingFields, refusedField } from '../../core/address';
+import type { OrderPage, Quote, ShippingAddress } from '../../core/order';
+import { href } from '../../core/routes';
+import { money, t } from '../../i18n';
+import { problemOf } from '../../net/api';
+import { actOnOrder, checkOut, getOrderPage, getQuote, listOrders } from '../../net/orders';
+import { getWallet } from '../../net/payments';
+import { hasAccount } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { GuardedButton } from '../kit/guarded';
+import { ErrorLine, SkeletonRows } from '../kit/states';
+import { SimulatedNotice } from '../payments/parts';
+import { AddressForm, AddressView } from './address';
+import { GuestWarning, LotList, OrderNotFound, Totals } from './parts';
+
+interface Start { quote: Quote; address: ShippingAddress }
+
+interface CheckoutProps {
+  id: string;
+  /** Opens the form even if the order has been checked out. */
+  isEditing?: boolean;
+  /** Shows a known address as text, and keeps the total and the button in view. */
+  isSheet?: boolean;
+  /** Also called if there is nothing to check out. `paymentPage` is the card processor's, if the buyer must visit it. */
+  onDone: (order: OrderPage, paymentPage?: string | null) => void;
+}
+
+/** Prefills the address from this order, the buyer's wallet or their latest order. */
+async function startingAddress(quote: Quote): Promise<ShippingAddress> {
+  const saved = quote.address ?? (hasAccount.peek() ? (await getWallet().catch(() => undefined))?.address : undefined);
+  const earlier = saved ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
+  return earlier ?? blankAddress(navigator.language, quote.currency);
+}
+
+export function CheckoutFlow(props: CheckoutProps): VNode {
+  const { id, isEditing = false, onDone } = props;
+  const [start, setStart] = useState<Start | { done: OrderPage } | undefined>(undefined);
+  const { problem, run } = useSingleAction();
+  const load = () => run(async () => {
+    const order = await getOrderPage(id, 'bidder');
+    const isOpen = order.available_actions.includes('checkout') && (order.status === 'awaiting_checkout' || isEditing);
+    if (!isOpen) return setStart({ done: order });
+    const quote = await getQuote(id, true);
+    setStart({ quote, address: await startingAddress(quote) });
+  });
+  useEffect(load, []);
+  useEffect(() => (start && 'done' in start ? onDone(start.done) : undefined), [start]);
+  if (problem?.status === 404) return <OrderNotFound />;
+  if (problem) return <div class="page-end"><ErrorLine problem={problem} /><button type="button" class="button soft" onClick={load}>{t('ui.retry')}</button></div>;
+  return start && 'quote' in start ? <CheckoutForm {...props} start={start} /> : <SkeletonRows />;
+}
+
+function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { start: Start }): VNode {
+  const [{ quote, combine }, setChoice] = useState({ quote: start.quote, combine: true });
+  const [address, setAddress] = useState(start.address);
+  const [hasForm, showForm] = useState(!isSheet || missingFields(start.address).length > 0);
+  const [invalid, setInvalid] = useState<AddressField[]>([]);
+  const { isBusy, problem, run } = useSingleAction();
+  const requote = async (next: boolean) => setChoice({ quote: await getQuote(id, next), combine: next });
+  const locked = quote.address_locked ? quote.address : undefined;
+  const openForm = (field: AddressField = 'name') => {
+    const focus = () => document.getElementById(`address-${field}`)?.focus();
+    showForm(true);
+    if (hasForm) focus();
+    else window.setTimeout(focus);
+  };
+  const reject = (fields: AddressField[]) => {
+    setInvalid(fields);
+    if (fields.length > 0) openForm(fields[0]);
+  };
+  const place = async () => {
+    try {
+      const order = await checkOut(id, { address: locked ?? cleanAddress(address), lots: quote.lots.map((lot) => lot.auction), total: quote.total });
+      if (quote.payment_mode !== 'provider') return onDone(order);
+      const paying = await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total });
+      onDone(paying, paying.charge?.url);
+    } catch (caught) {
+      const { code, detail } = problemOf(caught);
+      const field = refusedField(address, detail);
+      if (field) return reject([field]);
+      if (code === 'stale') await requote(combine);
+      throw caught;
+    }
+  };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    const missing = locked ? [] : missingFields(address);
+    reject(missing);
+    if (missing.length === 0) run(place);
+  };
+  const edit = (next: ShippingAddress) => {
+    setInvalid(invalid.filter((field) => next[field] === address[field]));
+    setAddress(next);
+  };
+  const payControls = (
+    <>
+      {problem?.code === 'stale' ? <p class="field-error" role="alert">{t('checkout.stale')}</p> : <ErrorLine problem={problem} />}
+      <GuardedButton meaning={quote.total} type="submit" class="button big" aria-disabled={isBusy}>{quote.payment_mode === 'direct' ? t('checkout.place') : t('order.action.pay', { amount: money(quote.total, quote.currency) })}</GuardedButton>
+    </>
+  );
+  return (
+    <>
+      <GuestWarning />
+      <form class="checkout" data-testid="checkout" onSubmit={submit} noValidate>
+        <section class="panel stack checkout-items">
+          <h2>{t('order.items')}</h2>
+          <LotList lots={quote.lots} currency={quote.currency} />
+          {start.quote.lots.length > 1 && (
+            <label class="choice">
+              <input type="checkbox" id="combine" checked={combine} onChange={() => run(() => requote(!combine))} />
+              <span>{t('checkout.combine', { n: start.quote.lots.length })}</span>
+            </label>
+          )}
+        </section>
+        <section class="panel stack checkout-address">
+          <div class="panel-head">
+            <h2>{t('address.title')}</h2>
+            {!locked && !hasForm && (
+              <button type="button" class="link" data-testid="change-address" onClick={() => openForm()}>
+                {t('address.change')}
+              </button>
+            )}
+          </div>
+          {hasForm && !locked ? <AddressForm address={address} invalid={invalid} onChange={edit} />
+            : <AddressView address={locked ?? address} />}
+          {locked && <p class="hint">{t('checkout.locked')}</p>}
+        </section>
+        <section class="panel stack checkout-total">
+          <h2>{t('checkout.summary')}</h2>
+          <Totals subtotal={quote.subtotal} shipping={quote.shipping_fee} currency={quote.currency} />
+          <SimulatedNotice />
+          {!isSheet && payControls}
+          {quote.payment_mode === 'direct' && <p class="hint">{t('checkout.direct')}</p>}
+          {!isSheet && <a class="link" href={href({ page: 'order', id })}>{t('checkout.details')}</a>}
+        </section>
+        {isSheet && (
+          <div class="checkout-pay">
+            <p class="money"><span>{t('order.total')}</span><span>{money(quote.total, quote.currency)}</span></p>
+            {payControls}
+          </div>
+        )}
+      </form>
+    </>
+  );
+}

@@ -1,0 +1,62 @@
+/** Checkout and payment of a won lot in a sheet, while the show keeps playing. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { isUnpaid, type OrderPage } from '../../core/order';
+import { href } from '../../core/routes';
+import { money, t, when } from '../../i18n';
+import { closeSheet } from '../../state/sheets';
+import { publishWinOrder, refreshWinOrders, winOrders } from '../../state/wins';
+import { OrderActions } from '../orders/actions';
+import { CheckoutFlow } from '../orders/checkout';
+import { headlineAmount, statusText } from '../orders/wording';
+import '../../styles/roomsheets.css';
+
+function change(order: OrderPage): void {
+  publishWinOrder(order);
+  // The user's other wins may have joined this order.
+  refreshWinOrders();
+}
+
+export function RoomCheckout({ lot }: { lot: string }): VNode {
+  const [placed, setPlaced] = useState<OrderPage | undefined>(undefined);
+  const finish = (order: OrderPage) => {
+    change(order);
+    setPlaced(order);
+  };
+  return placed ? <Payment order={winOrders.value[lot] ?? placed} /> : <CheckoutFlow id={lot} isSheet onDone={finish} />;
+}
+
+function Payment({ order }: { order: OrderPage }): VNode {
+  const { state, due_ms: dueMs, charge } = order;
+  const isCharging = charge?.status === 'pending';
+  const isOwed = state === 'awaiting_payment' && !isCharging;
+  const orderPath = href({ page: 'order', id: order.auction });
+  const amount = money(headlineAmount(order), order.currency);
+  const isPaidByCard = isOwed && order.payment_mode === 'provider' && order.seller_active;
+  return (
+    <div class="stack" data-testid="room-order" data-state={state}>
+      {isUnpaid(state) && !order.seller_active ? (
+        <div class="banner bad" role="alert"><h3>{t('order.doNotPay.title')}</h3><p>{t('order.doNotPay')}</p></div>
+      ) : (
+        <div class="order-headline" role="status">
+          <h3>{t(isCharging ? 'charge.title' : `order.buyer.${state}.title`, { amount })}</h3>
+          <p class="muted">{t(statusText(order))}</p>
+          {isOwed && dueMs != null && <p class="banner warn">{t('order.due', { when: when(dueMs) })}</p>}
+        </div>
+      )}
+      {order.payment_mode === 'direct' && isOwed && (
+        <OrderActions order={order} hat="bidder" onChange={change} reload={refreshWinOrders} />
+      )}
+      {/* The card processor's page opens in a second tab, because leaving this one would drop the show. */}
+      {isPaidByCard && (
+        <a class="button big" href={charge?.url ?? orderPath} target="_blank" rel="noopener" data-testid="pay-in-tab">
+          {t('charge.continue')}
+        </a>
+      )}
+      <div class="dialog-actions">
+        <a class="button soft" href={orderPath} target="_blank" rel="noopener">{t('order.view')}</a>
+        <button type="button" class="button soft" onClick={closeSheet}>{t('room.keepWatching')}</button>
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,135 @@
+/** Places, changes and withdraws the user's pre-bid: a hidden maximum that takes effect when the lot opens. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { groupDigits, plainMoney } from '../../core/money';
+import { checkPreBid } from '../../core/prebid';
+import { isFarAbove } from '../../core/standing';
+import { increment } from '../../core/terms';
+import type { Auction, Problem } from '../../core/types';
+import { isKey, locale, money, reason, t } from '../../i18n';
+import { getPreBid, placePreBid, withdrawPreBid } from '../../net/prebids';
+import { hasAccount, users } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { useLooks } from '../../state/looks';
+import { Check } from '../icons';
+import { Confirm } from '../kit/dialog';
+import { GuardedButton } from '../kit/guarded';
+import { SignInButton } from './dock';
+import { Readiness } from './readiness';
+import { BidStepper, keepFocus } from './stepper';
+import '../../styles/roomsheets.css';
+
+/** The user may change the pre-bid on another device. */
+const POLL_MS = 60_000;
+
+interface PreBidProps {
+  auction: Auction;
+  /** Called after a refusal, which may mean that the seller has edited the lot. */
+  onRefused?: () => void;
+}
+
+/** Renders nothing for the lot's seller. */
+export function PreBidSection(props: PreBidProps): VNode | null {
+  const me = users.bidder.value?.id;
+  if (me === props.auction.seller) return null;
+  return (
+    <section class="pre-bid" aria-label={t('prebid.title')} data-testid="pre-bid">
+      {me === undefined ? <SignInButton /> : <PreBidForm key={me} {...props} />}
+      <p class="hint">{t('prebid.how')}</p>
+    </section>
+  );
+}
+
+function refusalText(problem: Problem, { new_bidder_limit: limit, currency }: Auction): string {
+  if (problem.code === 'new_bidder_limit' && limit != null) {
+    return t(hasAccount.value ? 'ready.limit' : 'ready.guestLimit', { amount: money(limit, currency) });
+  }
+  const key = `prebid.refused.${problem.code}`;
+  return isKey(key) ? t(key) : reason(problem.code, problem);
+}
+
+function inputError(text: string, auction: Auction): string {
+  const { currency, least, buy_now: buyNow } = auction;
+  const checked = checkPreBid(text, auction);
+  if (checked.ok) return '';
+  if (checked.why === 'buy_now') return t('prebid.belowBuyNow', { amount: money(buyNow ?? 0, currency) });
+  const amount = checked.why === 'low' ? money(least, currency) : groupDigits(plainMoney(least, currency));
+  return t(`amount.${checked.why}`, { amount });
+}
+
+function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
+  const { id, version, currency, least, increments } = auction;
+  // An edit of the lot can discard its pre-bids.
+  const [own, setOwn, hasFailed] = useLooks(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
+  const [text, setText] = useState('');
+  const [isChecked, setChecked] = useState(false);
+  const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);
+  const { isBusy, problem, run } = useSingleAction();
+  const typed = checkPreBid(text, auction);
+  const edit = (next: string) => {
+    setText(next);
+    setChecked(false);
+  };
+  const place = (bid: { amount: number; version: number }) => run(async () => {
+    setUnconfirmed(undefined);
+    try {
+      setOwn(await placePreBid(id, bid.amount, bid.version));
+      edit('');
+    } catch (caught) {
+      onRefused?.();
+      throw caught;
+    }
+  });
+  const submit = (event: Event) => {
+    event.preventDefault();
+    setChecked(true);
+    if (!typed.ok) return;
+    const isLarge = isFarAbove(typed.minor, least, increment(increments, least));
+    (isLarge ? setUnconfirmed : place)({ amount: typed.minor, version });
+  };
+  const withdraw = () => run(() => withdrawPreBid(id).then(() => setOwn({ amount: null })));
+  const held = own?.amount ?? undefined;
+  const action = held === undefined ? 'place' : 'change';
+  return (
+    <>
+      <div role="status" data-testid="own-pre-bid" data-minor={held}>
+        {held !== undefined && (
+          <p class="pre-bid-own money">
+            <Check /><strong>{t('prebid.own', { amount: money(held, currency) })}</strong>
+            <GuardedButton class="link" data-testid="withdraw-pre-bid" aria-disabled={isBusy} onClick={withdraw}>
+              {t('prebid.withdraw')}
+            </GuardedButton>
+          </p>
+        )}
+        {hasFailed && !own && <p class="hint">{t('prebid.loadFailed')}</p>}
+      </div>
+      <Readiness guests={auction.guests} level={auction.bidder_level}>
+        <form onSubmit={submit} noValidate>
+          <BidStepper id="pre-bid" label={t('prebid.amount')} auction={auction} least={least} text={text} onText={edit}
+            error={isChecked ? inputError(text, auction) : ''} />
+          <GuardedButton meaning={version} type="submit" class="button big money" data-testid="place-pre-bid"
+            aria-disabled={isBusy} onMouseDown={keepFocus}>
+            {typed.ok ? t(`prebid.${action}Amount`, { amount: money(typed.minor, currency) }) : t(`prebid.${action}`)}
+          </GuardedButton>
+        </form>
+      </Readiness>
+      {problem && <p class="field-error" role="alert">{refusalText(problem, auction)}</p>}
+      {unconfirmed && (
+        <ConfirmLarge auction={auction} amount={unconfirmed.amount}
+          onYes={() => place(unconfirmed)} onNo={() => setUnconfirmed(undefined)} />
+      )}
+    </>
+  );
+}
+
+interface ConfirmLargeProps { auction: Auction; amount: number; onYes: () => void; onNo: () => void }
+
+function ConfirmLarge({ auction: { least, currency }, amount, ...answers }: ConfirmLargeProps): VNode {
+  const times = (amount / least).toLocaleString(locale.value, { maximumFractionDigits: 1 });
+  return (
+    <Confirm title={t('prebid.confirmTitle', { amount: money(amount, currency) })}
+      yes={t('prebid.place')} no={t('room.confirmNo')} {...answers}>
+      <p class="muted" data-testid="large-bid">{t('prebid.confirmText', { times, least: money(least, currency) })}</p>
+    </Confirm>
+  );
+}

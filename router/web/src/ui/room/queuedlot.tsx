@@ -1,0 +1,60 @@
+/** The sheet of a lot that is waiting in a show's queue: its photos and terms, a reminder and a pre-bid. */
+import type { VNode } from 'preact';
+import { listedLots, type Lot, type Show, upcoming } from '../../core/show';
+import { money, t, tn } from '../../i18n';
+import { getLotDetails } from '../../net/prebids';
+import { users } from '../../net/session';
+import { useLooks } from '../../state/looks';
+import { SkeletonRows } from '../kit/states';
+import { RemindButton } from '../remind';
+import { Rules } from './details';
+import { Gallery } from './gallery';
+import { PreBidSection } from './prebid';
+import { SaleTermsSection, TermsLine } from './terms';
+
+/** The show's feed reports a new title, price or cover, but no other edit. */
+const POLL_MS = 60_000;
+
+export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
+  const { auction: id, title, start_price: startPrice, currency, cover } = lot;
+  const load = (signal: AbortSignal) => getLotDetails(show.id, id, signal);
+  const [details, , hasFailed, reload] = useLooks(POLL_MS, load, [id, title, startPrice, cover]);
+  if (!details && !hasFailed) return <SkeletonRows count={2} />;
+  if (!details) {
+    return (
+      <div class="page-end">
+        <p class="field-error" role="alert">{t('lot.loadFailed')}</p>
+        <button type="button" class="button soft" onClick={reload}>{t('ui.retry')}</button>
+      </div>
+    );
+  }
+  const { auction, media, shipping_fee, additional_shipping_fee } = details;
+  const terms = { currency, shipping_fee, additional_shipping_fee, commission_bps: 0, frozen: false };
+  const listed = listedLots(show);
+  const ahead = upcoming(show).indexOf(lot);
+  return (
+    <>
+      <section class="room-section queued-lot" data-lot={id}>
+        <Gallery goods={media} />
+        <div class="queued-lot-facts">
+          <div>
+            <p class="dock-facts">
+              {t('show.lotOf', { n: listed.indexOf(lot) + 1, total: listed.length })}
+              {` · ${ahead === 0 ? t('show.upNext') : tn('lot.ahead', ahead)}`}
+            </p>
+            <p class="queued-lot-price money">{t('show.startsAt', { amount: money(auction.start_price, currency) })}</p>
+            <TermsLine terms={terms} />
+          </div>
+          {users.bidder.value?.id !== show.seller && <RemindButton lot={id} />}
+        </div>
+      </section>
+      <PreBidSection auction={auction} onRefused={reload} />
+      <section class="room-section">
+        <h2>{auction.title}</h2>
+        {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
+      </section>
+      <SaleTermsSection terms={terms} isInShow isSeller={false} />
+      <section class="room-section"><h2>{t('room.rules')}</h2><Rules auction={auction} /></section>
+    </>
+  );
+}
