@@ -347,7 +347,7 @@ test('on a small phone the menu is within reach, the overlay hides, and only a s
   const { page } = ann;
   const sent = sentBids(page);
   await act.enter(cluster, ann, node(), auction, 'Ann');
-  await page.mouse.click(120, 110);
+  await page.mouse.click(120, 80);
   await page.waitForSelector('#chat-text', { state: 'hidden' });
   await page.click(b.at('room-menu'));
   await onScreen(page, ['open-details', 'open-report'].map(b.at));
