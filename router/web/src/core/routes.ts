@@ -39,6 +39,9 @@ export function parseRoute(path: string): Route {
   return page && ID.test(id) ? { page, id } : { page: 'missing' };
 }
 
+/** The screen that prepares a show. Without the query, the path opens its live studio. */
+export const prepareHref = (id: string): string => `/${PREFIXES.studioShow}/${id}?view=prepare`;
+
 export function href(route: Route): string {
   if ('id' in route && route.id !== undefined) return `/${PREFIXES[route.page]}/${route.id}`;
   return route.page === 'list' ? '/' : `/${route.page}`;

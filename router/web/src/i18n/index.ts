@@ -49,6 +49,14 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/discovery')).discovery,
     ko: async () => (await import('./ko/discovery')).discovery,
   },
+  moderation: {
+    en: async () => (await import('./en/moderation')).moderation,
+    ko: async () => (await import('./ko/moderation')).moderation,
+  },
+  prepare: {
+    en: async () => (await import('./en/prepare')).prepare,
+    ko: async () => (await import('./ko/prepare')).prepare,
+  },
   prebid: {
     en: async () => (await import('./en/prebid')).prebid,
     ko: async () => (await import('./ko/prebid')).prebid,
