@@ -19,6 +19,7 @@ use crate::{
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
     search::{SearchState, handlers::archive_unavailable, scatter_gather::ListReader},
+    site::{applications::ApplicationBody, consents::AcceptedDocument},
     social::{Social, follows, images, profiles, reminders, user_directory},
 };
 use auction::{EventKind, Id};
@@ -28,7 +29,12 @@ use axum::{
     http::header,
     response::IntoResponse,
 };
-use commerce::{orders::aftersale::privacy::orders_to_export, payout_accounts::PayoutAccount, wallet::Wallet};
+use commerce::{
+    orders::aftersale::privacy::orders_to_export,
+    payout_accounts::PayoutAccount,
+    site::{applications, consents::Consents},
+    wallet::Wallet,
+};
 use futures_util::{StreamExt, stream};
 use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use serde::Serialize;
@@ -72,6 +78,9 @@ pub(crate) struct ExportBody {
     /// The `photo` and the `banner`, as `data:` URLs.
     images: BTreeMap<String, String>,
     reminders: Vec<reminders::LotReminder>,
+    /// The versions of the terms and the privacy policy that the user has accepted.
+    consents: Vec<AcceptedDocument>,
+    seller_application: Option<ApplicationBody>,
     auctions: Vec<RelatedAuctionBody>,
     /// Newest first.
     orders: Vec<SaleRecord>,
@@ -236,8 +245,12 @@ impl ExportWriter {
         let following = follows::followed_sellers(social, who).await?;
         let images = images::export(&social.records, who).await?;
         let reminders = reminders::of_user(&social.records, who).await?;
+        let consents = AcceptedDocument::all(&Consents::of(&social.commerce, who).await?);
+        let application = applications::of(&social.commerce, who).await?;
+        let application = application.map(|application| ApplicationBody::new(who, application));
         let fields = serde_json::json!({
             "bio": bio, "email": email, "following": following, "images": images, "reminders": reminders,
+            "consents": consents, "seller_application": application,
         });
         for (name, value) in fields.as_object().into_iter().flatten() {
             self.text.push_str(&format!(",\"{name}\":{value}"));

@@ -49,7 +49,7 @@ pub(crate) struct ApplicationBody {
 }
 
 impl ApplicationBody {
-    fn new(user: &Id, application: SellerApplication) -> ApplicationBody {
+    pub(crate) fn new(user: &Id, application: SellerApplication) -> ApplicationBody {
         ApplicationBody {
             user: user.into(),
             name: application.name,

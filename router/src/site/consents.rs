@@ -27,6 +27,17 @@ pub(crate) struct AcceptedDocument {
     accepted_ms: u64,
 }
 
+impl AcceptedDocument {
+    pub(crate) fn all(consents: &Consents) -> Vec<AcceptedDocument> {
+        let describe = |consent: &Consent| AcceptedDocument {
+            document: consent.document.into(),
+            version: consent.version,
+            accepted_ms: consent.accepted_ms,
+        };
+        consents.accepted.iter().map(describe).collect()
+    }
+}
+
 /// A user's consent to the hosted documents.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ConsentRecord {
@@ -38,14 +49,9 @@ pub(crate) struct ConsentRecord {
 
 async fn respond(state: &SiteState, consents: Consents) -> Result<axum::Json<ConsentRecord>, Problem> {
     let site = commerce::site::current(&state.commerce).await?;
-    let describe = |consent: &Consent| AcceptedDocument {
-        document: consent.document.into(),
-        version: consent.version,
-        accepted_ms: consent.accepted_ms,
-    };
     let pending = consents.pending(&site).into_iter();
     Ok(axum::Json(ConsentRecord {
-        accepted: consents.accepted.iter().map(describe).collect(),
+        accepted: AcceptedDocument::all(&consents),
         pending: pending
             .map(|(document, version)| DocumentRef::new(document, version))
             .collect(),

@@ -64,7 +64,7 @@ pub struct SellerApplication {
 impl RecordKind for SellerApplication {
     const KIND: &'static str = "seller_application";
     const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Verbatim;
+    const EXPORT: Export = Export::Section("seller_application");
     const ERASURE: Erasure = Erasure::Delete;
     const RETENTION: Retention = Retention::UntilDeleted;
 }

@@ -36,7 +36,7 @@ pub struct Consents {
 impl RecordKind for Consents {
     const KIND: &'static str = "consents";
     const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Verbatim;
+    const EXPORT: Export = Export::Section("consents");
     const ERASURE: Erasure = Erasure::Delete;
     const RETENTION: Retention = Retention::UntilDeleted;
 }
