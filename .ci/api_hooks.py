@@ -7,6 +7,7 @@ start, a sale to pay. Each operation must be answered well at least once, or the
 """
 
 import atexit
+import base64
 import collections
 import functools
 import itertools
@@ -81,14 +82,14 @@ def sign_in(node, who):
     return session["user"]["id"], session["token"], session["key"]
 
 
-def picture():
+def picture(size: int = 64):
     """A small PNG."""
 
     def chunk(kind, data):
         return struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
 
-    rows = b"".join(b"\0" + bytes([row * 4, 90, 120] * 64) for row in range(64))
-    head = struct.pack(">IIBBBBB", 64, 64, 8, 2, 0, 0, 0)
+    rows = b"".join(b"\0" + bytes([row * 4 % 256, 90, 120] * size) for row in range(size))
+    head = struct.pack(">IIBBBBB", size, size, 8, 2, 0, 0, 0)
     return b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", head) + chunk(b"IDAT", zlib.compress(rows)) + chunk(b"IEND", b"")
 
 
@@ -275,8 +276,44 @@ def reported(house: House) -> dict[str, str]:
     return {"case": house.ask(house.me, "GET", "/api/v1/admin/reports")["items"][0]["id"]}
 
 
+SITE = {"name": "Rushroom", "currencies": [], "categories": [{"id": "art", "name": "Art", "name_ko": ""}], "selling": "open"}
+LOGO = {"png": base64.b64encode(picture(192)).decode()}
+# Operations after which the site may have rules that would refuse the other operations' lots.
+CHANGING_SITE = ("/admin/site", "/site/documents/", "/me/consents", "/me/seller-application")
+
+
+def reset_site(house: House) -> None:
+    house.ask(house.me, "PUT", "/api/v1/admin/site", SITE)
+    for document in ("terms", "privacy"):
+        house.ask(house.me, "DELETE", f"/api/v1/admin/site/documents/{document}")
+
+
+def hosted_terms(house: House) -> dict[str, int]:
+    """Publishes the terms, and returns the body that accepts them."""
+    site = house.ask(house.me, "PUT", "/api/v1/admin/site/documents/terms", {"en": "Be kind."})
+    return {"terms": site["documents"][0]["version"]}
+
+
+def hosted_document(house: House) -> dict[str, str]:
+    hosted_terms(house)
+    return {"document": "terms"}
+
+
+def logo(house: House) -> dict[str, str]:
+    return {"id": house.ask(house.me, "PUT", "/api/v1/admin/site/logo", LOGO)["logo_url"].rsplit("/", 1)[1]}
+
+
+def approving_site(house: House) -> dict[str, str]:
+    house.ask(house.me, "PUT", "/api/v1/admin/site", SITE | {"selling": "approval"})
+    return {}
+
+
 # By operation: path parameters that fit it.
 FITTING = {
+    "GET /api/v1/site/logos/{id}": logo,
+    "GET /api/v1/site/documents/{document}": hosted_document,
+    "PUT /api/v1/me/seller-application": approving_site,
+    "PUT /api/v1/admin/seller-applications/{id}": lambda house: {"id": house.erin},
     "PUT /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
     "POST /api/v1/shows/{id}/lot-batches": lambda house: {"lots": [{"auction": house.lot(live=False)}]},
     "DELETE /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
@@ -358,6 +395,8 @@ HEADERS = {
 }
 # Bodies that only somebody who was told something can write.
 BODIES = {
+    "POST /api/v1/me/consents": hosted_terms,
+    "PUT /api/v1/admin/site/logo": lambda house: LOGO,
     "POST /api/v1/auth/refresh": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/auth/sign-out": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/me/identities": proof,
@@ -366,6 +405,11 @@ BODIES = {
 }
 # What the first sound case says, where made-up ones are answered well by luck only.
 FIRST = {
+    "PUT /api/v1/admin/site": ("body", SITE),
+    "PUT /api/v1/admin/site/documents/{document}": ("body", {"en": "Be kind."}),
+    "GET /api/v1/site/documents/{document}": ("query", {}),
+    "PUT /api/v1/me/seller-application": ("body", {"message": "Pottery"}),
+    "PUT /api/v1/admin/seller-applications/{id}": ("body", {"approved": True}),
     "GET /auth/{provider}": ("query", {"back": "/"}),
     "PUT /api/v1/orders/{id}/checkout": ("body", {"address": ADDRESS}),
     "POST /api/v1/shows/{id}/next": ("body", {}),
@@ -450,6 +494,8 @@ def before_call(ctx, case, kwargs):
 @schemathesis.hook
 def after_call(ctx, case, response):
     WELL[case.operation.label] += is_described(case) and response.status_code < 400
+    if any(part in case.operation.path for part in CHANGING_SITE):
+        reset_site(HOUSE)
 
 
 @atexit.register
@@ -458,7 +504,8 @@ def tell():
         print("Cases, and those answered well:", *(f"{CASES[name]:6} {WELL[name]:6} {name}" for name in sorted(CASES)), sep="\n", flush=True)
     never = [name for name in CASES if not WELL[name] and name not in NEVER and not any(path in name for path in MEDIA)]
     # Of ids there are always more: an operation that has one, and fewer cases than were asked for, was given up.
-    few = [name for name in CASES if "{" in name and CASES[name] < int(os.environ["RUSHROOM_CASES"])]
+    # A `{document}` has only two values.
+    few = [name for name in CASES if "{" in name.replace("{document}", "") and CASES[name] < int(os.environ["RUSHROOM_CASES"])]
     for what, names in (("Never answered well:", never), ("Too few cases:", few)):
         if names:
             print(what, *sorted(names), sep="\n  ", flush=True)

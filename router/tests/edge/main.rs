@@ -24,6 +24,7 @@ mod overload;
 mod payments;
 mod proxies;
 mod rooms;
+mod site;
 mod staff;
 mod users;
 mod web_manifest;
