@@ -189,8 +189,8 @@ keys! {
     items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
     items_signed_url_hours: u32 = "items.signed_url_hours" or "items.sign_h", "0", "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
     items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";
-    site_terms_url: String = "site.terms_url", "", "", "URL of your terms of service, linked in the footer. Empty: no link.";
-    site_privacy_url: String = "site.privacy_url", "", "", "URL of your privacy policy, linked in the footer. Empty: no link.";
+    site_terms_url: String = "site.terms_url", "", "", "URL of your terms of service, linked in the footer unless the site hosts them. Empty: no link.";
+    site_privacy_url: String = "site.privacy_url", "", "", "URL of your privacy policy, linked in the footer unless the site hosts one. Empty: no link.";
     site_contact_url: String = "site.contact_url", "", "", "URL or mailto: link for contacting you, linked in the footer. Empty: no link.";
     redis_url: String = "redis.url", "", "", "Redis for sharing rate limits, revocations, unique viewers and recent chat: redis://HOST:6379, or rediss:// for TLS. A comma-separated list names the nodes of one Redis Cluster. Empty: each node uses only its local state. Sensitive.";
     raft_heartbeat_ms: u64 = "raft.heartbeat_ms", "50", "ms", "Interval of node heartbeats, and minimum interval of a shard's Raft heartbeats.";
@@ -228,7 +228,7 @@ keys! {
     payments_payout_delay_days: u64 = "payments.payout_delay_days", "7", "days", "Time that a payout waits after a delivery that only the seller has confirmed, from 1 to 60. It should be identical on all nodes.";
     orders_address_days: u64 = "orders.address_days", "180", "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
     orders_payment_hours: u64 = "orders.payment_hours", "48", "hours", "Time that a buyer has to pay, from 1 to 720. An unpaid lot is then cancelled. It should be identical on all nodes.";
-    orders_commission_bps: u32 = "orders.commission_bps", "0", "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000. A lot keeps the rate at which it started. It should be identical on all nodes.";
+    orders_commission_bps: u32 = "orders.commission_bps", "0", "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000, unless the site's settings have one. A lot keeps the rate at which it started. It should be identical on all nodes.";
     bidders_min_level: BidderLevel = "bidders.min_level", "anyone", "", "The weakest bidder level that a seller may choose: `anyone`, `account`, `address` (accounts with a saved address) or `card` (also a saved card). Above `anyone`, it also applies to new lots that name no level. It should be identical on all nodes.";
     bidders_new_limits: CurrencyAmounts = "bidders.new_limits", "KRW=1000000,USD=100000,EUR=100000,GBP=100000,JPY=150000", "minor units", "The highest bid of a guest or a new account on a lot with a bidder level, as comma-separated CURRENCY=AMOUNT. A lot's limit is fixed when it is listed, and is at least twice its start price. Other currencies have no limit.";
     bidders_paid_orders: u32 = "bidders.paid_orders", "2", "orders", "Paid orders after which an account without strikes is exempt from bidders.new_limits, at most 50.";
