@@ -74,7 +74,8 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   seller: () => withStrings(import('./pages/profile'), 'discovery'),
 
   studio: () => import('./pages/studio'),
-  studioShow: () => import('./pages/studioshow'),
+  studioShow: () => withStrings(import('./pages/studioshow'), 'prepare'),
+  prepare: () => withStrings(import('./pages/prepare'), 'prepare', 'moderation'),
 
   cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
 

@@ -42,10 +42,10 @@ test('who keeps order in the chat is heard, and what they said holds when a node
   await eve.page.click('[data-feel=fire]');
   await tom.page.waitForFunction(() => document.querySelector('[data-feel=fire]').textContent.includes('1'));
   await seller.page.click(b.at('chat-settings'));
-  await seller.page.fill('#keeper-text', 'Two minutes left');
+  await seller.page.fill('#announce-text', 'Two minutes left');
   await seller.page.click('[data-order=announce]');
   await tom.page.waitForSelector('.chat li.loud');
-  await seller.page.fill('#keeper-text', '광고');
+  await seller.page.fill('#word-text', '광고');
   await seller.page.click('[data-order=word]');
   await seller.page.waitForFunction(() => document.querySelector('[data-testid=words]')?.textContent.includes('광고'));
   await seller.page.keyboard.press('Escape');

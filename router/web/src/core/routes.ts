@@ -6,6 +6,7 @@ export type Route =
   | { page: 'show'; id: string }
   | { page: 'studio'; id?: string }
   | { page: 'studioShow'; id: string }
+  | { page: 'prepare'; id: string }
   | { page: 'search' }
   | { page: 'purchases' }
   | { page: 'sales' }
@@ -24,7 +25,7 @@ export type Route =
 const ID = /^[A-Za-z0-9_-]{1,64}$/;
 
 /** The path of each page that takes an id, without the id. */
-const PREFIXES = { room: 'a', show: 's', seller: 'u', studio: 'studio', studioShow: 'studio/shows', checkout: 'checkout', order: 'orders', problem: 'problems' } as const;
+const PREFIXES = { room: 'a', show: 's', seller: 'u', studio: 'studio', studioShow: 'studio/shows', prepare: 'studio/prepare', checkout: 'checkout', order: 'orders', problem: 'problems' } as const;
 const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'staff', 'terms', 'privacy', 'developers'] as const;
 
 /** The query parameter that marks a return from saving a card. Its value is `tab` if that was done in a tab of its own. */
@@ -38,9 +39,6 @@ export function parseRoute(path: string): Route {
   const page = (Object.keys(PREFIXES) as (keyof typeof PREFIXES)[]).find((one) => PREFIXES[one] === parts.join('/'));
   return page && ID.test(id) ? { page, id } : { page: 'missing' };
 }
-
-/** The screen that prepares a show. Without the query, the path opens its live studio. */
-export const prepareHref = (id: string): string => `/${PREFIXES.studioShow}/${id}?view=prepare`;
 
 export function href(route: Route): string {
   if ('id' in route && route.id !== undefined) return `/${PREFIXES[route.page]}/${route.id}`;

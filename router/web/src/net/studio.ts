@@ -1,10 +1,13 @@
 /** API calls with which a seller runs shows. */
 import type { BidderLevel } from '../core/bidders';
+import type { Body } from '../core/draft';
+import type { QueuedLot } from '../core/import/submit';
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
+import type { Auction } from '../core/types';
 import { ask, listAuctions } from './api';
 
-export interface ShowDetails { title: string; description: string; start_at_ms?: number; bidder_level?: BidderLevel }
+export interface ShowDetails { title: string; description: string; start_at_ms?: number; bidder_level?: BidderLevel; category?: string }
 const hat = 'seller';
 
 export const createShow = (body: ShowDetails): Promise<Show> => ask('post', '/api/v1/shows', { body, hat });
@@ -16,6 +19,11 @@ export const showOfLot = (id: string, signal: AbortSignal): Promise<Show> => ask
 /** Naming the previous lot makes a repeated request harmless. */
 export const startNextLot = ({ id, last }: Show): Promise<Show> => ask('post', '/api/v1/shows/{id}/next', { at: { id }, body: { after: last ?? null }, hat });
 export const addLot = (id: string, auction: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/lots', { at: { id }, body: { auction }, hat });
+export const addLots = (id: string, lots: QueuedLot[]): Promise<Show> =>
+  ask('post', '/api/v1/shows/{id}/lot-batches', { at: { id }, body: { lots }, hat });
+/** A repeat with the same `key` returns the same draft. */
+export const createDraft = (body: Body, key: string): Promise<Auction> =>
+  ask('post', '/api/v1/auctions', { body, headers: { 'Idempotency-Key': key }, hat });
 export const removeLot = (id: string, lot: string): Promise<Show> => ask('delete', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, hat });
 /** Moves these lots to the front of the queue, in this order. */
 export const reorderLots = (id: string, order: string[]): Promise<Show> => ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });

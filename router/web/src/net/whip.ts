@@ -302,12 +302,15 @@ function prefer(transceiver: RTCRtpTransceiver): void {
   transceiver.setCodecPreferences([...codecs].sort((a, b) => rank(a) - rank(b)));
 }
 
+/** Phones cannot, and neither can a page without HTTPS. */
+export const canShareScreen = (): boolean => navigator.mediaDevices?.getDisplayMedia !== undefined;
+
 /** Why a source could not be opened. */
 function captureFailure(source: Source, error: unknown): OnAir {
   if (source === 'test') return 'denied';
   if (!window.isSecureContext) return 'insecure';
   if (source === 'camera' && isMissingDevice(error)) return 'noCamera';
-  return source === 'screen' && !navigator.mediaDevices?.getDisplayMedia ? 'noScreen' : 'denied';
+  return source === 'screen' && !canShareScreen() ? 'noScreen' : 'denied';
 }
 
 function letGo({ media, stop }: Taken): void {

@@ -9,6 +9,7 @@ import { users } from '../net/session';
 import { again } from '../state/again';
 import { site } from '../state/branding';
 import { useTitle } from '../state/chrome';
+import { rememberCurrency } from '../state/currency';
 import { useListingDraft } from '../state/listing';
 import { navigate, query } from '../state/navigation';
 import { startUploads } from '../state/uploads';
@@ -45,6 +46,7 @@ function NewListing(): VNode {
   const draft = useListingDraft(original?.id ?? 'new', DEFAULT_DURATION_MS, original && formOf(original));
   const create = async (body: Body) => {
     const { id } = await createAuction({ ...body, ...(original && { again_of: original.id }) });
+    rememberCurrency(body.currency);
     void startUploads(id, draft.files);
     draft.reset();
     navigate(href({ page: 'studio', id }), { replace: true });

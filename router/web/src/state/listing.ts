@@ -1,9 +1,10 @@
 /** An unsent listing form. Its text survives navigation and reloads, and its picked files survive navigation. */
 import { useState } from 'preact/hooks';
 import { blankForm, type Form } from '../core/draft';
-import { lang } from '../i18n';
+import type { Show } from '../core/show';
 import { users } from '../net/session';
 import { tabStore } from '../storage';
+import { defaultCurrency } from './currency';
 
 export interface ListingDraft {
   form: Form;
@@ -20,9 +21,9 @@ const load = (key: string): Partial<Form> | null => tabStore.getJson(key) as Par
 const store = (key: string, form: Form | undefined): void => void tabStore.set(key, form && JSON.stringify(form));
 
 /** `scope` tells a seller's forms apart. `initial` is used when nothing is stored. */
-export function useListingDraft(scope: string, durationMs: number, initial?: Form): ListingDraft {
+export function useListingDraft(scope: string, durationMs: number, initial?: Form, show?: Show): ListingDraft {
   const key = `rushroom.listing.${users.seller.peek()?.id}.${scope}`;
-  const blank = () => blankForm(lang.peek() === 'ko' ? 'KRW' : 'USD', durationMs);
+  const blank = () => blankForm(defaultCurrency(show), durationMs);
   const [form, showForm] = useState<Form>(() => ({ ...(initial ?? blank()), ...load(key) }));
   const [files, showFiles] = useState(pickedFiles.get(key) ?? []);
   const setForm = (next: Form | undefined) => {

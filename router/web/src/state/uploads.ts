@@ -21,9 +21,10 @@ export function removeUpload({ id, abort }: Upload): void {
 }
 
 /** Uploads the files one after another, which keeps their order. */
-export async function startUploads(owner: string, files: readonly File[]): Promise<void> {
+export async function startUploads(owner: string, files: readonly File[], after?: Promise<void>): Promise<void> {
   const added = files.map((file) => ({ id: (lastId += 1), owner, file, sentBytes: 0, abort: new AbortController() }));
   uploads.value = [...uploads.value, ...added];
+  await after;
   for (const one of added) {
     try {
       await upload(owner, one.file, one.abort.signal, (sentBytes) => update(one.id, { sentBytes }));
@@ -32,6 +33,13 @@ export async function startUploads(owner: string, files: readonly File[]): Promi
       update(one.id, { problem: problemOf(caught) });
     }
   }
+}
+
+let lastEnqueued = Promise.resolve();
+
+/** Uploads one lot's files after another's, so that an import does not open a hundred connections. */
+export function enqueueUploads(owner: string, files: readonly File[]): void {
+  lastEnqueued = startUploads(owner, files, lastEnqueued);
 }
 
 const confirmUnload = (event: Event): void => event.preventDefault();

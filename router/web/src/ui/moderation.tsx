@@ -10,8 +10,10 @@ import { Close } from './icons';
 import { Dialog } from './kit/dialog';
 import { GuardedButton } from './kit/guarded';
 import { personName } from './log';
+import { Moderators } from './prepare/moderators';
 
 const ANNOUNCEMENT_MAX = 300;
+const WORD_MAX = 30;
 const MUTE_MINUTES = 10;
 const SLOW_MODE_S = [0, 5, 30, 120];
 
@@ -25,9 +27,29 @@ function useRequest(): [(request: Promise<unknown>) => void, VNode | null] {
   return [run, error ? <p class="field-error" role="alert">{error}</p> : null];
 }
 
+interface TextActionProps { order: string; label: string; button: string; maxLength: number; onSubmit: (text: string) => void }
+
+/** Each action has a form of its own, so that a word to block cannot be announced by a slip. */
+function TextAction({ order, label, button, maxLength, onSubmit }: TextActionProps): VNode {
+  const [text, setText] = useState('');
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (text.trim() !== '') onSubmit(text);
+    setText('');
+  };
+  return (
+    <form class="field" onSubmit={submit}>
+      <label for={`${order}-text`}>{label}</label>
+      <div class="row">
+        <input id={`${order}-text`} maxLength={maxLength} autocomplete="off" value={text} onInput={(event) => setText(event.currentTarget.value)} />
+        <button type="submit" class="button soft" data-order={order}>{button}</button>
+      </div>
+    </form>
+  );
+}
+
 export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => void }): VNode {
   const [rules, setRules] = useState<House | undefined>(undefined);
-  const [text, setText] = useState('');
   const [run, error] = useRequest();
   const apply = (next: House) => {
     setRules(next);
@@ -37,10 +59,6 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
   const house = room.feed.value.house;
   // The `house` frame omits blocked words and muted users, so each change is fetched.
   useEffect(() => void chatRules(room.id, room.hat).then(apply, () => undefined), [room, house]);
-  const submitText = (action: ChatOrder) => {
-    if (text.trim() !== '') moderate(action);
-    setText('');
-  };
   const slowS = house?.slow_s ?? 0;
   const [words, muted] = [rules?.words ?? [], rules?.quiet ?? []];
   return (
@@ -51,14 +69,8 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
           {[...new Set([...SLOW_MODE_S, slowS])].map((s) => <option key={s} value={s}>{s === 0 ? t('chat.paceFree') : t('chat.paceOf', { s })}</option>)}
         </select>
       </div>
-      <div class="field">
-        <label for="keeper-text">{t('chat.moreText')}</label>
-        <input id="keeper-text" maxLength={ANNOUNCEMENT_MAX} autocomplete="off" value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        <div class="dialog-actions">
-          <button type="button" class="button soft" data-order="announce" onClick={() => submitText({ kind: 'announce', text })}>{t('chat.announce')}</button>
-          <button type="button" class="button soft" data-order="word" onClick={() => submitText({ kind: 'word', word: text, is: true })}>{t('chat.ban')}</button>
-        </div>
-      </div>
+      <TextAction order="announce" label={t('chat.announcement')} button={t('chat.announce')} maxLength={ANNOUNCEMENT_MAX} onSubmit={(text) => moderate({ kind: 'announce', text })} />
+      <TextAction order="word" label={t('chat.wordToBlock')} button={t('chat.ban')} maxLength={WORD_MAX} onSubmit={(word) => moderate({ kind: 'word', word, is: true })} />
       {house?.pinned && <button type="button" class="button outline" data-order="unpin" onClick={() => moderate({ kind: 'pin', text: '' })}>{t('chat.unpin')}</button>}
       {words.length > 0 && (
         <div class="field" data-testid="words">
@@ -80,6 +92,7 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
         </div>
       )}
       {error}
+      {room.me.value?.id === room.seller.value && <Moderators room={room} />}
     </Dialog>
   );
 }
@@ -90,6 +103,7 @@ export function LineActions({ room, line, canBan, onClose }: { room: Channel; li
   const moderate = (action: ChatOrder) => run(orderChat(room.id, action, room.hat).then(onClose));
   const { chat_epoch, cseq, from, name, text } = line;
   const isOther = from !== room.me.value?.id && from !== room.seller.value;
+  const isModerator = room.feed.value.house?.hosts.includes(from) ?? false;
   return (
     <Dialog title={name} onClose={onClose}>
       <p class="muted">{text}</p>
@@ -98,6 +112,11 @@ export function LineActions({ room, line, canBan, onClose }: { room: Channel; li
         <GuardedButton class="button soft" data-order="delete" onClick={() => moderate({ kind: 'delete', chat_epoch, cseq })}>{t('chat.delete')}</GuardedButton>
         {isOther && <GuardedButton class="button soft" data-order="quiet" onClick={() => moderate({ kind: 'quiet', who: from, minutes: MUTE_MINUTES })}>{t('chat.quiet', { min: MUTE_MINUTES })}</GuardedButton>}
         {isOther && canBan && <GuardedButton class="button danger" data-order="bar" onClick={() => run(letIn(room.id, from, { standing: 'barred' }).then(onClose))}>{t('chat.banUser')}</GuardedButton>}
+        {isOther && canBan && (
+          <GuardedButton meaning={isModerator} class="button outline truncate" data-order="host" onClick={() => moderate({ kind: 'host', who: from, is: !isModerator })}>
+            {t(isModerator ? 'moderators.remove' : 'moderators.appoint', { name })}
+          </GuardedButton>
+        )}
       </div>
       {error}
     </Dialog>

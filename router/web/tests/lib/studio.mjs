@@ -5,8 +5,8 @@ import { node } from './people.mjs';
 
 export const row = (title) => `${b.at('queue')} li:has(strong:text-is("${title}"))`;
 
-/** Creates a show from the studio's home page, and returns its id. */
-export async function createShow(cluster, { page }, title) {
+/** Creates a show from the studio's home page, and returns its id. The seller is then on its preparation screen. */
+export async function prepareShow(cluster, { page }, title) {
   await page.goto(`${cluster.base(node(cluster, 1))}/studio`);
   await page.waitForSelector(`${b.at('new-show')}, #signin-seller`);
   if (await page.$('#signin-seller')) await b.signIn(page, 'seller', 'Sora');
@@ -14,8 +14,16 @@ export async function createShow(cluster, { page }, title) {
   await page.fill('#f-show-title', title);
   await page.selectOption('select[name=bidder_level]', 'anyone');
   await page.press('#f-show-title', 'Enter');
-  await page.waitForSelector(`${b.at('console')}[data-show=upcoming]`);
+  await page.waitForSelector(b.at('prepare'));
   return new URL(page.url()).pathname.split('/').at(-1);
+}
+
+/** As `prepareShow`, and opens the live studio. */
+export async function createShow(cluster, seller, title) {
+  const id = await prepareShow(cluster, seller, title);
+  await seller.page.click(b.at('open-studio'));
+  await seller.page.waitForSelector(`${b.at('console')}[data-show=upcoming]`);
+  return id;
 }
 
 export async function quickAdd({ page }, { title, price, seconds, photo }) {

@@ -15,20 +15,24 @@ type StepName = SetupStep['name'];
 const warningOf = (name: StepName, { unrated }: SellerSetup): string =>
   (name === 'shipping' && unrated.length > 0 ? t('setup.unrated', { currencies: unrated.join(', ') }) : t(`setup.${name}.text`));
 
-/** For the studio's home page. It disappears once every step is done. */
-export function SetupChecklist({ currencies }: { currencies: readonly string[] }): VNode | null {
+/** Once every step is done it disappears, unless it has a `doneTitle`. It then stays, and its steps can be changed. */
+export function SetupChecklist({ currencies, doneTitle }: { currencies: readonly string[]; doneTitle?: string }): VNode | null {
   const setup = useSellerSetup(currencies);
   const [open, setOpen] = useState<StepName | undefined>(undefined);
-  if (!setup || setup.steps.every(({ isDone }) => isDone)) return null;
+  const title = setup?.steps.every(({ isDone }) => isDone) ? doneTitle : t('setup.title');
+  if (!setup || title === undefined) return null;
   return (
     <section class="panel stack" aria-labelledby="setup-title" data-testid="checklist">
-      <h2 id="setup-title">{t('setup.title')}</h2>
+      <h2 id="setup-title">{title}</h2>
       <ol class="checklist">
         {setup.steps.map(({ name, isDone }, index) => (
           <li key={name} data-step={name} data-done={isDone}>
             <span class="checklist-mark" aria-hidden="true">{isDone ? <Check /> : index + 1}</span>
             <p><strong id={`setup-${name}`}>{t(`setup.${name}`)}</strong><span class="hint">{isDone ? t('setup.done') : warningOf(name, setup)}</span></p>
             {!isDone && <button type="button" class="button small" aria-describedby={`setup-${name}`} onClick={() => setOpen(name)}>{t('setup.start')}</button>}
+            {isDone && doneTitle !== undefined && (
+              <button type="button" class="button small soft" aria-describedby={`setup-${name}`} onClick={() => setOpen(name)}>{t('studio.editShort')}</button>
+            )}
           </li>
         ))}
       </ol>

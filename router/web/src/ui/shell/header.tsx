@@ -26,7 +26,7 @@ export function Header({ route }: { route: Route }): VNode {
         <nav class="main-nav" hidden={isStaffPage} aria-label={t('nav.main')}>
           <a href="/" aria-current={current('list', 'search')}><Home />{t('nav.home')}</a>
           <a href="/purchases" aria-current={current('purchases', 'checkout')}><Bag />{t('nav.purchases')}</a>
-          <a href="/studio" class="nav-sell" aria-current={current('studio', 'studioShow')}><Camera />{t('nav.sell')}</a>
+          <a href="/studio" class="nav-sell" aria-current={current('studio', 'studioShow', 'prepare')}><Camera />{t('nav.sell')}</a>
           <a href="/sales" aria-current={current('sales')}><Box />{t('nav.sales')}</a>
           <a href="/me" class="nav-account" aria-current={current('me')}><Person />{t('nav.account')}</a>
         </nav>

@@ -1,75 +1,104 @@
-/** Adds a lot to a show: from three fields, from the full listing form, or from the seller's drafts. */
+/** Adds a lot to a show: from a short form, the full listing form, another lot, or the seller's drafts. */
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { isAtLeast, levelChoice, levelOf } from '../../core/bidders';
-import { type Body, checkForm, nextLotForm, TITLE_MAX, type Wrong } from '../../core/draft';
+import { type Body, checkForm, formOf, nextLotForm, TITLE_MAX, type Wrong } from '../../core/draft';
+import { fitsNumber, parseQuantity } from '../../core/import/plan';
 import { parseMoney } from '../../core/money';
 import type { Show } from '../../core/show';
+import type { Auction } from '../../core/types';
 import { money, t } from '../../i18n';
-import { createAuction, deleteAuction, listAuctions } from '../../net/api';
+import { listAuctions } from '../../net/api';
 import { addLot, listOwnShows } from '../../net/studio';
 import { useAction } from '../../state/action';
+import { useLotAdder } from '../../state/addlots';
 import { type ListingDraft, useListingDraft } from '../../state/listing';
 import { useLooks } from '../../state/looks';
 import type { ShowRoom } from '../../state/show';
-import { startUploads } from '../../state/uploads';
 import { Cover } from '../cover';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { SkeletonRows } from '../kit/states';
 import { termsLine } from './desk';
-import { AmountField, DurationField, ErrorBanner, Field } from './fields';
+import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from './fields';
 import { LevelField, useOfferedLevels } from './level';
 import { ListingForm } from './listingform';
 import { MediaPicker } from './media';
 
-const DEFAULT_DURATION_MS = 30_000;
 const DRAFTS_POLL_MS = 10_000;
 const MODES = ['quick', 'full', 'drafts'] as const;
 
-export function AddLotDialog({ room, show, onClose }: { room: ShowRoom; show: Show; onClose: () => void }): VNode {
-  const [mode, setMode] = useState<(typeof MODES)[number]>('quick');
-  const draft = useListingDraft(show.id, DEFAULT_DURATION_MS);
-  // If adding fails after the listing was created, the next attempt reuses it.
-  const created = useRef<{ id: string; terms: string } | undefined>(undefined);
-  const add = async (body: Body) => {
-    const terms = JSON.stringify(body);
-    if (created.current?.terms !== terms) {
-      // The server refuses this if the earlier attempt did reach the show.
-      if (created.current) void deleteAuction(created.current.id).catch(() => undefined);
-      created.current = { id: (await createAuction(body)).id, terms };
-    }
-    const { id } = created.current;
-    room.changed(await addLot(show.id, id));
-    void startUploads(id, draft.files);
-    draft.reset(nextLotForm(draft.form));
-    onClose();
+interface AddLotProps {
+  room: ShowRoom;
+  show: Show;
+  /** A lot of the show to duplicate. */
+  original?: Auction;
+  onClose: () => void;
+}
+
+export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VNode {
+  const [mode, setMode] = useState<(typeof MODES)[number]>(original ? 'full' : 'quick');
+  const draft = useListingDraft(original ? `copy.${original.id}.${original.version}` : show.id, LOT_DURATION_MS, original && formOf(original), show);
+  const [quantityText, setQuantityText] = useState('1');
+  const [lastAdded, setLastAdded] = useState<string | undefined>(undefined);
+  const adder = useLotAdder(room);
+  const parsed = parseQuantity(quantityText);
+  // A title that is too long by itself has its own message.
+  const quantity = parsed === 1 || fitsNumber(draft.form.title.trim(), parsed ?? 1) ? parsed : undefined;
+  const add = async (body: Body, staysOpen = false) => {
+    if (quantity === undefined) return document.getElementById('f-quantity')?.focus();
+    await adder.add([{ body, quantity, files: draft.files, mediaOf: original?.id }]);
+    draft.reset(original ? undefined : nextLotForm(draft.form));
+    if (!staysOpen) return onClose();
+    setQuantityText('1');
+    setLastAdded(body.title);
+    document.getElementById('f-title')?.focus();
   };
-  const media = <MediaPicker files={draft.files} onChange={draft.setFiles} />;
+  const media = (
+    <>
+      <MediaPicker files={draft.files} onChange={draft.setFiles} />
+      {original && <p class="hint">{t('prepare.sharesPhotos')}</p>}
+    </>
+  );
+  const extra = (
+    <Field name="quantity" label="prepare.quantity" hint="prepare.quantityHint" error={quantity === undefined ? 'prepare.quantityError' : undefined}>
+      {(control) => <input {...control} inputMode="numeric" autocomplete="off" value={quantityText} onInput={(event) => setQuantityText(event.currentTarget.value)} />}
+    </Field>
+  );
   return (
-    <Dialog title={t('studio.addLot')} class="form-sheet" testId="add-lot-form" onClose={onClose}>
-      <div class="segmented">
-        {MODES.map((name) => <button key={name} type="button" aria-pressed={mode === name} data-mode={name} onClick={() => setMode(name)}>{t(`studio.add.${name}`)}</button>)}
-      </div>
-      {mode === 'quick' && <QuickForm show={show} draft={draft} media={media} onSubmit={add} onHiddenError={() => setMode('full')} />}
-      {mode === 'full' && <ListingForm form={draft.form} onChange={draft.setForm} showLevel={show.bidder_level} media={media} submitLabel="studio.add.submit" onSubmit={add} />}
+    <Dialog title={t(original ? 'prepare.duplicate' : 'studio.addLot')} class="form-sheet" testId="add-lot-form" onClose={onClose}>
+      {!original && (
+        <div class="segmented">
+          {MODES.map((name) => <button key={name} type="button" aria-pressed={mode === name} data-mode={name} onClick={() => setMode(name)}>{t(`studio.add.${name}`)}</button>)}
+        </div>
+      )}
+      {lastAdded !== undefined && <p class="banner good" role="status">{t('prepare.added', { title: lastAdded })}</p>}
+      {mode === 'quick' && <QuickForm show={show} draft={draft} media={media} extra={extra} onSubmit={add} onHiddenError={() => setMode('full')} />}
+      {mode === 'full' && <ListingForm form={draft.form} onChange={draft.setForm} original={original} showLevel={show.bidder_level} media={media} extra={extra} submitLabel="studio.add.submit" onSubmit={add} />}
       {mode === 'drafts' && <Drafts room={room} show={show} />}
     </Dialog>
   );
 }
 
-interface QuickFormProps { show: Show; draft: ListingDraft; media: VNode; onSubmit: (body: Body) => Promise<void>; onHiddenError: () => void }
+interface QuickFormProps {
+  show: Show;
+  draft: ListingDraft;
+  media: VNode;
+  extra: VNode;
+  onSubmit: (body: Body, staysOpen: boolean) => Promise<void>;
+  onHiddenError: () => void;
+}
 
-function QuickForm({ show, draft: { form, setForm }, media, onSubmit, onHiddenError }: QuickFormProps): VNode {
+function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onHiddenError }: QuickFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
   const choice = levelChoice(useOfferedLevels(), form.level, show.bidder_level);
   const step = parseMoney(form.step, form.currency);
   const action = useAction();
-  const submit = (event: Event) => {
+  const submit = (event: Event, staysOpen = false) => {
     event.preventDefault();
     const checked = checkForm({ ...form, level: choice.level });
     setWrong(checked.ok ? {} : checked.wrong);
-    if (checked.ok) action.run(() => onSubmit(checked.body));
+    if (checked.ok) action.run(() => onSubmit(checked.body, staysOpen));
     else if (checked.wrong.title || checked.wrong.start) document.getElementById(checked.wrong.title ? 'f-title' : 'f-start')?.focus();
     else onHiddenError();
   };
@@ -82,11 +111,13 @@ function QuickForm({ show, draft: { form, setForm }, media, onSubmit, onHiddenEr
         <AmountField name="start" label="studio.field.start" error={wrong.start && 'studio.err.price'} currency={form.currency} value={form.start} onInput={(start) => setForm({ ...form, start })} />
         <DurationField name="duration" value={form.durationMs} onChange={(durationMs) => setForm({ ...form, durationMs })} />
       </div>
+      {extra}
       <LevelField {...choice} onChange={(level) => setForm({ ...form, level })} />
       <p class="hint">{t('studio.add.inherited', { format: t(`studio.preset.${form.preset}`), step: step.ok ? money(step.minor, form.currency) : form.step })}</p>
       {media}
       <ErrorBanner text={action.error} />
       <button type="submit" class="button big" disabled={action.isBusy}>{t('studio.add.submit')}</button>
+      <button type="button" class="button soft" disabled={action.isBusy} data-testid="add-another" onClick={(event) => submit(event, true)}>{t('prepare.addAnother')}</button>
     </form>
   );
 }

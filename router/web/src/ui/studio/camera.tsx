@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { reason, t } from '../../i18n';
 import { type DeviceChoice, otherCamera, type TrackKind } from '../../net/capture';
-import { Broadcaster, type OnAir, type Source } from '../../net/whip';
+import { Broadcaster, canShareScreen, type OnAir, type Source } from '../../net/whip';
 import { Camera, Card, Flip, Mic, Screen, Sliders } from '../icons';
 import { Sheet } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
@@ -116,13 +116,15 @@ function StreamStatus({ broadcaster, isExternal, isPrivate }: { broadcaster: Bro
 
 function GoLive({ title, broadcaster, isPrivate, isExternal }: CameraProps & { isExternal: boolean }): VNode {
   const [source, setSource] = useState<Source>('camera');
+  // Without HTTPS the choice stays, so that trying it explains what is missing.
+  const sources = SOURCES.filter(([kind]) => kind !== 'screen' || canShareScreen() || !window.isSecureContext);
   const isPreviewing = broadcaster.onAir.value === 'preview';
   return (
     <div class="go-live">
       {isExternal && <p class="small">{t('studio.air.external')}</p>}
       {!isPreviewing && (
         <div class="segmented" role="group" aria-label={t('studio.source')}>
-          {SOURCES.map(([kind, Icon]) => <button key={kind} type="button" aria-pressed={source === kind} data-source={kind} onClick={() => setSource(kind)}><Icon />{t(`studio.source.${kind}`)}</button>)}
+          {sources.map(([kind, Icon]) => <button key={kind} type="button" aria-pressed={source === kind} data-source={kind} onClick={() => setSource(kind)}><Icon />{t(`studio.source.${kind}`)}</button>)}
         </div>
       )}
       <div class="row">

@@ -9,6 +9,7 @@ import { t } from '../../i18n';
 import { editAuction } from '../../net/api';
 import { createShow, editShow } from '../../net/studio';
 import { useAction } from '../../state/action';
+import { categoryName, useCategories } from '../../state/catalog';
 import { Dialog, Sheet } from '../kit/dialog';
 import { ErrorBanner, Field, localDateTime } from './fields';
 import { LevelField, useOfferedLevels } from './level';
@@ -17,9 +18,9 @@ import { MediaEditor } from './media';
 
 const SHOW_DESCRIPTION_MAX = 1_000;
 
-interface ListingEditorProps { auction: Auction; onSaved: (auction: Auction) => void; onClose: () => void; children?: ComponentChildren }
+interface ListingEditorProps { auction: Auction; onSaved: (auction: Auction) => void; onClose: () => void; note?: VNode; children?: ComponentChildren }
 
-export function ListingEditor({ auction, onSaved, onClose, children }: ListingEditorProps): VNode {
+export function ListingEditor({ auction, onSaved, onClose, note, children }: ListingEditorProps): VNode {
   // Saving replaces the version that was opened, so a change from another device is never overwritten.
   const [original] = useState(auction);
   const [form, setForm] = useState(() => formOf(original));
@@ -29,17 +30,21 @@ export function ListingEditor({ auction, onSaved, onClose, children }: ListingEd
   };
   return (
     <Sheet title={t('studio.edit')} class="form-sheet" onClose={onClose}>
-      <ListingForm form={form} onChange={setForm} original={original} media={<MediaEditor owner={original.id} />} submitLabel="studio.save" onSubmit={save}>{children}</ListingForm>
+      <ListingForm form={form} onChange={setForm} original={original} media={<MediaEditor owner={original.id} />} extra={note} submitLabel="studio.save" onSubmit={save}>{children}</ListingForm>
     </Sheet>
   );
 }
 
-/** Creates a show, or edits `show`. */
-export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (show: Show) => void; onClose: () => void }): VNode {
+interface ShowEditorProps { show?: Show; hasCover?: boolean; onSaved: (show: Show) => void; onClose: () => void }
+
+/** Creates a show, or edits `show`. `hasCover` adds the editor of its cover. */
+export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEditorProps): VNode {
   const [title, setTitle] = useState(show?.title ?? '');
   const [description, setDescription] = useState(show?.description ?? '');
   const [startAt, setStartAt] = useState(localDateTime(show?.start_at_ms));
   const [chosen, choose] = useState(show?.bidder_level ?? undefined);
+  const [category, setCategory] = useState(show?.category ?? '');
+  const categories = useCategories();
   const offered = useOfferedLevels();
   // Editing a show that has no level must not give it one.
   const keepsNoLevel = show !== undefined && chosen === undefined;
@@ -53,7 +58,7 @@ export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (
     event.preventDefault();
     setWasSubmitted(true);
     if (lacksTitle || isPast) return;
-    const details = { title: title.trim(), description: description.trim(), ...(startAt !== '' && { start_at_ms: startAtMs }), ...(!keepsNoLevel && choice.level && { bidder_level: choice.level }) };
+    const details = { title: title.trim(), description: description.trim(), ...(category !== '' && { category }), ...(startAt !== '' && { start_at_ms: startAtMs }), ...(!keepsNoLevel && choice.level && { bidder_level: choice.level }) };
     action.run(async () => {
       onSaved(await (show ? editShow(show.id, details) : createShow(details)));
       onClose();
@@ -68,11 +73,21 @@ export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (
         <Field name="show-description" label="studio.field.description">
           {(control) => <textarea {...control} rows={3} maxLength={SHOW_DESCRIPTION_MAX} value={description} onInput={(event) => setDescription(event.currentTarget.value)} />}
         </Field>
+        {categories.length > 0 && (
+          <Field name="show-category" label="prepare.category">
+            {(control) => (
+              <select {...control} value={category} onChange={(event) => setCategory(event.currentTarget.value)}>
+                <option value="">{t('prepare.noCategory')}</option>
+                {categories.map((one) => <option key={one.id} value={one.id}>{categoryName(one)}</option>)}
+              </select>
+            )}
+          </Field>
+        )}
         <Field name="show-start" label="studio.show.startAt" hint="studio.show.startAtHint" error={isPast ? 'studio.err.past' : undefined}>
           {(control) => <input {...control} type="datetime-local" value={startAt} onInput={(event) => setStartAt(event.currentTarget.value)} />}
         </Field>
         <LevelField {...choice} onChange={choose} />
-        {show && <fieldset class="form-section"><legend>{t('goods.cover')}</legend><MediaEditor owner={show.id} /></fieldset>}
+        {show && hasCover && <fieldset class="form-section"><legend>{t('goods.cover')}</legend><MediaEditor owner={show.id} /></fieldset>}
         <ErrorBanner text={action.error} />
         <button type="submit" class="button big" disabled={action.isBusy}>{t(show ? 'studio.save' : 'studio.show.create')}</button>
       </form>

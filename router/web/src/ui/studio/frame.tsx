@@ -37,6 +37,8 @@ function LeaveWarning(): VNode | null {
 interface FrameProps {
   room: Room | ShowRoom;
   title: string;
+  /** Where the back button leads, if not to the studio's home page. */
+  back?: { path: string; label: string } | undefined;
   /** The shoppers' page, once it is public. */
   publicPath: string | undefined;
   isBroadcasting: boolean;
@@ -49,7 +51,7 @@ interface FrameProps {
   children: ComponentChildren;
 }
 
-export function StudioFrame({ room, title, publicPath, isBroadcasting, camera, panel, headerAction, data, children }: FrameProps): VNode {
+export function StudioFrame({ room, title, back, publicPath, isBroadcasting, camera, panel, headerAction, data, children }: FrameProps): VNode {
   useImmersive();
   useTitle(title);
   const root = useRef<HTMLDivElement>(null);
@@ -60,7 +62,7 @@ export function StudioFrame({ room, title, publicPath, isBroadcasting, camera, p
   return (
     <div ref={root} class={`console ${isWide ? 'console-wide' : 'console-narrow'}`} data-theme={isWide ? undefined : 'dark'} data-testid="console" {...data}>
       <div class="console-head">
-        <a class="icon-button" href="/studio" aria-label={t('studio.back')} data-testid="back"><Back /></a>
+        <a class="icon-button" href={back?.path ?? '/studio'} aria-label={back?.label ?? t('studio.back')} data-testid="back"><Back /></a>
         <h1 class="console-title truncate" tabIndex={-1}>{title}</h1>
         <p class="console-viewers money" data-testid="viewers" data-count={viewers}><Eye /><span class="quiet">{t('studio.viewers')}</span>{compact(viewers)}</p>
         {publicPath && isWide && <a class="button small ghost" href={publicPath} target="_blank" rel="noopener">{t('studio.viewAsShopper')}</a>}

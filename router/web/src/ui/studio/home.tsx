@@ -1,21 +1,24 @@
 /** The studio's home page: the seller's shows and listings. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { OrderDetails } from '../../core/order';
 import { href } from '../../core/routes';
 import type { Show } from '../../core/show';
 import { groupOf, type ListingGroup, listingStatus, type ListingStatus, salesTotals } from '../../core/studio';
 import type { Auction } from '../../core/types';
-import { money, t, tn, when } from '../../i18n';
+import { money, t, tn, when, withStrings } from '../../i18n';
 import { listAuctions, listEnded } from '../../net/api';
 import { listOwnShows, listRecentSales } from '../../net/studio';
+import { adoptCurrency } from '../../state/currency';
 import { useLooks } from '../../state/looks';
 import { go } from '../../state/navigation';
 import { Cover } from '../cover';
 import { Camera, Plus, Tag } from '../icons';
+import { lazy } from '../kit/lazy';
 import { EmptyState, SkeletonRows } from '../kit/states';
 import { SetupChecklist } from '../payments/checklist';
-import { ShowEditor } from './editors';
+
+const ShowEditor = lazy(async () => (await withStrings(import('./editors'), 'prepare')).ShowEditor);
 
 const POLL_MS = 5_000;
 const ENDED_SHOWN = 50;
@@ -31,10 +34,13 @@ interface Listing { auction: Auction; status: ListingStatus; show: Show | undefi
 const latestOffer = (sales: OrderDetails[], lot: string): OrderDetails | undefined =>
   sales.filter(({ auction }) => auction === lot).reduce<OrderDetails | undefined>((latest, sale) => (latest && latest.offer > sale.offer ? latest : sale), undefined);
 
+const showHref = ({ id, phase }: Show): string => href({ page: phase === 'upcoming' ? 'prepare' : 'studioShow', id });
+
 export function StudioHome({ seller }: { seller: string }): VNode {
   const [isCreating, setIsCreating] = useState(false);
   // Each list has its own source, so one that is unavailable does not hide the others.
   const [shows, , showsFailed] = useLooks(POLL_MS, listOwnShows, [seller]);
+  useEffect(() => adoptCurrency(shows ?? []), [shows]);
   const [recent, , listingsFailed] = useLooks(POLL_MS, async (signal) => (await listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal })).items, [seller]);
   const [archived = []] = useLooks(POLL_MS, (signal) => listEnded(ENDED_SHOWN, signal, seller), [seller]);
   const [sales = []] = useLooks(POLL_MS, listRecentSales, [seller]);
@@ -63,7 +69,7 @@ export function StudioHome({ seller }: { seller: string }): VNode {
         <h2 id="listings-title">{t('studio.listings')}</h2>
         {listings ? <Listings listings={listings} /> : !listingsFailed && <SkeletonRows />}
       </section>
-      {isCreating && <ShowEditor onSaved={({ id }) => go({ page: 'studioShow', id })} onClose={() => setIsCreating(false)} />}
+      {isCreating && <ShowEditor onSaved={({ id }) => go({ page: 'prepare', id })} onClose={() => setIsCreating(false)} />}
     </div>
   );
 }
@@ -89,7 +95,7 @@ function ShowCard({ show }: { show: Show }): VNode {
       <span class="thumb"><Cover id={id} known={show.cover ?? lots.find(({ cover }) => cover)?.cover ?? (lots[0] ? undefined : null)} /></span>
       <div class="studio-row-text">
         <p><span class={`badge ${{ live: 'live', upcoming: 'accent', ended: '' }[phase]}`}>{t(`studio.show.${phase}`)}</span> {atMs != null && <span class="hint">{when(atMs)}</span>}</p>
-        <a class="clamp" href={href({ page: 'studioShow', id })}>{show.title}</a>
+        <a class="clamp" href={showHref(show)}>{show.title}</a>
         <p class="hint money">{[tn('studio.lotCount', lots.length), ...totals].join(' · ')}</p>
       </div>
     </li>
@@ -112,7 +118,7 @@ function Listings({ listings }: { listings: Listing[] }): VNode {
 
 function ListingRow({ auction, status, show }: Listing): VNode {
   const { id, phase, bids } = auction;
-  const target = groupOf(status) === 'sold' ? href({ page: 'order', id }) : show && phase !== 'closed' ? href({ page: 'studioShow', id: show.id }) : href({ page: 'studio', id });
+  const target = groupOf(status) === 'sold' ? href({ page: 'order', id }) : show && phase !== 'closed' ? showHref(show) : href({ page: 'studio', id });
   const facts = [money(bids > 0 ? auction.price : auction.start_price, auction.currency), bids > 0 && tn('studio.bidCount', bids), show?.title];
   return (
     <li class="studio-row" data-auction={id} data-status={status}>

@@ -6,11 +6,11 @@ import { amountsOf, type Body, checkForm, defaultAmounts, DESCRIPTION_MAX, type 
 import type { Auction } from '../../core/types';
 import { type Key, t } from '../../i18n';
 import { useAction } from '../../state/action';
+import { useCurrencies } from '../../state/catalog';
 import { AmountField, DurationField, ErrorBanner, Field } from './fields';
 import { LevelField, useOfferedLevels } from './level';
 import { Ladder } from './tiers';
 
-const CURRENCIES = ['KRW', 'USD'];
 const OPTIONS = [
   ['approval', 'approval', 'studio.field.approval'],
   ['pauseWithoutStream', 'pause', 'studio.field.pauseStream'],
@@ -27,6 +27,8 @@ interface ListingFormProps {
   showLevel?: BidderLevel | null | undefined;
   /** The photo picker or editor. */
   media: VNode;
+  /** More fields, below the item's details. */
+  extra?: ComponentChildren;
   submitLabel: Key;
   /** Rejects with the server's error. */
   onSubmit: (body: Body) => Promise<void>;
@@ -34,7 +36,7 @@ interface ListingFormProps {
   children?: ComponentChildren;
 }
 
-export function ListingForm({ form, onChange, original, showLevel, media, submitLabel, onSubmit, children }: ListingFormProps): VNode {
+export function ListingForm({ form, onChange, original, showLevel, media, extra, submitLabel, onSubmit, children }: ListingFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
   const action = useAction();
   const choice = levelChoice(useOfferedLevels(), form.level, showLevel);
@@ -51,6 +53,7 @@ export function ListingForm({ form, onChange, original, showLevel, media, submit
       <div class="listing-column">
         <fieldset class="form-section"><legend>{t('goods.title')}</legend>{media}</fieldset>
         <Details {...section} />
+        {extra}
         <Pricing {...section} hasHiddenReserve={original?.reserve_met != null && original.reserve == null} />
       </div>
       <div class="listing-column">
@@ -83,6 +86,7 @@ function Details({ form, wrong, set }: SectionProps): VNode {
 /** `hasHiddenReserve`: the API does not return a reserve price before the close, even to the seller. */
 function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHiddenReserve: boolean }): VNode {
   const { currency } = form;
+  const currencies = useCurrencies();
   const amountsByCurrency = useRef(new Map<string, Partial<Form>>()).current;
   const changeCurrency = (next: string) => {
     amountsByCurrency.set(currency, amountsOf(form));
@@ -95,7 +99,7 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
       <Field name="currency" label="studio.field.currency">
         {(control) => (
           <select {...control} value={currency} onChange={(event) => changeCurrency(event.currentTarget.value)}>
-            {[...new Set([...CURRENCIES, currency])].map((code) => <option key={code} value={code}>{code}</option>)}
+            {[...new Set([...currencies, currency])].map((code) => <option key={code} value={code}>{code}</option>)}
           </select>
         )}
       </Field>

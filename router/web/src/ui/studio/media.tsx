@@ -62,13 +62,13 @@ function AddTile({ onFiles }: { onFiles: (files: File[]) => void }): VNode {
   );
 }
 
-function FilePreview({ file }: { file: File }): VNode {
+export function FilePreview({ file }: { file: File }): VNode {
   const url = useMemo(() => URL.createObjectURL(file), [file]);
   useEffect(() => () => URL.revokeObjectURL(url), [url]);
   // Most browsers cannot decode HEIC, although the server can.
   const [failedUrl, setFailedUrl] = useState('');
   if (file.type.startsWith('video/')) return <Play />;
-  return failedUrl === url ? <Photo /> : <img src={url} alt="" onError={() => setFailedUrl(url)} />;
+  return failedUrl === url ? <Photo /> : <img src={url} alt="" loading="lazy" onError={() => setFailedUrl(url)} />;
 }
 
 /** Collects files for a listing that does not exist yet. */

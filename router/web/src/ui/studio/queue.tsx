@@ -16,6 +16,7 @@ import { Cover } from '../cover';
 import { Plus, Skip, Up } from '../icons';
 import { GuardedButton } from '../kit/guarded';
 import { personName } from '../log';
+import { AddLotDialog } from './addlot';
 import { termsLine } from './desk';
 import { ListingEditor } from './editors';
 import { ErrorBanner } from './fields';
@@ -55,6 +56,7 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
   const action = useAction();
   const { order, preview, save } = useOrder(room, action);
   const [editing, setEditing] = useState<Auction | undefined>(undefined);
+  const [duplicated, setDuplicated] = useState<Auction | undefined>(undefined);
   const [dragged, setDragged] = useState<string | undefined>(undefined);
   const list = useRef<HTMLOListElement>(null);
   const refocus = useRef<HTMLElement | null>(null);
@@ -122,13 +124,18 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
         })}
       </ol>
       {editing && ids.includes(editing.id) && (
-        <ListingEditor auction={editing} onSaved={() => undefined} onClose={() => setEditing(undefined)}>
+        <ListingEditor auction={editing} onSaved={() => undefined} onClose={() => setEditing(undefined)} note={<p class="hint">{t('prepare.preBidsNote')}</p>}>
           <button type="button" class="button ghost-danger" data-action="remove" onClick={() => {
             setEditing(undefined);
             change(() => removeLot(show.id, editing.id));
           }}>{t('studio.lot.remove')}</button>
+          <button type="button" class="button soft" data-action="duplicate" onClick={() => {
+            setEditing(undefined);
+            setDuplicated(editing);
+          }}>{t('prepare.duplicate')}</button>
         </ListingEditor>
       )}
+      {duplicated && <AddLotDialog room={room} show={show} original={duplicated} onClose={() => setDuplicated(undefined)} />}
     </div>
   );
 }

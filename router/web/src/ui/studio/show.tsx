@@ -55,7 +55,8 @@ export function ShowStudio({ id }: { id: string }): VNode {
   if (isOver) return <ShowRecapPage show={show} viewers={totalViewers(room)} />;
   const add = () => setIsAdding(true);
   return (
-    <StudioFrame room={room} title={show.title} publicPath={href({ page: 'show', id })} isBroadcasting={isPublishing(broadcaster.onAir.value)}
+    <StudioFrame room={room} back={show.phase === 'upcoming' ? { path: href({ page: 'prepare', id }), label: t('prepare.title') } : undefined}
+      title={show.title} publicPath={href({ page: 'show', id })} isBroadcasting={isPublishing(broadcaster.onAir.value)}
       data={{ 'data-show': show.phase, 'data-lot': show.current ?? undefined, 'data-phase': running?.phase, 'data-bids': running?.bids, 'data-stream': show.stream ? 'up' : 'down' }}
       headerAction={<EndShow room={room} show={show} />}
       camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={false} isPrivate={false} audience={t(show.phase !== 'live' ? `studio.audience.${show.phase}` : show.stream ? 'studio.audience.public' : 'studio.audience.noVideo')} />}
@@ -138,7 +139,7 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
           {lot && auction ? <BidLog key={lot.id} auction={auction} events={lot.feed.value.events} me={show.seller} /> : <p class="empty">{t('studio.noBids')}</p>}
         </>
       )}
-      {isEditing && <ShowEditor show={show} onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />}
+      {isEditing && <ShowEditor show={show} hasCover onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />}
     </>
   );
 }

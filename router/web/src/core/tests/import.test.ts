@@ -1,0 +1,112 @@
+import { describe, expect, it } from 'vitest';
+import { prepare as en } from '../../i18n/en/prepare';
+import { prepare as ko } from '../../i18n/ko/prepare';
+import { blankForm, type Body } from '../draft';
+import { type CheckedRow, checkRow, detectCurrency, parseDuration } from '../import/check';
+import { planLots } from '../import/plan';
+import { type Cells, headerOf, photoMatcher, remarksOf, rowsOf } from '../import/rows';
+import { LotSubmission, type QueuedLot, type SubmissionPorts } from '../import/submit';
+import type { Sheet } from '../table/sheet';
+
+const CURRENCIES = ['KRW', 'USD', 'EUR'];
+
+const sheetOf = (...lines: string[]): Sheet => ({ name: '', rows: lines.map((line) => line.split('|')) });
+const check = (cells: Cells, remarks: Cells = {}): CheckedRow =>
+  checkRow({ title: 'Mug', ...cells }, { defaults: blankForm('KRW', 30_000), remarks, currencies: CURRENCIES });
+
+describe('a sheet', () => {
+  it('loses its title rows, blank rows, repeated headers and total, and keeps its row numbers', () => {
+    const sheet = sheetOf('금요 경매', '', '번호|상품명|시작가(만원)', '1|찻잔|1.2', '||', '번호|상품명|시작가(만원)', '2|다관|3', '합계||4.2');
+    const header = headerOf(sheet);
+    expect(rowsOf(sheet, header).map(({ line, cells }) => [line, cells.title])).toEqual([[4, '찻잔'], [7, '다관']]);
+    expect(check({ start: '1.2' }, remarksOf(sheet, header))).toMatchObject({ body: { start_price: 12_000 } });
+  });
+
+  it('flags a row that an unquoted comma has split', () => {
+    const sheet = sheetOf('Title|Price|Description', 'Mug|12|000|', 'Cup|12|Blue|', 'Pot|12|Red|chipped');
+    expect(rowsOf(sheet, headerOf(sheet)).map(({ isShifted }) => isShifted)).toEqual([true, false, true]);
+  });
+
+  it.each([en, ko])('recognizes every column of the template', (strings) => {
+    const names = strings['import.template'].split(',');
+    expect(Object.keys(headerOf({ name: '', rows: [names] }).columns)).toHaveLength(names.length);
+  });
+
+  it.each([[{ start: 'EUR' }, '12', 'EUR'], [{}, '$12', 'USD'], [{}, '1.2만', 'KRW'], [{}, '12', undefined]])(
+    'has the currency that %o and %s name',
+    (remarks, start, currency) => expect(detectCurrency(remarks, [{ start }], CURRENCIES)).toBe(currency),
+  );
+});
+
+describe('a row', () => {
+  it.each<[Cells, Partial<Body>]>([
+    [{ start: '1.2만' }, { start_price: 12_000 }],
+    [{ start: '₩12,000', reserve: '-', buyNow: '0' }, { start_price: 12_000 }],
+    [{ start: '1.234,50 €', currency: 'eur' }, { start_price: 123_450, currency: 'EUR', increments: [[0, 100]] }],
+    [{ title: 'Tea\n bowl', description: 'a\r\nb\u0007' }, { title: 'Tea bowl', description: 'a\nb', start_price: 10_000 }],
+  ])('reads %o', (cells, body) => expect(check(cells)).toMatchObject({ ok: true, body }));
+
+  it.each<[Cells, Cells]>([
+    [{ title: '', start: '' }, { title: 'missing', start: 'missing' }],
+    [{ start: '12.000' }, { start: 'precision' }],
+    [{ start: '$12', reserve: '#REF!' }, { start: 'amount', reserve: 'amount' }],
+    [{ start: '5000', buyNow: '4000', step: '0' }, { buyNow: 'buyNow', step: 'step' }],
+    [{ quantity: '0', duration: '5' }, { quantity: 'quantity', duration: 'duration' }],
+    [{ title: 'a'.repeat(118), quantity: '2' }, { title: 'title' }],
+    [{ description: 'a'.repeat(4_001) }, { description: 'description' }],
+    [{ currency: 'BTC' }, { currency: 'currency' }],
+  ])('reports each wrong cell of case %#', (cells, errors) => expect(check(cells)).toEqual({ ok: false, errors }));
+
+  it.each([
+    ['45', '', 45_000], ['2', '분', 120_000], ['1분 30초', '', 90_000], ['1:30', '', 90_000], ['2 Min', '', 120_000],
+    ['2 days', '', undefined], ['1분 30', '', undefined],
+  ])('reads the duration %s (%s)', (text, remark, ms) => expect(parseDuration(text, remark)).toBe(ms));
+
+  it('gets the photos that it names, or else the one that is called like its title', () => {
+    const [front, back, bowl] = [{ name: 'IMG_1.JPG' }, { name: 'img_2.png' }, { name: '찻_잔.jpg'.normalize('NFD') }];
+    const match = photoMatcher([front, back, bowl]);
+    expect(match({ photos: 'C:\\photos\\img_2.png; IMG_1' })).toEqual([back, front]);
+    expect(match({ title: '찻 잔', photos: '' })).toEqual([bowl]);
+  });
+});
+
+const body = (title: string): Body => ({ title }) as Body;
+
+it('numbers a quantity, whose lots share the photos of the first or of the original', () => {
+  const plan = planLots([
+    { body: body('Pot'), quantity: 1, files: [] },
+    { body: body('Mug'), quantity: 2, files: ['mug.jpg'], mediaOf: 'old' },
+    { body: body('Cup'), quantity: 2, files: [], mediaOf: 'old' },
+  ]);
+  expect(plan.map((lot) => [lot.body.title, lot.files.length, lot.mediaOf])).toEqual([
+    ['Pot', 0, undefined], ['Mug #1', 1, undefined], ['Mug #2', 0, 1], ['Cup #1', 0, 'old'], ['Cup #2', 0, 'old'],
+  ]);
+});
+
+it('resumes after lost responses without creating, queueing or uploading anything twice', async () => {
+  const [drafts, queue, uploaded] = [new Map<string, string>(), new Map<string, QueuedLot>(), [] as string[]];
+  const lost = new Set(['create Mug #33', 'queue Mug #51']);
+  const loseOnce = (response: string): void => {
+    if (lost.delete(response)) throw new Error(response);
+  };
+  const ports: SubmissionPorts<string> = {
+    createDraft: async ({ title }, key) => {
+      drafts.set(key, title);
+      loseOnce(`create ${title}`);
+      return title;
+    },
+    queue: async (lots) => {
+      for (const lot of lots) queue.set(lot.auction, lot);
+      loseOnce(`queue ${lots[0]?.auction}`);
+    },
+    upload: (auction) => void uploaded.push(auction),
+  };
+  const submission = new LotSubmission(planLots([{ body: body('Mug'), quantity: 60, files: ['mug.jpg'] }]));
+  const run = (): Promise<void> => submission.run(ports, () => undefined);
+  await expect(run()).rejects.toThrow('create Mug #33');
+  expect([submission.added, submission.unqueued.length]).toEqual([25, 9]);
+  await expect(run()).rejects.toThrow('queue Mug #51');
+  await run();
+  expect([...queue.keys()]).toEqual(Array.from({ length: 60 }, (_, index) => `Mug #${index + 1}`));
+  expect([drafts.size, queue.get('Mug #60')?.media_of, uploaded]).toEqual([60, 'Mug #1', ['Mug #1']]);
+});

@@ -1,0 +1,72 @@
+import { strToU8, zipSync } from 'fflate';
+import { describe, expect, it } from 'vitest';
+import { findHeader } from '../table/header';
+import { readTable } from '../table/read';
+
+const file = (content: string | ArrayLike<number>): Blob =>
+  new Blob([typeof content === 'string' ? content : Uint8Array.from(content)]);
+const read = async (content: string | ArrayLike<number>): Promise<string[][] | undefined> =>
+  (await readTable(file(content)))[0]?.rows;
+
+/** A workbook with one sheet, whose `sheetData` element has this content. */
+function workbook(rows: string): Uint8Array {
+  const type = 'http://schemas.openxmlformats.org/officeDocument/2006/relationships/worksheet';
+  return zipSync({
+    'xl/workbook.xml': strToU8('<workbook><sheets><sheet name="Lots" sheetId="1" r:id="r1"/></sheets></workbook>'),
+    'xl/_rels/workbook.xml.rels':
+      strToU8(`<Relationships><Relationship Id="r1" Type="${type}" Target="worksheets/sheet1.xml"/></Relationships>`),
+    'xl/worksheets/sheet1.xml': strToU8(`<worksheet><sheetData>${rows}</sheetData></worksheet>`),
+  });
+}
+
+describe('delimited text', () => {
+  it.each([
+    ['commas', 'Title,Price\r\nMug,"12,50"\r\n'],
+    ['semicolons', 'Title;Price\nMug;12,50'],
+    ['tabs and carriage returns', 'Title\tPrice\rMug\t12,50\r\r'],
+    ['a byte order mark and a separator line', '\ufeffsep=|\nTitle | Price\nMug | 12,50\n'],
+    ['text formulas', 'Title;Price\nMug;="12,50"'],
+  ])('reads %s', async (_, text) => expect(await read(text)).toEqual([['Title', 'Price'], ['Mug', '12,50']]));
+
+  it('finds the separator below title rows that contain another', async () => {
+    const rows = await read('Lots, Friday\nTea, mostly\n\nTitle;Price\nMug;1,50\nCup;2,50');
+    expect(rows?.slice(3)).toEqual([['Title', 'Price'], ['Mug', '1,50'], ['Cup', '2,50']]);
+  });
+
+  it.each([
+    ['CP949', [0xbb, 0xf3, 0xc7, 0xb0], '상품'],
+    ['UTF-16', [0xff, 0xfe, 0xc1, 0xc0, 0x88, 0xd4], '상품'],
+    ['decomposed UTF-8', strToU8('상품'.normalize('NFD')), '상품'],
+    ['Windows-1252 that is also valid CP949', [0x41, 0x92, 0x73], 'A’s'],
+  ])('decodes %s', async (_, bytes, text) => expect(await read(bytes)).toEqual([[text]]));
+
+  it('names the row of a stray quote', async () => {
+    await expect(read('Title,Price\nMug,1\n"Cup,2\nPot,3')).rejects.toMatchObject({ code: 'open_quote', row: 3 });
+  });
+});
+
+describe('a workbook', () => {
+  it('keeps row numbers, errors and significant digits', async () => {
+    const cells = '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>'
+      + '<c r="C3"></c><c r="D3" t="e"><v>#REF!</v></c><c r="E3"><v>9.4001E+21</v></c>';
+    expect((await read(workbook(`<row r="3">${cells}</row>`)))?.[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
+  });
+});
+
+it.each([
+  ['empty', ' \n,,\n'],
+  ['old_excel', [0xd0, 0xcf, 0x11, 0xe0, 0]],
+  ['not_a_table', '%PDF-1.7'],
+  ['not_a_table', zipSync({ 'content.xml': strToU8('<office/>') })],
+  ['damaged', workbook('').slice(0, 100)],
+  ['too_many_rows', 'a\n'.repeat(10_001)],
+  ['too_many_rows', workbook('<row r="1048576"><c r="XFD1048576"><v>1</v></c></row>')],
+  ['too_large', 'a'.repeat(11 * 2 ** 20)],
+])('refuses a file as %s', (code, content) => expect(read(content)).rejects.toMatchObject({ code }));
+
+it('finds the header that names the most columns, and prefers earlier aliases', () => {
+  const rows = [['Name'], [], ['Price', 'ITEM_NAME *', 'Starting bid (USD)']];
+  const aliases = { title: ['item name', 'name'], start: ['starting bid', 'price'] };
+  expect(findHeader(rows, aliases)).toEqual({ row: 2, columns: { title: 1, start: 2 } });
+  expect(findHeader([['Mug', '12']], aliases)).toBeUndefined();
+});

@@ -1,0 +1,73 @@
+/** Adds new lots to a show, on behalf of a form or an import. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Body } from '../core/draft';
+import { type Item, planLots } from '../core/import/plan';
+import { LotSubmission, type SubmissionPorts } from '../core/import/submit';
+import { deleteAuction, problemOf } from '../net/api';
+import { addLots, createDraft } from '../net/studio';
+import { rememberCurrency } from './currency';
+import type { ShowRoom } from './show';
+import { enqueueUploads } from './uploads';
+
+/** The quota of commands refills every second. */
+const RATE_LIMIT_WAIT_MS = 1_000;
+const RATE_LIMIT_WAITS_MAX = 10;
+
+async function withinRateLimit<T>(request: () => Promise<T>): Promise<T> {
+  for (let waits = 0; ; waits += 1) {
+    try {
+      return await request();
+    } catch (caught) {
+      if (problemOf(caught).status !== 429 || waits === RATE_LIMIT_WAITS_MAX) throw caught;
+      await new Promise((resolve) => window.setTimeout(resolve, RATE_LIMIT_WAIT_MS));
+    }
+  }
+}
+
+const portsOf = (room: ShowRoom): SubmissionPorts<File> => ({
+  createDraft: async (body: Body, key: string) => (await withinRateLimit(() => createDraft(body, key))).id,
+  queue: async (lots) => room.changed(await withinRateLimit(() => addLots(room.id, lots))),
+  upload: enqueueUploads,
+});
+
+/** The server refuses to delete a draft that did reach the show. */
+function discard(submission: LotSubmission<File> | undefined): void {
+  for (const id of submission?.unqueued ?? []) void deleteAuction(id).catch(() => undefined);
+}
+
+export interface LotAdder {
+  /** How many lots of an unfinished submission are in the show. */
+  added: number;
+  /** After a failure, calling it with the same items resumes. Resolves to the number of lots that were added. */
+  add: (items: readonly Item<File>[]) => Promise<number>;
+}
+
+/** Unmounting stops a submission after its current batch, and deletes the drafts that a failed one left. */
+export function useLotAdder(room: ShowRoom): LotAdder {
+  const [added, setAdded] = useState(0);
+  const [unmounted] = useState(() => new AbortController());
+  const failed = useRef<{ terms: string; submission: LotSubmission<File> } | undefined>(undefined);
+  useEffect(() => () => {
+    unmounted.abort();
+    discard(failed.current?.submission);
+  }, [unmounted]);
+  const add = async (items: readonly Item<File>[]): Promise<number> => {
+    const terms = JSON.stringify(items.map((item) => ({ ...item, files: item.files.map(({ name }) => name) })));
+    const resumed = failed.current?.terms === terms ? failed.current.submission : undefined;
+    if (!resumed) discard(failed.current?.submission);
+    failed.current = undefined;
+    const submission = resumed ?? new LotSubmission(planLots(items));
+    setAdded(submission.added);
+    try {
+      await submission.run(portsOf(room), setAdded, unmounted.signal);
+    } catch (caught) {
+      if (unmounted.signal.aborted) discard(submission);
+      failed.current = { terms, submission };
+      throw caught;
+    }
+    setAdded(0);
+    if (items[0]) rememberCurrency(items[0].body.currency);
+    return submission.added;
+  };
+  return { added, add };
+}

@@ -1,0 +1,117 @@
+/** The rows of an import's preview. A cell with an error becomes a field, so it can be corrected in place. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Body } from '../../core/draft';
+import type { CheckedRow } from '../../core/import/check';
+import { type Cells, type Column, COLUMNS } from '../../core/import/rows';
+import { type Key, money, t, tn } from '../../i18n';
+import { termsLine } from '../studio/desk';
+import { FilePreview } from '../studio/media';
+
+export const COLUMN_LABELS: Record<Column, Key> = {
+  title: 'studio.field.title',
+  start: 'studio.field.start',
+  description: 'studio.field.description',
+  quantity: 'prepare.quantity',
+  step: 'studio.field.step',
+  reserve: 'studio.field.reserve',
+  buyNow: 'studio.field.buyNow',
+  duration: 'studio.field.duration',
+  currency: 'studio.field.currency',
+  photos: 'import.photoNames',
+};
+
+const PAGE_ROWS = 100;
+
+export interface PreviewEntry {
+  line: number;
+  /** With the seller's corrections, which are also in `edited`. */
+  cells: Cells;
+  edited: Cells | undefined;
+  checked: CheckedRow;
+  /** Whether the file's row was shifted, and whether it still counts as such because nothing was corrected. */
+  wasShifted: boolean;
+  isShifted: boolean;
+  files: readonly File[];
+}
+
+interface RowOptions {
+  /** The placeholder of a row that has no starting bid of its own. */
+  defaultStart: string;
+  onEdit: (line: number, column: Column, text: string) => void;
+}
+
+type RowsProps = RowOptions & { entries: readonly PreviewEntry[]; invalid: number };
+
+export function PreviewRows({ entries, invalid, ...options }: RowsProps): VNode {
+  // The rows are fixed when the filter is chosen, so that one does not vanish while it is being corrected.
+  const [filtered, setFiltered] = useState<ReadonlySet<number> | undefined>(undefined);
+  const [limit, setLimit] = useState(PAGE_ROWS);
+  const shown = entries.filter(({ line }) => filtered?.has(line) ?? true);
+  const showInvalid = (): void =>
+    setFiltered(new Set(entries.filter(({ checked, isShifted }) => !checked.ok || isShifted).map(({ line }) => line)));
+  return (
+    <>
+      <div class="chips">
+        <button type="button" class="chip" aria-pressed={!filtered} onClick={() => setFiltered(undefined)}>
+          {tn('import.rows', entries.length)}
+        </button>
+        {(invalid > 0 || filtered) && (
+          <button type="button" class="chip" aria-pressed={!!filtered} data-testid="import-errors" onClick={showInvalid}>
+            {tn('import.invalid', invalid)}
+          </button>
+        )}
+      </div>
+      <ol class="import-rows">
+        {shown.slice(0, limit).map((entry) => <PreviewRow key={entry.line} entry={entry} {...options} />)}
+      </ol>
+      {shown.length > limit && (
+        <button type="button" class="button soft" onClick={() => setLimit(limit + PAGE_ROWS)}>{t('ui.more')}</button>
+      )}
+    </>
+  );
+}
+
+/** What the row was understood to mean. */
+function summary(body: Body, quantity: number): string {
+  const amount = (label: Key, minor: number | undefined): string | false =>
+    minor !== undefined && `${t(label)} ${money(minor, body.currency)}`;
+  return [
+    termsLine(body),
+    quantity > 1 && tn('studio.lotCount', quantity),
+    amount('studio.field.reserve', body.reserve),
+    amount('studio.field.buyNow', body.buy_now),
+    body.description,
+  ].filter(Boolean).join(' · ');
+}
+
+function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: PreviewEntry }): VNode {
+  const { line, cells, edited, checked, isShifted, files: [photo] } = entry;
+  const errors = checked.ok ? {} : checked.errors;
+  const isShown = (column: Column): boolean =>
+    column === 'title' || column === 'start' || column in errors || column in { ...edited }
+    || (entry.wasShifted && column in cells);
+  const messages = COLUMNS.flatMap((column) => {
+    const error = errors[column];
+    return error ? [`${t(COLUMN_LABELS[column])}: ${t(`import.error.${error}`)}`] : [];
+  });
+  if (isShifted) messages.unshift(t('import.error.shifted'));
+  return (
+    <li data-line={line} data-valid={messages.length === 0}>
+      <span class="import-line digits" aria-hidden="true">{line}</span>
+      {photo && <span class="tile"><FilePreview file={photo} /></span>}
+      <div class="import-cells">
+        {COLUMNS.filter(isShown).map((column) => (
+          <input key={column} name={column} autocomplete="off" value={cells[column] ?? ''}
+            placeholder={column === 'start' && cells.start === undefined ? defaultStart : t(COLUMN_LABELS[column])}
+            aria-label={t('import.cell', { line, column: t(COLUMN_LABELS[column]) })} aria-invalid={column in errors}
+            aria-describedby={`import-note-${line}`} onInput={(event) => onEdit(line, column, event.currentTarget.value)} />
+        ))}
+        <div id={`import-note-${line}`} class="import-note">
+          {messages.map((message) => <p key={message} class="field-error">{message}</p>)}
+          {checked.ok && !isShifted && <p class="hint money truncate">{summary(checked.body, checked.quantity)}</p>}
+        </div>
+      </div>
+    </li>
+  );
+}

@@ -1,0 +1,136 @@
+/** The screen on which a seller prepares a show, before any camera: cover, lots, shipping, payment and moderators. */
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { href } from '../../core/routes';
+import type { Show } from '../../core/show';
+import { readTable, type Sheet, TABLE_ACCEPT } from '../../core/table/read';
+import { t, tn, when } from '../../i18n';
+import { listOwnShows } from '../../net/studio';
+import Missing from '../../pages/missing';
+import { categoryName, useCategories } from '../../state/catalog';
+import { useTitle } from '../../state/chrome';
+import { adoptCurrency, defaultCurrency } from '../../state/currency';
+import { useLooks } from '../../state/looks';
+import { navigate } from '../../state/navigation';
+import { ShowRoom } from '../../state/show';
+import { uploads } from '../../state/uploads';
+import { Back, Camera, Download, Edit, List, Photo, Plus } from '../icons';
+import { saveFile } from '../kit/forms';
+import { lazy } from '../kit/lazy';
+import { ShareButton } from '../kit/share';
+import { SkeletonRows } from '../kit/states';
+import { tableErrorText } from '../kit/tableerror';
+import { SetupChecklist } from '../payments/checklist';
+import { AddLotDialog } from '../studio/addlot';
+import { ShowEditor } from '../studio/editors';
+import { ErrorBanner } from '../studio/fields';
+import { MediaEditor } from '../studio/media';
+import { LotQueue } from '../studio/queue';
+import { FileButton, PHOTO_ACCEPT } from './filebutton';
+import { Moderators } from './moderators';
+
+const PhotoImport = lazy(async () => (await import('./import')).PhotoImport);
+const SheetImport = lazy(async () => (await import('./import')).SheetImport);
+
+const SHOWS_POLL_MS = 300_000;
+
+interface ShowProps { room: ShowRoom; show: Show }
+
+export function PrepareShow({ id }: { id: string }): VNode {
+  const room = useMemo(() => new ShowRoom(id, 'seller'), [id]);
+  useEffect(() => () => room.end(), [room]);
+  const show = room.show.value;
+  const isOver = show?.phase === 'ended';
+  useEffect(() => {
+    if (isOver) navigate(href({ page: 'studioShow', id }), { replace: true });
+  }, [id, isOver]);
+  if (!show || isOver) return room.missing.value ? <Missing /> : <SkeletonRows />;
+  if (room.me.value?.id !== show.seller) return <p class="banner warn" role="status">{t('studio.notYours')}</p>;
+  return <Preparation room={room} show={show} />;
+}
+
+function Preparation({ room, show }: ShowProps): VNode {
+  useTitle(show.title);
+  useEffect(() => document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true }), []);
+  const [shows] = useLooks(SHOWS_POLL_MS, listOwnShows, []);
+  useEffect(() => adoptCurrency(shows ?? []), [shows]);
+  const currencies = show.lots.length > 0 ? show.lots.map(({ currency }) => currency) : [defaultCurrency()];
+  return (
+    <div class="prepare" data-testid="prepare" data-lots={show.lots.length}>
+      <Heading room={room} show={show} />
+      <section class="panel stack prepare-cover" aria-labelledby="cover-title" data-testid="show-cover">
+        <div><h2 id="cover-title">{t('goods.cover')}</h2><p class="muted small">{t('prepare.coverText')}</p></div>
+        <MediaEditor owner={show.id} />
+      </section>
+      <Lots room={room} show={show} />
+      <div class="stack prepare-setup">
+        <SetupChecklist currencies={currencies} doneTitle={t('prepare.setup')} />
+        <section class="panel stack" aria-labelledby="moderators-title">
+          <h2 id="moderators-title">{t('moderators.title')}</h2>
+          <Moderators room={room} previous={shows?.find((other) => other.created_at_ms < show.created_at_ms)?.id} />
+        </section>
+      </div>
+    </div>
+  );
+}
+
+function Heading({ room, show }: ShowProps): VNode {
+  const [isEditing, setIsEditing] = useState(false);
+  const category = useCategories().find(({ id }) => id === show.category);
+  const start = show.start_at_ms == null ? t('prepare.unscheduled') : t('studio.startsAt', { when: when(show.start_at_ms) });
+  return (
+    <div class="prepare-head">
+      <div>
+        <a class="back" href="/studio"><Back />{t('studio.title')}</a>
+        <h1 tabIndex={-1}>{show.title}</h1>
+        <p class="muted">{[category && categoryName(category), start].filter(Boolean).join(' · ')}</p>
+      </div>
+      <div class="lever-row">
+        <ShareButton title={show.title} path={href({ page: 'show', id: show.id })} />
+        <button type="button" class="button soft" data-testid="edit-show" onClick={() => setIsEditing(true)}>
+          <Edit />{t('studio.show.edit')}
+        </button>
+        <a class="button" href={href({ page: 'studioShow', id: show.id })} data-testid="open-studio">
+          <Camera />{t('prepare.openStudio')}
+        </a>
+      </div>
+      {isEditing && <ShowEditor show={show} onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />}
+    </div>
+  );
+}
+
+/** The byte order mark makes Excel read the file as UTF-8. */
+const saveTemplate = (): void => saveFile('lots.csv', new Blob([`\ufeff${t('import.template')}\n`], { type: 'text/csv' }));
+
+function Lots({ room, show }: ShowProps): VNode {
+  const [open, setOpen] = useState<'form' | { sheets: Sheet[] } | { photos: File[] } | undefined>(undefined);
+  const [error, setError] = useState<string | undefined>(undefined);
+  const read = ([file]: File[]): void => {
+    setError(undefined);
+    if (file) readTable(file).then((sheets) => setOpen({ sheets }), (caught) => setError(tableErrorText(caught)));
+  };
+  const dialog = { room, show, onClose: () => setOpen(undefined) };
+  const uploading = uploads.value.filter(({ problem }) => !problem).length;
+  return (
+    <section class="panel stack prepare-lots" aria-labelledby="lots-title">
+      <div class="panel-head">
+        <h2 id="lots-title">{t('studio.lots')} <span class="faint digits">{show.lots.length}</span></h2>
+        <button type="button" class="link" onClick={saveTemplate}><Download />{t('prepare.template')}</button>
+      </div>
+      <div class="prepare-add">
+        <button type="button" class="button soft" data-testid="add-lot" onClick={() => setOpen('form')}>
+          <Plus />{t('studio.addLot')}
+        </button>
+        <FileButton accept={TABLE_ACCEPT} testId="import-file" onFiles={read}><List />{t('prepare.importFile')}</FileButton>
+        <FileButton accept={PHOTO_ACCEPT} multiple testId="lot-photos" onFiles={(photos) => setOpen({ photos })}>
+          <Photo />{t('prepare.fromPhotos')}
+        </FileButton>
+      </div>
+      <ErrorBanner text={error} />
+      {uploading > 0 && <p class="banner">{tn('prepare.uploading', uploading)}</p>}
+      <LotQueue room={room} show={show} />
+      {open === 'form' && <AddLotDialog {...dialog} />}
+      {typeof open === 'object' && ('sheets' in open ? <SheetImport {...dialog} {...open} /> : <PhotoImport {...dialog} {...open} />)}
+    </section>
+  );
+}

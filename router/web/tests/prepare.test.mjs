@@ -1,0 +1,92 @@
+// Preparing a show: importing a spreadsheet, lots from photos, quantities, duplicates and moderators.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import * as b from './lib/browser.mjs';
+import { isMock, startCluster } from './lib/cluster.mjs';
+import * as act from './lib/people.mjs';
+import { photo } from './lib/pottery.mjs';
+import * as studio from './lib/studio.mjs';
+
+const OPTIONS = { timeout: 180_000, skip: isMock };
+
+let cluster;
+let chrome;
+
+before(async () => {
+  [chrome, cluster] = await Promise.all([b.launch(), startCluster('prepare')]);
+}, { timeout: 90_000 });
+afterEach((t) => b.wreckage(t));
+after(async () => {
+  await chrome?.close();
+  await cluster?.stop();
+});
+
+const csv = (text) => ({ name: 'lots.csv', mimeType: 'text/csv', buffer: Buffer.from(text) });
+const lotsOf = async (show) => (await cluster.api(act.node(cluster, 3), `/api/v1/shows/${show}`)).lots;
+
+async function waitForLots(page, count) {
+  await page.waitForSelector(`${b.at('prepare')}[data-lots="${count}"]`, { timeout: 90_000 });
+  await page.waitForSelector('dialog', { state: 'detached' });
+}
+
+test('a hundred lots are imported after a row is corrected in the preview', OPTIONS, async () => {
+  const seller = await b.person(chrome, { width: 390, height: 844 });
+  const { page } = seller;
+  const show = await studio.prepareShow(cluster, seller, 'Friday teaware');
+  await page.setInputFiles(b.at('import-file'), csv('%PDF-1.7'));
+  assert.match(await page.textContent('.prepare-lots [role=alert]'), /isn’t CSV or XLSX/);
+
+  const rows = Array.from({ length: 100 }, (_, index) => `찻잔 ${index + 1};${index === 6 ? '문의' : '1.2만'}`);
+  await page.setInputFiles(b.at('import-file'), csv(['금요 경매', '', '상품명;시작가', ...rows].join('\r\n')));
+  await page.click(b.at('import-errors'));
+  assert.equal(await page.textContent(b.at('import-submit')), 'Add 99 lots');
+  await b.shot(page, 'prepare-import-en-390');
+  await page.fill('[data-line="10"] [name=start]', '30,000');
+  await page.click(b.at('import-submit'));
+  await waitForLots(page, 100);
+  assert.deepEqual(
+    (await lotsOf(show)).map((lot) => [lot.title, lot.start_price, lot.currency]),
+    rows.map((_, index) => [`찻잔 ${index + 1}`, index === 6 ? 30_000 : 12_000, 'KRW']),
+  );
+  await b.fits(page);
+
+  // The next show starts in the seller's currency, although the page is in English.
+  await studio.prepareShow(cluster, seller, 'Saturday teaware');
+  await page.click(b.at('add-lot'));
+  assert.equal(await page.inputValue('#f-start'), '10,000');
+  assert.deepEqual(seller.errors, []);
+  await seller.context.close();
+});
+
+test('lots are made from photos, and a duplicate runs as numbered lots with its photos', OPTIONS, async () => {
+  const seller = await b.person(chrome);
+  const { page } = seller;
+  const show = await studio.prepareShow(cluster, seller, 'Pots');
+  await page.setInputFiles(b.at('lot-photos'), [await photo(page, 'jar'), await photo(page, 'vase')]);
+  await page.fill('[data-line="1"] [name=title]', 'Moon jar');
+  await page.click(b.at('import-submit'));
+  await waitForLots(page, 2);
+
+  await page.click(`${studio.row('Moon jar')} [data-action=edit]`);
+  await page.waitForSelector(`dialog ${b.at('goods')}[data-ready="1"]`, { timeout: 60_000 });
+  await page.click('[data-action=duplicate]');
+  await page.fill('#f-quantity', '2');
+  await page.click(`${b.at('add-lot-form')} button[type=submit]`);
+  await waitForLots(page, 4);
+  const lots = await lotsOf(show);
+  assert.deepEqual(lots.map((lot) => [lot.title, lot.media_of]), [
+    ['Moon jar', undefined], ['vase', undefined], ['Moon jar #1', lots[0].auction], ['Moon jar #2', lots[0].auction],
+  ]);
+
+  await page.fill('#moderator-name', '@nobody');
+  await page.press('#moderator-name', 'Enter');
+  assert.match(await page.textContent(`${b.at('moderators')} [role=alert]`), /No one has that username/);
+  await page.fill('#moderator-name', '/u/guest-mina-abcdefgh');
+  await page.press('#moderator-name', 'Enter');
+  await page.waitForSelector(`${b.at('moderators')} .chip`);
+  await b.shot(page, 'prepare-en-1280', { fullPage: true });
+  await page.click(`${b.at('moderators')} .chip`);
+  await page.waitForSelector(`${b.at('moderators')} .chip`, { state: 'detached' });
+  assert.deepEqual(seller.errors, []);
+  await seller.context.close();
+});
