@@ -189,7 +189,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
 
     await b.press(page, b.at('chat-settings'));
     for (const [kind, text] of [['word', '짝퉁'], ['announce', 'Be kind to each other']]) {
-      await b.reach(page, '#keeper-text');
+      await b.reach(page, `#${kind}-text`);
       await page.keyboard.type(text);
       await order(`[data-order=${kind}]`);
     }
