@@ -9,7 +9,7 @@ export type SalesDay = Schemas['ReportedDay'];
 
 export const DAY_MS = 86_400_000;
 
-/** The last `days` days. They have 24 hours each, so they are counted back from today's midnight to keep today exact. */
+/** The last `days` days. Each has 24 hours, so they are counted back from today's midnight to keep today exact. */
 export function recentDays(days: number, now: Date): { from_ms: number; days: number } {
   const midnight = new Date(now.getFullYear(), now.getMonth(), now.getDate());
   return { from_ms: midnight.getTime() - (days - 1) * DAY_MS, days };
@@ -22,7 +22,7 @@ export const ORDER_STATES: readonly OrderState[] = [
 
 const FILTER_FIELDS = ['q', 'state', 'seller', 'buyer', 'from', 'to'] as const;
 
-/** A search as the form and the page's URL hold it. `from` and `to` are inclusive local dates. Unset fields are empty. */
+/** A search in the form and the page's URL. `from` and `to` are inclusive local dates. Unset fields are empty. */
 export type OrderFilter = Record<(typeof FILTER_FIELDS)[number], string>;
 
 export interface OrderSearchParams {

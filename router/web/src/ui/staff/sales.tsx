@@ -69,8 +69,8 @@ function ActiveFilters({ filter, onChange }: FilterProps): VNode | null {
   return (
     <div class="lever-row">
       {PARTIES.filter((party) => filter[party]).map((party) => (
-        <button key={party} type="button" class="chip" onClick={() => onChange({ [party]: '' })}>
-          {t(`dashboard.only.${party}`, { name: partyName(filter[party]) })}
+        <button key={party} type="button" class="chip order-party" onClick={() => onChange({ [party]: '' })}>
+          <span class="truncate">{t(`dashboard.only.${party}`, { name: partyName(filter[party]) })}</span>
           <Close /><span class="quiet">{t('dashboard.remove')}</span>
         </button>
       ))}
