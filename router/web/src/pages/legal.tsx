@@ -14,8 +14,9 @@ import '../styles/site.css';
 export default function Legal(): VNode {
   const name = path.value.includes('privacy') ? 'privacy' : 'terms';
   const version = Number(new URLSearchParams(query.value).get('version')) || undefined;
-  const { documents, [`${name}_url` as const]: url } = useSite();
-  const inForce = documents.find(({ document }) => document === name)?.version;
+  const site = useSite();
+  const url = site[`${name}_url`];
+  const inForce = site.documents.find(({ document }) => document === name)?.version;
   const list = usePaged(async (_, signal) => {
     const found = await getDocument(name, version, signal).catch(ignoreNotFound);
     return { items: found ? [found] : [] };

@@ -15,7 +15,8 @@ const RETRY_MS = 15_000;
 
 /** A guest's buyer and seller identities are separate users, so each has a record of its own. */
 export function ConsentGate(): VNode | null {
-  const hats = (hasAccount.value ? ['bidder'] as const : ['bidder', 'seller'] as const).filter((hat) => users[hat].value);
+  const possible: Hat[] = hasAccount.value ? ['bidder'] : ['bidder', 'seller'];
+  const hats = possible.filter((hat) => users[hat].value);
   const key = [...hats.map((hat) => users[hat].value?.id), ...site.value.documents.map(({ version }) => version)];
   return hats.length > 0 ? <PendingConsent key={key.join()} hats={hats} /> : null;
 }

@@ -82,7 +82,9 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocume
       )}
       <ErrorLine problem={problem} />
       <div class="lever-row">
-        <GuardedButton type="submit" class="button" aria-disabled={isBusy}>{t('siteadmin.document.publish')}</GuardedButton>
+        <GuardedButton type="submit" class="button" aria-disabled={isBusy}>
+          {t('siteadmin.document.publish')}
+        </GuardedButton>
         {version !== undefined && (
           <button type="button" class="button ghost-danger" onClick={() => setWithdrawing(true)}>
             {t('siteadmin.document.withdraw')}

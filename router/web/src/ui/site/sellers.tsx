@@ -124,7 +124,9 @@ function DirectApproval({ onApproved }: { onApproved: () => void }): VNode {
         {matches?.length === 0 && <p class="empty" role="status">{t('sellers.noMatch')}</p>}
         {matches?.map((match) => (
           <div key={match.id} class="staff-row">
-            <p class="staff-row-text"><strong>{match.name}</strong><span class="hint">{match.email ?? match.id}</span></p>
+            <p class="staff-row-text">
+              <strong>{match.name}</strong><span class="hint">{match.email ?? match.id}</span>
+            </p>
             <GuardedButton class="button small" aria-disabled={isBusy} onClick={() => approve(match)}>
               {t('sellers.approve')}<span class="quiet"> {match.name}</span>
             </GuardedButton>
