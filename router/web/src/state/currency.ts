@@ -11,7 +11,7 @@ export function rememberCurrency(currency: string): void {
   localStore.set(storeKey(), currency);
 }
 
-/** On a device that remembers nothing yet, adopts the currency of the seller's latest show. `shows` are newest first. */
+/** On a new device, adopts the currency of the seller's latest show. `shows` are newest first. */
 export function adoptCurrency(shows: readonly Show[]): void {
   const latest = shows.find(({ lots }) => lots.length > 0)?.lots.at(-1);
   if (latest && !localStore.get(storeKey())) rememberCurrency(latest.currency);

@@ -33,7 +33,11 @@ function currencyIn(text: string, currencies: readonly string[]): string | undef
 }
 
 /** The currency that a sheet's prices are written in, if they say so. */
-export function detectCurrency(remarks: Cells, rows: readonly Cells[], currencies: readonly string[]): string | undefined {
+export function detectCurrency(
+  remarks: Cells,
+  rows: readonly Cells[],
+  currencies: readonly string[],
+): string | undefined {
   const named = [remarks, ...rows].map(({ start = '' }) => currencyIn(start.replace(/[만천]/, '원'), currencies));
   return named.find((code) => code !== undefined);
 }
@@ -44,7 +48,9 @@ const unitMs = (unit: string): number | undefined => TIME_UNITS.find(([name]) =>
 export function parseDuration(text: string, remark = ''): number | undefined {
   const bare = text.normalize('NFKC').toLowerCase().replace(/\s/g, '');
   if (/^\d+(?:\.\d+)?$/.test(bare)) return Math.round(Number(bare) * (unitMs(remark.toLowerCase()) ?? 1_000));
-  if (/^\d+(?::[0-5]\d){1,2}$/.test(bare)) return bare.split(':').reduce((sum, part) => sum * 60 + Number(part), 0) * 1_000;
+  if (/^\d+(?::[0-5]\d){1,2}$/.test(bare)) {
+    return bare.split(':').reduce((sum, part) => sum * 60 + Number(part), 0) * 1_000;
+  }
   const parts = [...bare.matchAll(/(\d+(?:\.\d+)?)(\p{L}+)/gu)];
   const total = parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (unitMs(unit) ?? NaN), 0);
   return parts.map(([part]) => part).join('') === bare && total > 0 ? Math.round(total) : undefined;
@@ -66,9 +72,10 @@ function readAmounts(cells: Cells, form: Form, remarks: Cells, errors: CellError
     const text = optional(cells[column]);
     if (text === '') continue;
     const parsed = parseMoney(spelledAmount(text, remarks[column]), form.currency);
-    if (!parsed.ok) errors[column] = parsed.why === 'precision' ? 'precision' : 'amount';
     // A reserve or buy-now price of 0 means that there is none.
-    else if (parsed.minor > 0 || column === 'start' || column === 'step') form[column] = plainMoney(parsed.minor, form.currency);
+    const keepsZero = column === 'start' || column === 'step';
+    if (!parsed.ok) errors[column] = parsed.why === 'precision' ? 'precision' : 'amount';
+    else if (parsed.minor > 0 || keepsZero) form[column] = plainMoney(parsed.minor, form.currency);
   }
   if (cells.start !== undefined && optional(cells.start) === '') errors.start = 'missing';
 }

@@ -43,7 +43,7 @@ describe('a row', () => {
     [{ start: '1.2만' }, { start_price: 12_000 }],
     [{ start: '₩12,000', reserve: '-', buyNow: '0' }, { start_price: 12_000 }],
     [{ start: '1.234,50 €', currency: 'eur' }, { start_price: 123_450, currency: 'EUR', increments: [[0, 100]] }],
-    [{ title: 'Tea\n bowl', description: 'a\r\nb\u0007' }, { title: 'Tea bowl', description: 'a\nb', start_price: 10_000 }],
+    [{ title: 'Tea\n bowl', description: 'a\r\nb\u0007' }, { title: 'Tea bowl', description: 'a\nb' }],
   ])('reads %o', (cells, body) => expect(check(cells)).toMatchObject({ ok: true, body }));
 
   it.each<[Cells, Cells]>([

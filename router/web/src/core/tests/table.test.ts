@@ -49,7 +49,8 @@ describe('a workbook', () => {
   it('keeps row numbers, errors and significant digits', async () => {
     const cells = '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>'
       + '<c r="C3"></c><c r="D3" t="e"><v>#REF!</v></c><c r="E3"><v>9.4001E+21</v></c>';
-    expect((await read(workbook(`<row r="3">${cells}</row>`)))?.[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
+    const rows = await read(workbook(`<row r="3">${cells}</row>`));
+    expect(rows?.[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
   });
 });
 

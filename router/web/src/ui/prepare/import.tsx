@@ -6,7 +6,8 @@ import { blankForm, defaultAmounts, type Form, type Preset, presets } from '../.
 import { checkRow, detectCurrency } from '../../core/import/check';
 import { type Item, SHOW_LOTS_MAX } from '../../core/import/plan';
 import {
-  type Cells, type Column, COLUMNS, headerOf, likeliestSheet, type LotRow, photoMatcher, remarksOf, rowsOf, rowsOfPhotos,
+  type Cells, type Column, COLUMNS, headerOf, likeliestSheet, type LotRow, photoMatcher, remarksOf, rowsOf,
+  rowsOfPhotos,
 } from '../../core/import/rows';
 import type { Show } from '../../core/show';
 import type { Header } from '../../core/table/header';
@@ -58,7 +59,9 @@ export function SheetImport({ sheets, ...props }: ImportProps & { sheets: readon
   );
 }
 
-function SheetPreview({ sheet, children, ...props }: ImportProps & { sheet: Sheet; children: ComponentChildren }): VNode {
+interface SheetPreviewProps extends ImportProps { sheet: Sheet; children: ComponentChildren }
+
+function SheetPreview({ sheet, children, ...props }: SheetPreviewProps): VNode {
   const [header, setHeader] = useState(() => headerOf(sheet));
   const [photos, setPhotos] = useState<File[]>([]);
   const hasTitles = header.columns.title !== undefined;
@@ -90,7 +93,7 @@ function ColumnChoice({ sheet: { rows }, header, onChange }: ColumnChoiceProps):
   // Without a header, the first of the widest rows serves as an example.
   const names = rows[header.row] ?? rows.reduce((widest, row) => (row.length > widest.length ? row : widest), []);
   const used = new Set(Object.values(header.columns));
-  const ignored = names.filter((name, index) => name !== '' && !used.has(index));
+  const ignored = names.filter((name, index) => name !== '' && !used.has(index)).join(', ');
   const choose = (column: Column, value: string): void => {
     const columns = { ...header.columns, [column]: Number(value) };
     if (value === '') delete columns[column];
@@ -114,7 +117,7 @@ function ColumnChoice({ sheet: { rows }, header, onChange }: ColumnChoiceProps):
           ))}
         </div>
       </details>
-      {header.row >= 0 && ignored.length > 0 && <p class="hint">{t('import.ignored', { names: ignored.join(', ') })}</p>}
+      {header.row >= 0 && ignored !== '' && <p class="hint">{t('import.ignored', { names: ignored })}</p>}
     </div>
   );
 }
@@ -193,7 +196,8 @@ function Defaults({ form, currencies, needsStart, onChange }: DefaultsProps): VN
       <legend>{t('import.defaults')}</legend>
       <Field name="import-currency" label="studio.field.currency">
         {(control) => (
-          <select {...control} value={currency} onChange={(event) => onChange(defaultAmounts(event.currentTarget.value))}>
+          <select {...control} value={currency}
+            onChange={(event) => onChange(defaultAmounts(event.currentTarget.value))}>
             {[...new Set([...currencies, currency])].map((code) => <option key={code} value={code}>{code}</option>)}
           </select>
         )}
@@ -204,7 +208,8 @@ function Defaults({ form, currencies, needsStart, onChange }: DefaultsProps): VN
       )}
       <AmountField name="import-step" label="studio.field.step" currency={currency} value={form.step}
         onInput={(step) => onChange({ currency, step })} />
-      <DurationField name="import-duration" value={form.durationMs} onChange={(durationMs) => onChange({ durationMs })} />
+      <DurationField name="import-duration" value={form.durationMs}
+        onChange={(durationMs) => onChange({ durationMs })} />
       <Field name="import-preset" label="studio.field.preset">
         {(control) => (
           <select {...control} value={form.preset}

@@ -65,7 +65,10 @@ export function Moderators({ room, previous }: { room: Channel; previous?: strin
       {error && <p class="field-error" role="alert">{error}</p>}
       {current.length > 0 && <div class="lever-row">{current.map((id) => chip(id, false))}</div>}
       {suggested.length > 0 && (
-        <div class="lever-row"><span class="hint">{t('moderators.previous')}</span>{suggested.map((id) => chip(id, true))}</div>
+        <div class="lever-row">
+          <span class="hint">{t('moderators.previous')}</span>
+          {suggested.map((id) => chip(id, true))}
+        </div>
       )}
     </form>
   );

@@ -57,7 +57,8 @@ export function PreviewRows({ entries, invalid, ...options }: RowsProps): VNode 
           {tn('import.rows', entries.length)}
         </button>
         {(invalid > 0 || filtered) && (
-          <button type="button" class="chip" aria-pressed={!!filtered} data-testid="import-errors" onClick={showInvalid}>
+          <button type="button" class="chip" aria-pressed={!!filtered} data-testid="import-errors"
+            onClick={showInvalid}>
             {tn('import.invalid', invalid)}
           </button>
         )}
@@ -105,7 +106,8 @@ function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: Previ
           <input key={column} name={column} autocomplete="off" value={cells[column] ?? ''}
             placeholder={column === 'start' && cells.start === undefined ? defaultStart : t(COLUMN_LABELS[column])}
             aria-label={t('import.cell', { line, column: t(COLUMN_LABELS[column]) })} aria-invalid={column in errors}
-            aria-describedby={`import-note-${line}`} onInput={(event) => onEdit(line, column, event.currentTarget.value)} />
+            aria-describedby={`import-note-${line}`}
+            onInput={(event) => onEdit(line, column, event.currentTarget.value)} />
         ))}
         <div id={`import-note-${line}`} class="import-note">
           {messages.map((message) => <p key={message} class="field-error">{message}</p>)}

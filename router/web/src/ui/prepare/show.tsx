@@ -77,7 +77,8 @@ function Preparation({ room, show }: ShowProps): VNode {
 function Heading({ room, show }: ShowProps): VNode {
   const [isEditing, setIsEditing] = useState(false);
   const category = useCategories().find(({ id }) => id === show.category);
-  const start = show.start_at_ms == null ? t('prepare.unscheduled') : t('studio.startsAt', { when: when(show.start_at_ms) });
+  const startAtMs = show.start_at_ms;
+  const start = startAtMs == null ? t('prepare.unscheduled') : t('studio.startsAt', { when: when(startAtMs) });
   return (
     <div class="prepare-head">
       <div>
@@ -94,13 +95,16 @@ function Heading({ room, show }: ShowProps): VNode {
           <Camera />{t('prepare.openStudio')}
         </a>
       </div>
-      {isEditing && <ShowEditor show={show} onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />}
+      {isEditing && (
+        <ShowEditor show={show} onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />
+      )}
     </div>
   );
 }
 
 /** The byte order mark makes Excel read the file as UTF-8. */
-const saveTemplate = (): void => saveFile('lots.csv', new Blob([`\ufeff${t('import.template')}\n`], { type: 'text/csv' }));
+const saveTemplate = (): void =>
+  saveFile('lots.csv', new Blob([`\ufeff${t('import.template')}\n`], { type: 'text/csv' }));
 
 function Lots({ room, show }: ShowProps): VNode {
   const [open, setOpen] = useState<'form' | { sheets: Sheet[] } | { photos: File[] } | undefined>(undefined);
@@ -121,7 +125,9 @@ function Lots({ room, show }: ShowProps): VNode {
         <button type="button" class="button soft" data-testid="add-lot" onClick={() => setOpen('form')}>
           <Plus />{t('studio.addLot')}
         </button>
-        <FileButton accept={TABLE_ACCEPT} testId="import-file" onFiles={read}><List />{t('prepare.importFile')}</FileButton>
+        <FileButton accept={TABLE_ACCEPT} testId="import-file" onFiles={read}>
+          <List />{t('prepare.importFile')}
+        </FileButton>
         <FileButton accept={PHOTO_ACCEPT} multiple testId="lot-photos" onFiles={(photos) => setOpen({ photos })}>
           <Photo />{t('prepare.fromPhotos')}
         </FileButton>
@@ -130,7 +136,8 @@ function Lots({ room, show }: ShowProps): VNode {
       {uploading > 0 && <p class="banner">{tn('prepare.uploading', uploading)}</p>}
       <LotQueue room={room} show={show} />
       {open === 'form' && <AddLotDialog {...dialog} />}
-      {typeof open === 'object' && ('sheets' in open ? <SheetImport {...dialog} {...open} /> : <PhotoImport {...dialog} {...open} />)}
+      {typeof open === 'object' && 'sheets' in open && <SheetImport {...dialog} {...open} />}
+      {typeof open === 'object' && 'photos' in open && <PhotoImport {...dialog} {...open} />}
     </section>
   );
 }
