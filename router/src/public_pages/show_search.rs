@@ -51,8 +51,8 @@ pub(crate) struct ShowSearchCache {
 #[derive(Clone, PartialEq, Eq, Hash, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ShowSearchQuery {
-    /// Words or word prefixes of the title, the seller's name and the description, or Korean initial consonants. Without
-    /// it, only shows are listed.
+    /// Words or word prefixes of the title, the seller's name and the description, or Korean initial consonants.
+    /// Without it, only shows are listed.
     #[param(max_length = 100)]
     q: Option<String>,
     /// Only the shows of this category, and their lots.

@@ -233,8 +233,8 @@ impl<'w> QueryPlan<'w> {
     }
 }
 
-/// Pairs sellers with the words that are not in their names. `found` has the sellers that match all of `words`, followed
-/// by those that match each word. Sellers who leave fewer words come first.
+/// Pairs sellers with the words that are not in their names. `found` has the sellers that match all of `words`,
+/// followed by those that match each word. Sellers who leave fewer words come first.
 fn split_by_seller(words: &[&str], found: &[Vec<Arc<str>>]) -> Vec<(Arc<str>, TextQuery)> {
     let mut sellers: Vec<(&Arc<str>, Vec<&str>)> = Vec::new();
     for seller in found.iter().flatten() {

@@ -1,7 +1,7 @@
 //! A seller's photo and banner.
 //!
-//! Each is cropped to a fixed size and stored as a record in the user's partition. It is therefore replicated, backed up
-//! and erased with the account, and needs no media store. Uploaded bytes are never served.
+//! Each is cropped to a fixed size and stored as a record in the user's partition. It is therefore replicated,
+//! backed up and erased with the account, and needs no media store. Uploaded bytes are never served.
 
 use super::Social;
 use crate::{
@@ -184,8 +184,8 @@ fn decode_problem(error: goods::ProcessError) -> Problem {
     }
 }
 
-/// Set the caller's photo or banner from a JPEG, PNG, GIF or WebP image of up to 2 MiB. It is cropped around its center,
-/// and its metadata is removed.
+/// Set the caller's photo or banner from a JPEG, PNG, GIF or WebP image of up to 2 MiB. It is cropped around its
+/// center, and its metadata is removed.
 #[utoipa::path(put, path = "/api/v1/me/images/{image}", tag = "profiles", operation_id = "set_profile_image",
     params(("image" = String, Path, pattern = "^(photo|banner)$")),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),

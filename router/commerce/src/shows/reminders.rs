@@ -212,8 +212,8 @@ impl Operation for ScheduleReminders {
     }
 }
 
-/// In the lot's partition: notifies the users in its index. Each entry is deleted once it is sent, so a crash repeats at
-/// most one page.
+/// In the lot's partition: notifies the users in its index. Each entry is deleted once it is sent, so a crash repeats
+/// at most one page.
 #[derive(Serialize, Deserialize)]
 struct SendReminders {
     show: ShowId,

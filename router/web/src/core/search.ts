@@ -40,7 +40,8 @@ export const countMatches = ({ shows, lots, auctions }: ShowResults): number =>
 export const hasExactMatch = (found: ShowResults): boolean => !found.approximate && countMatches(found) > 0;
 
 /** Applies the state and price filters. A show has no price, and a queued lot counts as upcoming. */
-export function applyFilters(found: ShowResults, { state, currency, min = 0, max = Infinity }: SearchQuery): ShowResults {
+export function applyFilters(found: ShowResults, filters: SearchQuery): ShowResults {
+  const { state, currency, min = 0, max = Infinity } = filters;
   const isInState = (isLive: boolean): boolean => !state || (state === 'live') === isLive;
   const isInRange = (own: string, price: number): boolean =>
     !currency || (own === currency && price >= min && price <= max);
@@ -51,6 +52,7 @@ export function applyFilters(found: ShowResults, { state, currency, min = 0, max
     shows: found.shows.filter((show) => !currency && isInState(show.phase === 'live')),
     lots,
     lot_count: lots.length + unlisted,
-    auctions: found.auctions.filter((one) => isInState(one.phase !== 'scheduled') && isInRange(one.currency, one.price)),
+    auctions: found.auctions.filter((one) =>
+      isInState(one.phase !== 'scheduled') && isInRange(one.currency, one.price)),
   };
 }
