@@ -60,11 +60,13 @@ export function trackingRows(sheet: string[][]): TrackingRow[] | undefined {
   return rows.slice(header.row + 1).filter(({ trackingNumber }) => trackingNumber !== '');
 }
 
+/** The order number with which a reference starts. */
+const numberOf = (reference: string): string => REFERENCE.exec(reference)?.[1] ?? '';
+
 type ParcelIndex = Map<string, { parcel: ParcelDetails; state: string }>;
 
 function matchRow(entry: TrackingRow, index: ParcelIndex, defaultCarrier: string): TrackingMatch | TrackingFailure {
   const { row, references, trackingNumber } = entry;
-  const numberOf = (text: string) => REFERENCE.exec(text)?.[1] ?? '';
   const reference = references.find((text) => index.has(numberOf(text))) ?? references[0] ?? '';
   const fail = (error: TrackingError): TrackingFailure => ({ row, reference, error });
   const found = index.get(numberOf(reference));

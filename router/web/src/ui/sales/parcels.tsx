@@ -34,7 +34,8 @@ import { PackingSlips } from './slips';
 const TrackingImport = lazy(async () => (await import('./import')).TrackingImport);
 
 const POLL_MS = 15_000;
-const SHOWS_POLL_MS = 300_000;
+/** For the lists that take many requests or rarely change: all orders, and the seller's shows. */
+const SLOW_POLL_MS = 60_000;
 /** Parcels that are loaded at first, and again for each "Show more". A show has at most this many lots. */
 const PARCELS_PER_STEP = 1_000;
 const FILTERS = ['all', ...Object.keys(STATUS_GROUPS)] as ParcelFilter[];
@@ -63,7 +64,8 @@ export function Parcels(): VNode {
   const params = new URLSearchParams(query.value);
   const [show, slips] = [params.get('show') ?? '', params.get('slips')];
   const wanted = useRef(PARCELS_PER_STEP);
-  const [loaded, , failed, reload] = useLooks(POLL_MS, (signal) => load(show, wanted.current, signal), [show]);
+  const pollMs = show === 'all' ? SLOW_POLL_MS : POLL_MS;
+  const [loaded, , failed, reload] = useLooks(pollMs, (signal) => load(show, wanted.current, signal), [show]);
   const [search, setSearch] = useState('');
   const [filter, setFilter] = useState<ParcelFilter>('all');
   // An older cluster has only the list by lot.
@@ -111,10 +113,12 @@ export function Parcels(): VNode {
   );
 }
 
+const day = (unixMs: number): string =>
+  new Date(unixMs).toLocaleDateString(locale.value, { month: 'short', day: 'numeric' });
+
 function ScopeSelect({ show }: { show: string }): VNode {
-  const [shows = []] = useLooks(SHOWS_POLL_MS, listOwnShows, []);
+  const [shows = []] = useLooks(SLOW_POLL_MS, listOwnShows, []);
   const started = shows.filter(({ live_at_ms: liveMs }) => liveMs != null);
-  const day = (unixMs: number) => new Date(unixMs).toLocaleDateString(locale.value, { month: 'short', day: 'numeric' });
   const isListed = ['', 'all', ...started.map(({ id }) => id)].includes(show);
   return (
     <select aria-label={t('parcels.scope')} value={show}
@@ -122,7 +126,9 @@ function ScopeSelect({ show }: { show: string }): VNode {
       <option value="">{t('parcels.scope.current')}</option>
       <option value="all">{t('parcels.scope.all')}</option>
       {!isListed && <option value={show}>{t('parcels.scope.show')}</option>}
-      {started.map((one) => <option key={one.id} value={one.id}>{`${day(one.live_at_ms ?? 0)} · ${one.title}`}</option>)}
+      {started.map(({ id, title, live_at_ms: liveMs }) => (
+        <option key={id} value={id}>{`${day(liveMs ?? 0)} · ${title}`}</option>
+      ))}
     </select>
   );
 }
