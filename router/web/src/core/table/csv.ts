@@ -5,7 +5,9 @@ import { isBlank, TableError } from './sheet';
 /** In order of preference. */
 const SEPARATORS = ['\t', ';', ',', '|'];
 const SAMPLE_ROWS = 200;
-const SAMPLE_BYTES = 1_024;
+const SAMPLE_CHARS = 1_024;
+/** Database exports can leave a few NULs in text. More than this in the sample means a binary file. */
+const SAMPLE_NULS_MAX = 4;
 
 function decodeStrictly(bytes: Uint8Array, encoding: string): string | undefined {
   try {
@@ -35,7 +37,7 @@ function decode(bytes: Uint8Array): string {
 function longestSplitRun(text: string, delimiter: string): number {
   let [run, longest] = [0, 0];
   for (const row of Papa.parse(text, { delimiter, newline: '\n', preview: SAMPLE_ROWS }).data) {
-    if (isBlank(row)) continue;
+    if (row.length === 1 && isBlank(row)) continue;
     run = row.length > 1 ? run + 1 : 0;
     longest = Math.max(longest, run);
   }
@@ -52,7 +54,7 @@ const unwrapFormula = (cell: string): string => cell.replace(/^="([^"]*)"$/, '$1
 
 export function parseCsv(bytes: Uint8Array): string[][] {
   const decoded = decode(bytes).replace(/\r+\n|\r/g, '\n');
-  const isBinary = decoded.slice(0, SAMPLE_BYTES).includes('\0');
+  const isBinary = decoded.slice(0, SAMPLE_CHARS).split('\0').length - 1 > SAMPLE_NULS_MAX;
   if (isBinary || /^\s*(?:%PDF|<(?:\?xml|!doctype|html|table))/i.test(decoded)) throw new TableError('not_a_table');
   // Excel hides this line, so it does not count as a row.
   const [hint = '', named] = /^"?sep=(.)"?\n/i.exec(decoded) ?? [];

@@ -1,7 +1,9 @@
 import { strToU8, zipSync } from 'fflate';
 import { describe, expect, it } from 'vitest';
+import { parseCsv } from '../table/csv';
 import { findHeader } from '../table/header';
 import { readTable } from '../table/read';
+import { parseXlsx } from '../table/xlsx';
 
 const file = (content: string | ArrayLike<number>): Blob =>
   new Blob([typeof content === 'string' ? content : Uint8Array.from(content)]);
@@ -28,16 +30,16 @@ describe('delimited text', () => {
     ['text formulas', 'Title;Price\nMug;="12,50"'],
   ])('reads %s', async (_, text) => expect(await read(text)).toEqual([['Title', 'Price'], ['Mug', '12,50']]));
 
-  it('finds the separator below title rows that contain another', async () => {
-    const rows = await read('Lots, Friday\nTea, mostly\n\nTitle;Price\nMug;1,50\nCup;2,50');
-    expect(rows?.slice(3)).toEqual([['Title', 'Price'], ['Mug', '1,50'], ['Cup', '2,50']]);
+  it('finds the separator below title rows that contain another', () => {
+    const rows = parseCsv(strToU8('Lots, Friday\nTea, mostly\n\nTitle;Price\nMug;1,50\nCup;2,50'));
+    expect(rows.slice(3)).toEqual([['Title', 'Price'], ['Mug', '1,50'], ['Cup', '2,50']]);
   });
 
   it.each([
     ['CP949', [0xbb, 0xf3, 0xc7, 0xb0], '상품'],
     ['UTF-16', [0xff, 0xfe, 0xc1, 0xc0, 0x88, 0xd4], '상품'],
     ['decomposed UTF-8', strToU8('상품'.normalize('NFD')), '상품'],
-    ['Windows-1252 that is also valid CP949', [0x41, 0x92, 0x73], 'A’s'],
+    ['Windows-1252 that is also valid CP949', [0x35, 0xb0, 0x43], '5°C'],
   ])('decodes %s', async (_, bytes, text) => expect(await read(bytes)).toEqual([[text]]));
 
   it('names the row of a stray quote', async () => {
@@ -49,8 +51,8 @@ describe('a workbook', () => {
   it('keeps row numbers, errors and significant digits', async () => {
     const cells = '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>'
       + '<c r="C3"></c><c r="D3" t="e"><v>#REF!</v></c><c r="E3"><v>9.4001E+21</v></c>';
-    const rows = await read(workbook(`<row r="3">${cells}</row>`));
-    expect(rows?.[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
+    const [sheet] = await parseXlsx(workbook(`<row r="3">${cells}</row>`));
+    expect(sheet?.rows[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
   });
 });
 
@@ -59,6 +61,7 @@ it.each([
   ['old_excel', [0xd0, 0xcf, 0x11, 0xe0, 0]],
   ['not_a_table', '%PDF-1.7'],
   ['not_a_table', zipSync({ 'content.xml': strToU8('<office/>') })],
+  ['not_a_table', [0x89, 0x50, 0x4e, 0x47, 0, 0, 0, 0, 0, 0]],
   ['damaged', workbook('').slice(0, 100)],
   ['too_many_rows', 'a\n'.repeat(10_001)],
   ['too_many_rows', workbook('<row r="1048576"><c r="XFD1048576"><v>1</v></c></row>')],
