@@ -73,9 +73,9 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   order: () => import('./pages/order'),
   seller: () => withStrings(import('./pages/profile'), 'discovery'),
 
-  studio: () => import('./pages/studio'),
-  studioShow: () => withStrings(import('./pages/studioshow'), 'prepare'),
-  prepare: () => withStrings(import('./pages/prepare'), 'prepare', 'moderation'),
+  studio: () => withStrings(import('./pages/studio'), 'studio'),
+  studioShow: () => withStrings(import('./pages/studioshow'), 'studio', 'prepare'),
+  prepare: () => withStrings(import('./pages/prepare'), 'studio', 'prepare', 'moderation'),
 
   cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
 

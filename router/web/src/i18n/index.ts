@@ -73,6 +73,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/staff')).staff,
     ko: async () => (await import('./ko/staff')).staff,
   },
+  studio: {
+    en: async () => (await import('./en/studio')).studio,
+    ko: async () => (await import('./ko/studio')).studio,
+  },
 };
 const areasInUse = new Set<Area>();
 const table = signal<Partial<Record<string, string>>>({});

@@ -16,9 +16,9 @@ import { shared } from './shared';
 import { site } from './site';
 import type { siteadmin } from './siteadmin';
 import type { staff } from './staff';
-import { studio } from './studio';
+import type { studio } from './studio';
 
-export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...studio };
+export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site };
 
 export interface AreaKeys {
   cluster: keyof typeof cluster;
@@ -31,6 +31,7 @@ export interface AreaKeys {
   onboarding: keyof typeof onboarding;
   siteadmin: keyof typeof siteadmin;
   staff: keyof typeof staff;
+  studio: keyof typeof studio;
 }
 
 export type MainKey = keyof typeof en;

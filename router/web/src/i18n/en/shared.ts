@@ -60,4 +60,7 @@ export const shared = {
   'reason.unavailable': 'We can’t connect right now. Please try again.',
   'reason.timeout': 'This is taking longer than usual. Please try again.',
   'reason.other': 'Something went wrong. Please try again.',
+
+  'studio.title': 'Seller studio',
+  'studio.again': 'Relist',
 } as const;

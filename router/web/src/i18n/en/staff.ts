@@ -82,4 +82,16 @@ export const staff = {
   'staff.audit.filter.action': 'Changes',
   'staff.audit.filter.read': 'Personal data reads',
   'staff.noAudit': 'No entries yet',
+
+  'work.title': 'Media processing',
+  'work.none': 'All photos and videos have been processed.',
+  'work.picture': 'Photo',
+  'work.film': 'Video',
+  'work.working': 'Processing',
+  'work.waiting': 'Next attempt {when}',
+  'work.given_up': 'Failed {when}',
+  'work.tries.one': '{n} attempt',
+  'work.tries.other': '{n} attempts',
+  'work.retry': 'Retry',
+  'work.first': 'Showing the first {n}.',
 } as const;

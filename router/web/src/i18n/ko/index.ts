@@ -1,4 +1,4 @@
-/** The Korean strings, bundled as one chunk. The operator console's are a chunk of their own. */
+/** The Korean strings, bundled as one chunk. Those of each area in `AreaKeys` are a chunk of their own. */
 import { aftersale } from './aftersale';
 import { bidders } from './bidders';
 import { orders } from './orders';
@@ -6,6 +6,5 @@ import { payments } from './payments';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
-import { studio } from './studio';
 
-export const ko = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site, ...studio };
+export const ko = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site };

@@ -62,4 +62,7 @@ export const shared: Record<keyof typeof english, string> = {
   'reason.unavailable': '지금은 연결할 수 없어요. 잠시 후 다시 시도해 주세요.',
   'reason.timeout': '응답이 늦어지고 있어요. 다시 시도해 주세요.',
   'reason.other': '문제가 발생했어요. 다시 시도해 주세요.',
+
+  'studio.title': '판매자 스튜디오',
+  'studio.again': '재등록',
 };

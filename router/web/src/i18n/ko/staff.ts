@@ -84,4 +84,16 @@ export const staff: Record<keyof typeof english, string> = {
   'staff.audit.filter.action': '변경',
   'staff.audit.filter.read': '개인정보 조회',
   'staff.noAudit': '아직 기록이 없어요',
+
+  'work.title': '미디어 처리 현황',
+  'work.none': '모든 사진과 동영상이 처리됐어요.',
+  'work.picture': '사진',
+  'work.film': '동영상',
+  'work.working': '처리 중',
+  'work.waiting': '{when} 재시도 예정',
+  'work.given_up': '{when} 실패',
+  'work.tries.one': '{n}회 시도',
+  'work.tries.other': '{n}회 시도',
+  'work.retry': '다시 시도',
+  'work.first': '처음 {n}건만 표시돼요.',
 };

@@ -2,7 +2,6 @@
 import type { studio as english } from '../en/studio';
 
 export const studio: Record<keyof typeof english, string> = {
-  'studio.title': '판매자 스튜디오',
   'studio.welcome': '{site}에서 라이브로 판매하세요',
   'studio.intro': '상품을 준비하고 휴대폰이나 PC로 방송을 켜세요. 경매는 버튼 한 번으로 시작돼요.',
   'studio.signin': '판매자 이름',
@@ -61,7 +60,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.edit': '상품 수정',
   'studio.editShort': '수정',
   'studio.save': '저장',
-  'studio.again': '재등록',
   'studio.section.details': '상품 정보',
   'studio.section.pricing': '가격',
   'studio.section.format': '경매 방식',
@@ -233,24 +231,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.lot.results': '진행 내역',
   'studio.lot.relisted': '재등록됨',
 
-  'admission.title': '입찰 승인',
-  'admission.banned': '차단한 사용자',
-  'admission.nobody': '입찰 요청이 오면 여기에 표시돼요.',
-  'admission.needed': '판매자의 승인을 받아야 입찰할 수 있어요.',
-  'admission.ask': '입찰 승인 요청',
-  'admission.asked': '요청을 보냈어요. 판매자가 승인하면 바로 입찰할 수 있어요.',
-  'admission.barred': '이 경매에는 입찰할 수 없어요.',
-  'admission.upTo': '입찰 한도 {amount}',
-  'admission.limit': '한도 없음',
-  'admission.limitOf': '{name}님의 입찰 한도',
-  'admission.let': '승인',
-  'admission.change': '변경',
-  'admission.bar': '차단',
-  'admission.forgive': '차단 해제',
-  'admission.is.asked': '승인 대기',
-  'admission.is.admitted': '승인됨',
-  'admission.is.barred': '차단됨',
-
   'goods.title': '사진·동영상',
   'goods.cover': '대표 사진',
   'goods.working': '처리 중…',
@@ -268,16 +248,4 @@ export const studio: Record<keyof typeof english, string> = {
   'goods.why.too_long': '동영상은 10분까지 올릴 수 있어요.',
   'goods.why.lost': '서버에서 파일이 유실되어 구매자에게 보이지 않아요. 다시 올리면 이 자리를 대신해요.',
   'goods.givenUp': '파일을 처리하지 못했어요. 삭제한 뒤 다시 올려 주세요.',
-
-  'work.title': '미디어 처리 현황',
-  'work.none': '모든 사진과 동영상이 처리됐어요.',
-  'work.picture': '사진',
-  'work.film': '동영상',
-  'work.working': '처리 중',
-  'work.waiting': '{when} 재시도 예정',
-  'work.given_up': '{when} 실패',
-  'work.tries.one': '{n}회 시도',
-  'work.tries.other': '{n}회 시도',
-  'work.retry': '다시 시도',
-  'work.first': '처음 {n}건만 표시돼요.',
 };
