@@ -4,7 +4,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { overlayLines } from '../core/feed';
 import { hue, isGuest, tailIfAmbiguous } from '../core/names';
 import type { AuctionEvent, ChatLine } from '../core/types';
-import { reason, t, when } from '../i18n';
+import { reason, t, when, withStrings } from '../i18n';
 import { pastChat } from '../net/api';
 import { isModerator } from '../net/session';
 import { type Channel, OUTBOX_MAX } from '../state/channel';
@@ -14,8 +14,9 @@ import { lazy } from './kit/lazy';
 import { eventText } from './log';
 import '../styles/chat.css';
 
-const ChatSettings = lazy(async () => (await import('./moderation')).ChatSettings);
-const LineActions = lazy(async () => (await import('./moderation')).LineActions);
+const loadModeration = () => withStrings(import('./moderation'), 'moderation');
+const ChatSettings = lazy(async () => (await loadModeration()).ChatSettings);
+const LineActions = lazy(async () => (await loadModeration()).LineActions);
 
 const MESSAGE_MAX = 300;
 /** Within this distance of the end, the list keeps following new messages. */

@@ -97,6 +97,18 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
   );
 }
 
+/** Bans a user, and deletes the messages of theirs that this page has received, newest first. */
+async function banAndDelete(room: Channel, who: string): Promise<void> {
+  await letIn(room.id, who, { standing: 'barred' });
+  const lines = room.feed.peek().chat.filter(({ from, bid }) => from === who && !bid).reverse();
+  for (const { chat_epoch, cseq } of lines) {
+    await orderChat(room.id, { kind: 'delete', chat_epoch, cseq }, room.hat).catch((caught: unknown) => {
+      // Another moderator has deleted it, or the leader no longer holds it.
+      if (problemOf(caught).code !== 'no_line') throw caught;
+    });
+  }
+}
+
 /** `canBan`: the seller and site moderators may also ban a user from bidding. The seller's hosts moderate only the chat. */
 export function LineActions({ room, line, canBan, onClose }: { room: Channel; line: ChatLine; canBan: boolean; onClose: () => void }): VNode {
   const [run, error] = useRequest();
@@ -111,7 +123,7 @@ export function LineActions({ room, line, canBan, onClose }: { room: Channel; li
         <GuardedButton class="button soft" data-order="pin" onClick={() => moderate({ kind: 'pin', text })}>{t('chat.pin')}</GuardedButton>
         <GuardedButton class="button soft" data-order="delete" onClick={() => moderate({ kind: 'delete', chat_epoch, cseq })}>{t('chat.delete')}</GuardedButton>
         {isOther && <GuardedButton class="button soft" data-order="quiet" onClick={() => moderate({ kind: 'quiet', who: from, minutes: MUTE_MINUTES })}>{t('chat.quiet', { min: MUTE_MINUTES })}</GuardedButton>}
-        {isOther && canBan && <GuardedButton class="button danger" data-order="bar" onClick={() => run(letIn(room.id, from, { standing: 'barred' }).then(onClose))}>{t('chat.banUser')}</GuardedButton>}
+        {isOther && canBan && <GuardedButton class="button danger" data-order="bar" onClick={() => run(banAndDelete(room, from).then(onClose))}>{t('chat.banUser')}</GuardedButton>}
         {isOther && canBan && (
           <GuardedButton meaning={isModerator} class="button outline truncate" data-order="host" onClick={() => moderate({ kind: 'host', who: from, is: !isModerator })}>
             {t(isModerator ? 'moderators.remove' : 'moderators.appoint', { name })}
