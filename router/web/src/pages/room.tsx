@@ -66,7 +66,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   ) : <LotDock room={room} auction={auction} cover={cover} terms={terms} studioPath={href({ page: 'studio', id: auction.id })} />;
   const details = (
     <>
-      <ItemDetails room={room} auction={auction} terms={terms} isInShow={show !== undefined}>{me !== auction.seller && <WatchStar id={auction.id} />}</ItemDetails>
+      <ItemDetails room={room} auction={auction} terms={terms} show={show?.id} mayBeCopy>{me !== auction.seller && <WatchStar id={auction.id} />}</ItemDetails>
       {found?.receipt && <SaleRecord receipt={found.receipt} id={auction.id} me={me} />}
       <TechnicalDetails channel={room} lot={room} />
     </>

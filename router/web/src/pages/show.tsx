@@ -63,9 +63,10 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
       <LotDock key={lot.id} room={lot} auction={auction} terms={terms} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={href({ page: 'studioShow', id: show.id })}
         position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })} />
     ) : <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} />;
+  const isCopy = show.lots.some((one) => one.auction === lot?.id && one.media_of != null);
   const details = (
     <>
-      {lot && auction && <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} isInShow />}
+      {lot && auction && <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} show={show.id} mayBeCopy={isCopy} />}
       <section class="room-section">
         <h2>{t('show.about')}</h2>
         <p><strong>{show.title}</strong></p>

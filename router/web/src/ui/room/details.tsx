@@ -1,11 +1,13 @@
 /** An auction's photos, description, rules and bid history, and the technical details that most shoppers never need. */
 import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import { heldMs } from '../../core/feed';
 import type { SaleTerms } from '../../core/order';
 import { href } from '../../core/routes';
 import { increment, rushWords } from '../../core/terms';
-import type { Auction } from '../../core/types';
+import type { Auction, Good } from '../../core/types';
 import { money, t } from '../../i18n';
+import { getLotDetails } from '../../net/prebids';
 import { isModerator } from '../../net/session';
 import type { Channel } from '../../state/channel';
 import type { Room } from '../../state/room';
@@ -16,19 +18,42 @@ import { formatSpan } from '../words';
 import { Gallery } from './gallery';
 import { SaleTermsSection } from './terms';
 
-interface ItemDetailsProps { room: Room; auction: Auction; terms: SaleTerms | undefined; isInShow: boolean; children?: ComponentChildren }
+interface ItemDetailsProps {
+  room: Room;
+  auction: Auction;
+  terms: SaleTerms | undefined;
+  /** The id of the lot's show. */
+  show: string | undefined;
+  /** The lot may be a copy, which shows the photos of another lot of its show. */
+  mayBeCopy: boolean;
+  children?: ComponentChildren;
+}
 
-export function ItemDetails({ room, auction, terms, isInShow, children }: ItemDetailsProps): VNode {
+function useMedia({ room, show, mayBeCopy }: ItemDetailsProps): Good[] | undefined {
+  const [shared, setShared] = useState<Good[] | undefined>(undefined);
+  const own = room.media.value;
+  const source = mayBeCopy && own?.length === 0 ? show : undefined;
+  useEffect(() => {
+    const abort = new AbortController();
+    if (source) getLotDetails(source, room.id, abort.signal).then(({ media }) => setShared(media), () => undefined);
+    return () => abort.abort();
+  }, [source, room]);
+  return source ? shared : own;
+}
+
+export function ItemDetails(props: ItemDetailsProps): VNode {
+  const { room, auction, terms, show, children } = props;
+  const media = useMedia(props);
   return (
     <>
       <section class="room-section">
-        <Gallery goods={room.media.value} />
+        <Gallery goods={media} />
         <h2>{auction.title}</h2>
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
         {auction.again_of != null && <a class="link" href={href({ page: 'room', id: auction.again_of })} data-testid="earlier-auction">{t('room.again')}</a>}
         {children}
       </section>
-      <SaleTermsSection terms={terms} isInShow={isInShow} isSeller={room.me.value?.id === auction.seller} />
+      <SaleTermsSection terms={terms} isInShow={show !== undefined} isSeller={room.me.value?.id === auction.seller} />
       <section class="room-section"><h2>{t('room.rules')}</h2><Rules auction={auction} /></section>
       <BidLog auction={auction} events={room.feed.value.events} me={room.me.value?.id} />
       {isModerator.value && <Bidders auction={auction} />}
