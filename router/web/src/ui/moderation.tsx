@@ -100,7 +100,7 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
 /** Bans a user, and deletes the messages of theirs that this page has received, newest first. */
 async function banAndDelete(room: Channel, who: string): Promise<void> {
   await letIn(room.id, who, { standing: 'barred' });
-  const lines = room.feed.peek().chat.filter(({ from, bid }) => from === who && !bid).reverse();
+  const lines = room.feed.peek().chat.filter(({ from, bid }) => from === who && !bid).toReversed();
   for (const { chat_epoch, cseq } of lines) {
     await orderChat(room.id, { kind: 'delete', chat_epoch, cseq }, room.hat).catch((caught: unknown) => {
       // Another moderator has deleted it, or the leader no longer holds it.
