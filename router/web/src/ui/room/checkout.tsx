@@ -23,7 +23,8 @@ export function RoomCheckout({ lot }: { lot: string }): VNode {
     change(order);
     setPlaced(order);
   };
-  return placed ? <Payment order={winOrders.value[lot] ?? placed} /> : <CheckoutFlow id={lot} isSheet onDone={finish} />;
+  if (placed) return <Payment order={winOrders.value[lot] ?? placed} />;
+  return <CheckoutFlow id={lot} isSheet onDone={finish} />;
 }
 
 function Payment({ order }: { order: OrderPage }): VNode {
