@@ -8,6 +8,7 @@ use crate::{
     auctions::lists::ActiveList,
     http::problem::{EdgeCode, Problem},
     ports::Freshness,
+    routing::RouteError,
     util::{best_effort::optional_uncached, shared_cache::SharedCache},
 };
 use api::LotStatus;
@@ -86,6 +87,16 @@ pub(super) struct ListedShow {
 pub(super) struct QueuedLot {
     pub(super) show: Arc<ListedShow>,
     pub(super) lot: Lot,
+}
+
+impl QueuedLot {
+    /// Equal for the copies of one item, such as the numbered lots of a quantity: "Mug #1", "Mug #2".
+    pub(super) fn item_key(&self) -> (&str, &str, u64) {
+        let (lot, title) = (&self.lot, self.lot.summary.title.as_str());
+        let unnumbered = title.trim_end_matches(|c: char| c.is_ascii_digit()).strip_suffix(" #");
+        let original = lot.media_of.as_deref().unwrap_or(lot.auction.as_str());
+        (original, unnumbered.unwrap_or(title), lot.summary.start_price)
+    }
 }
 
 /// Queued lots' descriptions, each with the time at which it was read.
@@ -235,8 +246,13 @@ async fn read_descriptions(state: &PublicPagesState, shows: &[Show]) -> (Descrip
 }
 
 async fn read_description(state: &PublicPagesState, auction: AuctionId) -> Option<(AuctionId, Arc<str>)> {
-    let view = state.routes.read(&auction, Freshness::AtLeast(0)).await.ok()?;
-    Some((auction, excerpt(&view.definition.description).into()))
+    let text = match state.routes.read(&auction, Freshness::AtLeast(0)).await {
+        Ok(view) => excerpt(&view.definition.description),
+        // Otherwise one lost draft would mark every search as partial for as long as it is queued.
+        Err(RouteError::NotFound | RouteError::Lost) => String::new(),
+        Err(_) => return None,
+    };
+    Some((auction, text.into()))
 }
 
 /// The public auctions that have a description. The list also holds drafts, which must stay hidden.

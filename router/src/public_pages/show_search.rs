@@ -28,7 +28,7 @@ use axum::{
 };
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, collections::HashSet, sync::Arc};
 use tokio::{sync::Mutex, task};
 use utoipa::{IntoParams, ToSchema};
 
@@ -82,7 +82,7 @@ pub(crate) struct QueuedLotCard {
 pub(crate) struct ShowSearchResults {
     /// Live shows, then upcoming ones by start time.
     shows: Vec<api::ShowCard>,
-    /// In the order of their shows and queues.
+    /// In the order of their shows and queues. Only the first matching copy of an item is listed.
     lots: Vec<QueuedLotCard>,
     /// The number of matching lots, which may be more than are listed.
     lot_count: usize,
@@ -95,6 +95,7 @@ pub(crate) struct ShowSearchResults {
 }
 
 /// The result of a scan.
+#[derive(Default)]
 struct Matches {
     shows: Vec<Arc<ListedShow>>,
     /// Positions in the catalog.
@@ -123,9 +124,11 @@ fn scan(catalog: &Catalog, params: &ShowSearchQuery) -> Matches {
     let is_in_category = |show: &ListedShow| category.is_none() || show.category.as_deref() == category;
     let find = |spelling: Spelling| {
         let shows = rank(&catalog.shows, &query, spelling, |show| is_in_category(show));
-        let lots = rank(&catalog.lots, &query, spelling, |lot| {
+        let mut lots = rank(&catalog.lots, &query, spelling, |lot| {
             has_text && is_in_category(&lot.show)
         });
+        let mut items = HashSet::new();
+        lots.retain(|at| items.insert(catalog.lots[*at].item.item_key()));
         let auctions = catalog.auctions.iter().filter(|auction| {
             category.is_none() && auction.matches(&query, spelling) && !auction.matches_by_name(&query, spelling)
         });
@@ -137,15 +140,9 @@ fn scan(catalog: &Catalog, params: &ShowSearchQuery) -> Matches {
         };
         (matches.shows.len() + matches.lots.len() + matches.auctions.len() > 0).then_some(matches)
     };
-    let none = || Matches {
-        shows: Vec::new(),
-        lots: Vec::new(),
-        auctions: Vec::new(),
-        is_approximate: false,
-    };
     find(Spelling::Exact)
         .or_else(|| find(Spelling::OneTypo))
-        .unwrap_or_else(none)
+        .unwrap_or_default()
 }
 
 /// Search the live and upcoming shows, their queued lots, and descriptions. If nothing matches exactly, each word may

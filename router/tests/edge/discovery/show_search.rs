@@ -86,3 +86,24 @@ async fn only_the_queued_lots_of_listed_shows_are_found() {
         "the search of auctions finds titles"
     );
 }
+
+#[tokio::test]
+async fn the_copies_of_an_item_are_one_result() {
+    let kit = uncached_edge(Fake::new()).await;
+    let sora = seller(&kit, "sora");
+    let details = json!({"title": "Tea", "start_at_ms": START_AT_MS});
+    let show = create_show(
+        &kit,
+        &sora,
+        details,
+        &[("first", "Mug #1", ""), ("other", "Mug #7", "")],
+    )
+    .await;
+    for (id, title) in [("second", "Mug #2"), ("renamed", "Mug lid")] {
+        create_draft(&kit, &sora, (id, title, "")).await;
+        let batch = json!({"lots": [{"auction": id, "media_of": "first"}]});
+        send(&kit, &sora, Method::POST, &format!("{show}/lot-batches"), batch).await;
+    }
+    assert_eq!(find(&kit, "q=mug").await, "|first,other,renamed|");
+    assert_eq!(find(&kit, "q=mug+2").await, "|second|");
+}

@@ -69,6 +69,7 @@ export function useSearch(search: string, request: SearchQuery): SearchResults {
     if (shows && !auctions.isLoading && !auctions.problem) last = { search, auctions, shows, isFuzzy };
   });
   // Near matches among the shows are noise beside exact matches among the auctions.
-  const isNoise = shows?.approximate && !isFuzzy;
-  return { auctions, shows: isNoise ? NO_SHOWS : shows, isFuzzy, isPartial };
+  const isApproximate = shows?.approximate ?? false;
+  if (isApproximate && !isFuzzy && auctions.items?.length) return { auctions, shows: NO_SHOWS, isFuzzy, isPartial };
+  return { auctions, shows, isFuzzy: isFuzzy || isApproximate, isPartial };
 }
