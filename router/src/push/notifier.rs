@@ -36,8 +36,8 @@ impl Notifier for PushNotifier {
                 send(serde_json::json!({"kind": "live", "show": show, "title": title, "seller": seller})).await;
                 return Ok(());
             }
-            Notification::Reminder { show, title } => {
-                send(serde_json::json!({"kind": "reminder", "show": show, "title": title})).await;
+            Notification::Reminder { show, auction, title } => {
+                send(serde_json::json!({"kind": "reminder", "show": show, "auction": auction, "title": title})).await;
                 return Ok(());
             }
             Notification::Message { auction, offer, title }

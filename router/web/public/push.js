@@ -23,6 +23,8 @@ function describe({ kind, auction, offer, show, title, seller, price, currency }
   // What this worker was given no words for has a name at least.
   const body = (words.get(kind) ?? '{title}').replace(/\{(\w+)\}/g, (_, name) => blanks[name]);
   if (offer) return { body, tag: `order ${auction} ${offer}`, data: { auction, offer } };
+  // A notification replaces one with the same tag without a sound, so a reminder must not share its show's.
+  if (show && auction) return { body, tag: `reminder ${auction}`, data: { show, auction } };
   return { body, tag: show ?? auction, data: show ? { show } : auction };
 }
 
@@ -39,6 +41,7 @@ async function tell(data) {
 
 function pathOf(target) {
   if (target?.offer) return `/orders/${target.auction}?offer=${target.offer}`;
+  if (target?.show && target.auction) return `/s/${target.show}?lot=${target.auction}`;
   return target?.show ? `/s/${target.show}` : target ? `/a/${target}` : '/';
 }
 

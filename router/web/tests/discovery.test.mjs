@@ -64,6 +64,11 @@ test('a queued lot is found, and its reminder arrives', { timeout: 120_000, skip
   await page.waitForSelector('.profile-banner .there');
   await look(page, 'profile');
   await post(sora, `/shows/${show.id}/next`);
-  await page.waitForSelector(`.notice-reminder a[href="${jar}"]`);
+  // The notice opens the lot, whose reminder is spent and can be set again.
+  const listed = page.waitForResponse('**/api/v1/me/reminders');
+  await page.click(`.notice-reminder a[href="${jar}"]`);
+  await (await listed).finished();
+  await page.click(`${b.at('remind')}[aria-pressed=false]`);
+  await page.getByText('We’ll notify you when this lot is up next.').first().waitFor();
   await leave(sora, ann);
 });

@@ -86,6 +86,8 @@ pub enum Notification {
     Reminder {
         /// The show's id.
         show: String,
+        /// The lot.
+        auction: AuctionId,
         /// The lot's title.
         title: String,
     },

@@ -7,7 +7,7 @@
 use super::{claims::show_of, model::Show};
 use crate::{
     context::{Context, Operation, Transaction},
-    error::{Error, Result, ShowRefusal},
+    error::{Error, Result},
     ids::ShowId,
     jobs::{Job, JobAttempt, JobOutcome},
     ports::Notification,
@@ -75,9 +75,6 @@ pub async fn set(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
     let not_found = || Error::NotFound("the auction is not in a show".into());
     let show = show_of(cx, auction).await?.ok_or_else(not_found)?;
     let lot = show.lot(auction).ok_or_else(not_found)?;
-    if show.ended_at_ms.is_some() {
-        return Err(ShowRefusal::Ended.into());
-    }
     if !lot.is_waiting() {
         return Err(Error::WrongState("the lot has already started".into()));
     }
@@ -227,6 +224,7 @@ impl SendReminders {
         if let Some(stored) = stored.filter(|stored| stored.value.sent_at_ms.is_none()) {
             let message = Notification::Reminder {
                 show: self.show.to_string(),
+                auction: lot.clone(),
                 title: self.title.clone(),
             };
             cx.ports.notifier.notify(&user, &message).await?;

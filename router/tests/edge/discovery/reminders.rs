@@ -77,7 +77,8 @@ async fn only_a_waiting_lot_takes_a_reminder() {
     }
     kit.fake.advance(60_000);
     send(&kit, &sue, Method::POST, &format!("{show}/end"), json!({})).await;
-    assert_eq!(remind(&kit, &ann, Method::PUT, "b").await, 409);
+    let status = remind(&kit, &ann, Method::PUT, "b").await;
+    assert_eq!(status, 404, "an ended show releases its waiting lots");
 
     let old = uncached_edge(Fake::at_version_5()).await;
     assert_eq!(remind(&old, &old.member("ann"), Method::PUT, "b").await, 503);

@@ -279,7 +279,7 @@ async fn a_reminder_is_pushed_once() {
         kit.fake.advance(60_000);
         kit.fake.finish_jobs().await;
     }
-    let expected = json!({"kind": "reminder", "show": show["id"], "title": "A teapot"});
+    let expected = json!({"kind": "reminder", "show": show["id"], "auction": "pot", "title": "A teapot"});
     assert_eq!(browser.next().await, expected);
     assert!(browser.received.try_recv().is_err());
 }

@@ -42,7 +42,7 @@ const REMINDER_NEWS_MS = 10 * 60_000;
 const ICONS = { outbid: Up, soon: Bell, begun: Bolt, won: Trophy, offered: Tag, live: Camera, reminder: Bell };
 
 /** A notice as it is displayed. `url` is the page of the auction or show. */
-interface Shown { key: string; kind: keyof typeof ICONS; url: string; text: string }
+interface Shown { key: string; kind: keyof typeof ICONS; url: string; text: string; tag?: string }
 
 const shown = signal<Shown[]>([]);
 
@@ -69,7 +69,7 @@ function display(notice: Shown): void {
   window.setTimeout(() => drop(notice.key), SHOWN_MS);
   if (document.hidden) {
     // The tag is the id, as in the service worker, so that this notification and the pushed one replace each other.
-    notify(notice.text, notice.url.split(/[/?]/)[2] ?? '', () => {
+    notify(notice.text, notice.tag ?? notice.url.split('/').at(-1) ?? '', () => {
       window.focus();
       location.assign(notice.url);
     });
@@ -88,7 +88,8 @@ async function announceShows(stopped: AbortSignal): Promise<void> {
   for (const { auction, show, title, sent_at_ms: at } of (found?.reminders ?? []).slice(0, SHOWN_MAX)) {
     if (stopped.aborted || Date.now() - (at ?? 0) >= REMINDER_NEWS_MS) break;
     const url = `${href({ page: 'show', id: show })}?lot=${auction}`;
-    display({ key: `reminder/${auction}/${at}`, kind: 'reminder', url, text: t('notice.reminder', { title }) });
+    const text = t('notice.reminder', { title });
+    display({ key: `reminder/${auction}/${at}`, kind: 'reminder', url, text, tag: `reminder ${auction}` });
   }
   for (const { show, seller_name: seller, title } of all.filter(({ at_ms }) => Date.now() - at_ms < LIVE_NEWS_MS).slice(0, SHOWN_MAX)) {
     const notice = { key: `live/${show}`, kind: 'live', url: href({ page: 'show', id: show }), text: t('notice.live', { seller, title }) } as const;

@@ -22,7 +22,8 @@ function ReminderToggle({ lot }: { lot: string }): VNode {
     setOn(false);
     const load = async (): Promise<void> => {
       const reminders = await listReminders(abort.signal);
-      if (!requests.current) setOn(reminders.some(({ auction }) => auction === lot));
+      // A reminder that was sent does not fire again, although its lot may still be waiting.
+      if (!requests.current) setOn(reminders.some(({ auction, sent_at_ms }) => auction === lot && sent_at_ms == null));
     };
     if (me) load().catch(() => undefined);
     return () => abort.abort();

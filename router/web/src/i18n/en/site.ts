@@ -190,7 +190,7 @@ export const site = {
   'notice.offered': 'Second chance: buy “{title}” for {amount}',
   'notice.delivered': 'The seller says that “{title}” has arrived. If it has not, report a problem',
   'notice.declined': 'Your card was declined. Pay {amount} to keep “{title}”',
-  'notice.reminder': 'Your reminder: “{title}” is up next',
+  'notice.reminder': 'Your reminder: it’s time for “{title}”',
   'notice.live': '{seller} is live: {title}',
 
   'api.title': 'API reference',

@@ -30,6 +30,12 @@ it('announces a show, which has no price', async () => {
   expect(await push(live)).toMatchObject([{ body: 'Sora is live: Teaware', tag: 'show-1', data: { show: 'show-1' } }]);
 });
 
+it('keeps a reminder apart from the announcement of its show', async () => {
+  const reminder = JSON.stringify({ kind: 'reminder', show: 'show-1', auction: 'lamp', title: 'Lamp' });
+  const expected = { body: 'Lamp', tag: 'reminder lamp', data: { show: 'show-1', auction: 'lamp' } };
+  expect(await push(reminder)).toMatchObject([expected]);
+});
+
 it('leads from a message to its order', async () => {
   const message = JSON.stringify({ kind: 'message', auction: 'lamp', offer: 2, title: 'Lamp' });
   expect(await push(message)).toMatchObject([{ body: 'Lamp', tag: 'order lamp 2', data: { auction: 'lamp', offer: 2 } }]);
