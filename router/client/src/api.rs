@@ -16,13 +16,13 @@ mod pre_bids;
 mod session;
 mod shows;
 
-pub use crate::compat::api::*;
+pub use crate::compat::{api::*, show::Show};
 use crate::{
     bidders::{BidderStatus, Bidders},
     rng::SeededRng,
     wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
-pub use api::{BidderLevel, Lot, LotStatus, Show, ShowPhase};
+pub use api::{BidderLevel, Lot, LotStatus, Show as ShowDetails, ShowPhase};
 pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
 pub use lists::{MyAuction, Search, SearchResult};
 pub use moderation::ChatSettings;

@@ -23,9 +23,9 @@ mod task;
 pub use crate::compat::socket::*;
 use crate::{
     clock::{Countdown, CountdownDisplay, EdgeClock},
+    compat::show::Show,
     wire::{Auction, ChatMessage, Event, Problem, Verdict},
 };
-use api::Show;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,

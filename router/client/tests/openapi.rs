@@ -58,3 +58,31 @@ fn response_types_have_every_described_field() {
     assert_round_trip::<api::Order>(&schemas, "Order");
     assert_round_trip::<api::MutedUser>(&schemas, "MutedUser");
 }
+
+/// A struct literal stops compiling if the released type gains a field, which the compatibility guard allows.
+#[test]
+fn the_released_show_keeps_its_fields_and_ignores_newer_ones() {
+    let sent = json!({"id": "s", "version": 1, "seller": "sue", "title": "Tea", "description": "", "phase": "upcoming",
+        "created_at_ms": 2, "lots": [], "category": "art", "bidder_level": "card"});
+    let released = client::Show {
+        id: "s".into(),
+        version: 1,
+        seller: "sue".into(),
+        seller_name: None,
+        title: "Tea".into(),
+        description: String::new(),
+        phase: client::ShowPhase::Upcoming,
+        start_at_ms: None,
+        created_at_ms: 2,
+        live_at_ms: None,
+        ended_at_ms: None,
+        stream: None,
+        cover: None,
+        current: None,
+        last: None,
+        lots: Vec::new(),
+    };
+    assert_eq!(serde_json::from_value::<client::Show>(sent.clone()).unwrap(), released);
+    let details: client::api::ShowDetails = serde_json::from_value(sent).unwrap();
+    assert_eq!(details.category.as_deref(), Some("art"));
+}

@@ -1,7 +1,6 @@
 //! Shows: one stream and one chat for a queue of lots.
 
-use super::{Api, ApiError, Call, to_value, with_query};
-use api::Show;
+use super::{Api, ApiError, Call, Show, ShowDetails, to_value, with_query};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -36,6 +35,14 @@ impl Api {
     /// # Errors
     /// See [`ApiError`].
     pub async fn show(&self, id: &str) -> Result<Show, ApiError> {
+        self.get(&format!("/api/v1/shows/{id}")).await
+    }
+
+    /// Like [`Api::show`], but returns every field, including the bidder level and the category.
+    ///
+    /// # Errors
+    /// See [`ApiError`].
+    pub async fn show_details(&self, id: &str) -> Result<ShowDetails, ApiError> {
         self.get(&format!("/api/v1/shows/{id}")).await
     }
 

@@ -1,10 +1,11 @@
-//! Names from release 0.1.0 that keep existing code compiling. Each is re-exported at its released path.
+//! Names and types from earlier releases that keep existing code compiling. Each is re-exported at its released path.
 //!
 //! Enums and traits are re-exported under their old names instead of aliased, because a type alias can neither name a
 //! trait nor be the source of `use Enum::Variant`. The compiler does not report uses of those names as deprecated.
 #![allow(deprecated)]
 
 pub(crate) mod auction;
+pub(crate) mod show;
 
 use crate::{
     api::{Api, ApiError, ChatSettings, ModerationAction, MyAuction, Order, OrderAction},

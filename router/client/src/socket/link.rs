@@ -1,7 +1,9 @@
 //! One WebSocket connection to one node, with typed messages. It keeps no state across connections.
 
-use crate::wire::{ClientFrame, Event, ServerFrame};
-use api::Show;
+use crate::{
+    compat::show::Show,
+    wire::{ClientFrame, Event, ServerFrame},
+};
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -1,8 +1,10 @@
 //! Tracks the lots that the server joins for a show, so that they resume like any auction after a reconnect.
 
 use super::Task;
-use crate::socket::{Position, open::Room};
-use api::Show;
+use crate::{
+    compat::show::Show,
+    socket::{Position, open::Room},
+};
 
 /// The server keeps a viewer joined to the current lot and the one before.
 const LOTS_JOINED: usize = 2;
