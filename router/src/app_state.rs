@@ -337,8 +337,8 @@ impl AppState {
             frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
         let (search, site) = (search_state(&services, &ports), site_state(&services));
         let item_media = wire!(ItemMediaState:
-            options, routes, limits, signer, audit, rooms, commerce, jobs, store;
-            galleries: SharedCache::new(gallery::CAPACITY), suspects: Default::default());
+            options, routes, limits, signer, audit, rooms, commerce, jobs, store; suspects: Default::default(),
+            galleries: SharedCache::new(gallery::CAPACITY), sources: SharedCache::new(gallery::CAPACITY));
         let live_updates = wire!(LiveUpdates:
             options, routes, accounts, records, item_media, commerce, legacy;
             topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());

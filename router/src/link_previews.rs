@@ -109,9 +109,9 @@ async fn find(state: &LinkPreviews, path: &str) -> Result<Preview, Problem> {
 }
 
 async fn auction_cover(state: &LinkPreviews, auction: &Id) -> Option<String> {
-    let items = gallery::public(&state.item_media, auction, state.social.options.public_cache_ttl());
-    let items = tokio::time::timeout(COVER_TIMEOUT, items).await.ok()?.ok()?;
-    gallery::cover_url(&items, "jpg")
+    let max_age = state.social.options.public_cache_ttl();
+    let cover = gallery::public_cover(&state.item_media, auction, max_age, "jpg");
+    tokio::time::timeout(COVER_TIMEOUT, cover).await.ok()?.ok()?
 }
 
 impl Preview {

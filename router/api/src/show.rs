@@ -120,7 +120,7 @@ pub struct Lot {
     /// The lot that relists this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub relisted_as: Option<String>,
-    /// For a relisted lot, the auction that has the item's images and videos.
+    /// For a copy or a relisted lot, the auction that has the item's images and videos.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub media_of: Option<String>,
 }

@@ -9,6 +9,7 @@ use crate::{
     util::{shared_cache::SharedCache, time::wall_ms},
 };
 use auction::{AuctionId, Id};
+use commerce::shows;
 use marketplace::item_media::{ItemMedia, JobStatus};
 use placement::NodeId;
 use std::{sync::Arc, time::Duration};
@@ -16,8 +17,12 @@ use tokio::time;
 
 /// Auctions whose media lists are cached.
 pub(crate) const CAPACITY: usize = 1_024;
+/// An auction's media source changes only while it is a draft, and a draft has no public cover.
+const SOURCE_TTL: Duration = Duration::from_secs(60);
 
 pub(crate) type GalleryCache = SharedCache<AuctionId, Arc<Vec<ItemMedia>>, Problem>;
+/// For each auction without media, the auction whose media it shares.
+pub(crate) type SourceCache = SharedCache<AuctionId, Option<AuctionId>, Problem>;
 
 /// Checks that the caller may see the auction, and returns its seller.
 pub(crate) async fn authorize(state: &ItemMediaState, auction: &AuctionId, user: Option<&User>) -> Result<Id, Problem> {
@@ -37,6 +42,28 @@ pub(crate) async fn public(
     let load = worker::read_gallery(state, auction);
     let gallery = state.galleries.get(auction, |_, age| age < max_age, load).await?;
     Ok(bodies(state, auction, &gallery, false))
+}
+
+/// The cover of an auction that is not a draft. A copy without media of its own has its original's cover.
+pub(crate) async fn public_cover(
+    state: &ItemMediaState,
+    auction: &AuctionId,
+    max_age: Duration,
+    extension: &str,
+) -> Result<Option<String>, Problem> {
+    let mut items = public(state, auction, max_age).await?;
+    if items.is_empty() {
+        let load = Box::pin(load_source(state, auction));
+        let source = state.sources.get(auction, |_, age| age < SOURCE_TTL, load).await?;
+        if let Some(source) = source {
+            items = Box::pin(public(state, &source, max_age)).await?;
+        }
+    }
+    Ok(cover_url(&items, extension))
+}
+
+async fn load_source(state: &ItemMediaState, auction: &AuctionId) -> Result<Option<AuctionId>, Problem> {
+    Ok(shows::media_source(&state.commerce, auction).await?)
 }
 
 /// The ready media of a public auction, from `node`, whose replica has applied the latest change.

@@ -138,7 +138,7 @@ pub(crate) async fn delete(
     Ok(Gallery::own(&state, &auction, &gallery))
 }
 
-/// Redirect to an auction's cover image. Returns 204 if it has none.
+/// Redirect to an auction's cover image, which a copy of a lot shares with its original. Returns 204 if it has none.
 #[utoipa::path(get, path = "/item-media/{id}/cover", params(("id" = String, Path)),
     responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cover(
@@ -149,14 +149,13 @@ pub(crate) async fn cover(
     // Drafts have no public cover. Their seller uses the media list.
     gallery::authorize(&state, &auction, None).await?;
     let max_age = state.options.public_cache_ttl();
-    let items = gallery::public(&state, &auction, max_age).await?;
     let accepts = headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok());
     let kind = match accepts {
         Some(accepts) if accepts.contains("image/avif") => "avif",
         Some(accepts) if accepts.contains("image/jpeg") && !accepts.contains("image/webp") => "jpg",
         _ => "webp",
     };
-    let mut response = match gallery::cover_url(&items, kind) {
+    let mut response = match gallery::public_cover(&state, &auction, max_age, kind).await? {
         Some(at) => (StatusCode::FOUND, [(header::LOCATION, at)]).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),
     };

@@ -26,6 +26,7 @@ pub(crate) struct ItemMediaState {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) commerce: Arc<Commerce>,
     pub(crate) galleries: gallery::GalleryCache,
+    pub(crate) sources: gallery::SourceCache,
     pub(crate) suspects: lost::Suspects,
     pub(crate) jobs: Arc<dyn MediaJobs>,
     /// `None` disables uploads and downloads on this node.

@@ -283,8 +283,7 @@ async fn cards(state: &Arc<PublicPagesState>, auctions: Vec<api::Auction>) -> Ve
         counts.push(viewers(state, auction));
         let (media, id) = (state.item_media.clone(), Id::parse(&auction.id));
         covers.push(optional(async move {
-            let items = gallery::public(&media, &id?, max_age).await.ok()?;
-            gallery::cover_url(&items, "webp")
+            gallery::public_cover(&media, &id?, max_age, "webp").await.ok()?
         }));
     }
     let (names, covers, counts) = join3(names, join_all(covers), join_all(counts)).await;

@@ -10,11 +10,11 @@ use crate::{
     auth::AuthUser,
     http::{Json, problem::Problem},
 };
-use auction::{AuctionId, AuctionView, Reason};
+use auction::{AuctionId, Reason};
 use axum::extract::State;
 use commerce::{
     Error,
-    shows::{self, Lot, Show},
+    shows::{self, ClaimedDraft, Lot, Show},
 };
 use serde::Deserialize;
 use std::{collections::BTreeMap, sync::Arc};
@@ -68,9 +68,9 @@ pub(crate) async fn add(
     }
     let stored = state.authorize(&id, &user, "add lots to").await?;
     let limits = shows::limits(&state.commerce);
-    let append = |show: &mut Show, drafts: &[&AuctionView]| {
+    let append = |show: &mut Show, drafts: &[ClaimedDraft]| {
         for draft in drafts {
-            let lot = new_lot(show, draft, sources.get(&draft.id))?;
+            let lot = new_lot(show, draft, sources.get(&draft.view.id))?;
             show.lots.push(lot);
         }
         show.check_additions(limits)
@@ -80,9 +80,9 @@ pub(crate) async fn add(
 }
 
 /// A copy of a copy refers to the first lot, so a reader follows one link at most.
-fn new_lot(show: &Show, draft: &AuctionView, source: Option<&AuctionId>) -> commerce::Result<Lot> {
-    check_draft(show, draft)?;
-    let mut lot = Lot::queued(draft.id.clone(), &draft.definition);
+fn new_lot(show: &Show, draft: &ClaimedDraft, source: Option<&AuctionId>) -> commerce::Result<Lot> {
+    check_draft(show, &draft.view)?;
+    let mut lot = draft.lot();
     if let Some(source) = source {
         let unknown = || Error::invalid("media_of", format!("{source} is not a lot of this show"));
         let shared = show.lot(source).ok_or_else(unknown)?.media_of.clone();

@@ -52,8 +52,9 @@ pub(crate) struct ShowInput {
     start_at_ms: Option<u64>,
     /// The weakest bidder level of the lots that are added from now on. Not stored below cluster version 6.
     bidder_level: Option<api::BidderLevel>,
-    /// The id of one of the `categories` in `GET /api/v1/site`. Not stored below cluster version 6.
-    #[schema(pattern = "^[a-z0-9-]{1,32}$")]
+    /// The id of one of the `categories` in `GET /api/v1/site`, or empty for none. An edit that omits it keeps the
+    /// current one. Not stored below cluster version 6.
+    #[schema(pattern = "^[a-z0-9-]{0,32}$")]
     category: Option<String>,
 }
 
@@ -74,7 +75,7 @@ impl ShowInput {
         }
         Ok(ShowDetails {
             bidder_level: self.bidder_level.filter(|_| state.commerce.has_outbox()),
-            category: self.category.filter(|_| state.commerce.has_outbox()),
+            category: self.category.filter(|id| !id.is_empty() && state.commerce.has_outbox()),
             title,
             description,
             start_at_ms: self.start_at_ms,
@@ -176,7 +177,7 @@ pub(crate) async fn list(
     Ok(axum::Json(ShowList { items }))
 }
 
-/// Replace a show's title, description, category, announced start and bidder level.
+/// Replace a show's title, description, announced start and bidder level, and its category if one is given.
 #[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
     responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -186,10 +187,18 @@ pub(crate) async fn edit(
     AuthUser(user): AuthUser,
     Json(input): Json<ShowInput>,
 ) -> Result<axum::Json<api::Show>, Problem> {
+    // Clients that predate categories must not clear one.
+    let keeps_category = input.category.is_none();
     let details = input.details(&state)?;
     let current = state.authorize(&id, &user, "edit").await?.value.details.category;
     check_category(&state, &details, current.as_deref()).await?;
-    let edit = |show: &mut Show| show.edit(details.clone(), shows::limits(&state.commerce));
+    let edit = |show: &mut Show| {
+        let mut details = details.clone();
+        if keeps_category {
+            details.category.clone_from(&show.details.category);
+        }
+        show.edit(details, shows::limits(&state.commerce))
+    };
     state.respond(shows::update(&state.commerce, &id, edit).await?).await
 }
 

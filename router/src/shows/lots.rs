@@ -100,7 +100,7 @@ pub(crate) async fn add(
     state.check_access(&stored.value, &user, "add a lot to").await?;
     let draft = draft?;
     check_draft(&stored.value, &draft.view)?;
-    let (lot, before) = (Lot::queued(auction, &draft.view.definition), stored.value.clone());
+    let (lot, before) = (draft.lot(), stored.value.clone());
     let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from), shows::limits(cx));
     // The running lot is read for the response meanwhile, which saves a sequential request.
     let running = state.show_directory.read_running(&before);

@@ -11,9 +11,11 @@
 //!
 //! A pre-bid is an offer for a lot in one show. A draft that has left that show can open only after its claim is taken
 //! over, so the takeover discards the pre-bids first.
+//!
+//! The claim also repeats the lot's `media_of`. A takeover preserves it, so a copy keeps its photos in the next show.
 
 use super::{
-    model::Show,
+    model::{Lot, Show},
     store::{ONLY, find, get, modify, replace},
 };
 use crate::{
@@ -47,6 +49,9 @@ struct LotClaim {
     /// A direct start may take effect until this Unix time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     starting_until_ms: Option<u64>,
+    /// The auction whose item media this one shares. Only set from cluster version 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    media_of: Option<String>,
 }
 
 impl RecordKind for LotClaim {
@@ -64,9 +69,24 @@ pub struct ClaimedDraft {
     claim: Option<Stored<LotClaim>>,
     /// Taken before the reads, so that a start whose claim had expired by then is visible in `view`.
     read_at_ms: u64,
+    /// The `media_of` of the next claim.
+    media_of: Option<String>,
 }
 
 impl ClaimedDraft {
+    /// The draft as a queued lot, with any item media that it shared in an earlier show.
+    #[must_use]
+    pub fn lot(&self) -> Lot {
+        Lot {
+            media_of: self.media_of.clone(),
+            ..Lot::queued(self.view.id.clone(), &self.view.definition)
+        }
+    }
+
+    fn copy_media_link(&mut self, show: &Show) {
+        self.media_of = show.lot(&self.view.id).and_then(|lot| lot.media_of.clone());
+    }
+
     fn check_is_draft(&self) -> Result<()> {
         if self.view.phase != Phase::Draft {
             return Err(Error::WrongState("auction: must be a draft".into()));
@@ -90,12 +110,14 @@ pub async fn read_draft(cx: &Context, auction: &AuctionId) -> Result<ClaimedDraf
         cx.now_ms(),
         cx.ports.cluster.auction(auction, Consistency::Linearizable),
     );
-    let (view, claim) = tokio::try_join!(view, cx.records.get(auction, ONLY))?;
+    let (view, claim) = tokio::try_join!(view, cx.records.get::<LotClaim>(auction, ONLY))?;
     let view = view.ok_or_else(|| Error::rejected(Reason::NotFound))?;
+    let media_of = claim.as_ref().and_then(|claim| claim.value.media_of.clone());
     Ok(ClaimedDraft {
         view,
         claim,
         read_at_ms,
+        media_of,
     })
 }
 
@@ -115,6 +137,7 @@ pub async fn add_lot(
         draft.check_is_draft()?;
         add(&mut stored.value)?;
         draft.check_not_starting()?;
+        draft.copy_media_link(&stored.value);
         if claim(cx, &draft, id.as_id(), None).await? && replace(cx, &mut stored).await? {
             return Ok(stored.value);
         }
@@ -129,7 +152,7 @@ pub async fn add_lots(
     cx: &Context,
     mut stored: Stored<Show>,
     lots: &[AuctionId],
-    add: impl Fn(&mut Show, &[&AuctionView]) -> Result<()> + Send + Sync,
+    add: impl Fn(&mut Show, &[ClaimedDraft]) -> Result<()> + Send + Sync,
 ) -> Result<Show> {
     let id = stored.value.id.clone();
     for _ in 0..MAX_ATTEMPTS {
@@ -142,12 +165,12 @@ pub async fn add_lots(
         if reads.is_empty() {
             return Ok(stored.value);
         }
-        let drafts = try_join_all(reads).await?;
-        let views: Vec<&AuctionView> = drafts.iter().map(|draft| &draft.view).collect();
-        add(&mut stored.value, &views)?;
-        for draft in &drafts {
+        let mut drafts = try_join_all(reads).await?;
+        add(&mut stored.value, &drafts)?;
+        for draft in &mut drafts {
             draft.check_is_draft()?;
             draft.check_not_starting()?;
+            draft.copy_media_link(&stored.value);
         }
         if claim_all(cx, &drafts, id.as_id()).await? && replace(cx, &mut stored).await? {
             return Ok(stored.value);
@@ -203,6 +226,7 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         show: owner.clone(),
         nonce: cx.ports.cluster.random_up_to(u32::MAX.into()) as u32,
         starting_until_ms,
+        media_of: draft.media_of.clone().filter(|_| cx.has_outbox()),
     };
     cx.records
         .put_if(lot, ONLY, &claim, old.map_or(0, |old| old.version))
@@ -241,6 +265,15 @@ pub(crate) async fn reclaim(cx: &Context, show: ShowId, lot: AuctionId) -> Resul
         }
         claimed => claimed?.then_some(()).ok_or_else(contention),
     }
+}
+
+/// The auction whose item media a numbered, duplicated or relisted lot shares.
+pub async fn media_source(cx: &Context, auction: &AuctionId) -> Result<Option<AuctionId>> {
+    if !cx.has_outbox() {
+        return Ok(None);
+    }
+    let claim = cx.records.get::<LotClaim>(auction, ONLY).await?;
+    Ok(claim.and_then(|claim| Id::parse(claim.value.media_of.as_deref()?)))
 }
 
 /// The show of which an auction is a lot.

@@ -145,7 +145,7 @@ pub struct Lot {
     /// The auction that offers the item again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub relisted_as: Option<String>,
-    /// For a relisted lot, the auction that has the item's media.
+    /// For a copy or a relisted lot, the auction that has the item's media.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub media_of: Option<String>,
 }

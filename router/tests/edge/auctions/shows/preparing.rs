@@ -45,6 +45,39 @@ async fn copies_share_the_media_of_the_first_lot() {
     assert_eq!(show.post("/lot-batches", json!({"lots": lots})).await, "invalid");
 }
 
+/// The path at which an order or a search result finds an auction's cover.
+async fn cover_path(kit: &TestEdge, auction: &str) -> String {
+    let request = kit.http.get(kit.url(&format!("/item-media/{auction}/cover")));
+    request.send().await.unwrap().url().path().to_owned()
+}
+
+#[tokio::test]
+async fn a_copy_keeps_its_cover_outside_its_show() {
+    let mut show = with_drafts(&[], &["a", "b", "own", "left"]).await;
+    show.kit.fake.media.add_ready("a", &show.seller.id, "photo");
+    show.kit.fake.media.add_ready("own", &show.seller.id, "photo");
+    show.post("/lots", json!({"auction": "a"})).await;
+    let copies = ["b", "own", "left"].map(|auction| json!({"auction": auction, "media_of": "a"}));
+    show.post("/lot-batches", json!({"lots": copies})).await;
+    show.post("/lots/a/skip", json!({})).await;
+    for lot in ["b", "own"] {
+        assert_eq!(show.next(None).await["current"], lot);
+        show.close_lot();
+    }
+    let shared = "/goods/a/photo/w640.webp";
+    assert_eq!(cover_path(&show.kit, "b").await, shared);
+    assert_eq!(cover_path(&show.kit, "own").await, "/goods/own/photo/w640.webp");
+    let (status, _) = show.kit.get("/item-media/left/cover").await;
+    assert_eq!(status, 409, "a draft has no public cover");
+
+    show.call(Method::DELETE, "/lots/left", json!({})).await;
+    show.id = create_show(&show.kit, &show.seller).await;
+    let next_show = show.post("/lots", json!({"auction": "left"})).await;
+    assert_eq!(next_show["lots"][0]["cover"], shared, "{next_show}");
+    assert_eq!(show.next(None).await["current"], "left");
+    assert_eq!(cover_path(&show.kit, "left").await, shared);
+}
+
 #[tokio::test]
 async fn a_refused_batch_adds_nothing() {
     let show = with_drafts(&[], &["a", "taken"]).await;
@@ -103,6 +136,21 @@ async fn a_category_must_be_one_of_the_sites() {
         .kit
         .call(Method::POST, "/api/v1/shows", Some(&show.seller), details("unicorns"));
     assert_eq!(create.await.0, 422);
+}
+
+#[tokio::test]
+async fn an_edit_keeps_the_category_unless_it_is_empty() {
+    let show = TestShow::with_lots(&[]).await;
+    let edits = [
+        (json!({"title": "Tea", "category": "art"}), Some("art")),
+        (json!({"title": "Pots"}), Some("art")),
+        (json!({"title": "Cups", "category": ""}), None),
+    ];
+    for (edit, category) in edits {
+        let edited = show.call(Method::PUT, "", edit.clone()).await;
+        assert_eq!(edited["title"], edit["title"], "{edited}");
+        assert_eq!(edited["category"].as_str(), category);
+    }
 }
 
 #[tokio::test]

@@ -58,7 +58,13 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
     event.preventDefault();
     setWasSubmitted(true);
     if (lacksTitle || isPast) return;
-    const details = { title: title.trim(), description: description.trim(), ...(category !== '' && { category }), ...(startAt !== '' && { start_at_ms: startAtMs }), ...(!keepsNoLevel && choice.level && { bidder_level: choice.level }) };
+    const details = {
+      title: title.trim(),
+      description: description.trim(),
+      category,
+      ...(startAt !== '' && { start_at_ms: startAtMs }),
+      ...(!keepsNoLevel && choice.level && { bidder_level: choice.level }),
+    };
     action.run(async () => {
       onSaved(await (show ? editShow(show.id, details) : createShow(details)));
       onClose();
