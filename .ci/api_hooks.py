@@ -315,7 +315,6 @@ FITTING = {
     "PUT /api/v1/me/seller-application": approving_site,
     "PUT /api/v1/admin/seller-applications/{id}": lambda house: {"id": house.erin},
     "PUT /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
-    "POST /api/v1/shows/{id}/lot-batches": lambda house: {"lots": [{"auction": house.lot(live=False)}]},
     "DELETE /api/v1/auctions/{id}": lambda house: {"id": house.lot(live=False)},
     "POST /api/v1/auctions/{id}/start": lambda house: {"id": house.lot(live=False)},
     "POST /api/v1/auctions/{id}/schedule": lambda house: {"id": house.lot(live=False)},
@@ -402,6 +401,7 @@ BODIES = {
     "POST /api/v1/me/identities": proof,
     "PUT /api/v1/me/images/{image}": lambda house: picture(),
     "POST /api/v1/shows/{id}/lots": lambda house: {"auction": house.lot(live=False)},
+    "POST /api/v1/shows/{id}/lot-batches": lambda house: {"lots": [{"auction": house.lot(live=False)}]},
 }
 # What the first sound case says, where made-up ones are answered well by luck only.
 FIRST = {
