@@ -67,9 +67,11 @@ export const presets: Record<Preset, Rules> = {
 
 type Amounts = Pick<Form, 'currency' | 'start' | 'step' | 'ladder' | 'reserve' | 'buyNow'>;
 
+const START_AND_STEP: Record<string, [string, string]> = { KRW: ['10,000', '1,000'], JPY: ['1,000', '100'] };
+
 /** The amounts that a form starts with. They are never carried over from another currency. */
 export function defaultAmounts(currency: string): Amounts {
-  const [start, step] = currency === 'KRW' ? ['10,000', '1,000'] : ['10.00', '1.00'];
+  const [start, step] = START_AND_STEP[currency] ?? ['10.00', '1.00'];
   return { currency, start, step, ladder: [], reserve: '', buyNow: '' };
 }
 

@@ -27,6 +27,12 @@ describe('a sheet', () => {
     expect(rowsOf(sheet, headerOf(sheet)).map(({ isShifted }) => isShifted)).toEqual([true, false, true]);
   });
 
+  it('gives a row in yen that has no prices amounts that suit the yen', () => {
+    const rules = { defaults: blankForm('USD', 30_000), remarks: {}, currencies: ['USD', 'JPY'] };
+    expect(checkRow({ title: 'Mug', currency: 'JPY' }, rules))
+      .toMatchObject({ body: { currency: 'JPY', start_price: 1_000, increments: [[0, 100]] } });
+  });
+
   it.each([en, ko])('recognizes every column of the template', (strings) => {
     const names = strings['import.template'].split(',');
     expect(Object.keys(headerOf({ name: '', rows: [names] }).columns)).toHaveLength(names.length);

@@ -149,7 +149,8 @@ function Preview({ room, show, rows, remarks, photosOf, children, onClose }: Pre
   });
   const items = entries.flatMap(({ checked, isShifted, files }): Item<File>[] =>
     (checked.ok && !isShifted ? [{ body: checked.body, quantity: checked.quantity, files }] : []));
-  const count = items.reduce((sum, { quantity }) => sum + quantity, rows.length - entries.length);
+  // Rows past the limit are not previewed, so such a file is refused even if its valid rows would fit.
+  const count = rows.length > entries.length ? rows.length : items.reduce((sum, { quantity }) => sum + quantity, 0);
   const invalid = entries.length - items.length;
   const hasStarted = action.isBusy || added > 0;
   const submit = (): void => action.run(async () => {
