@@ -77,11 +77,15 @@ impl SiteState {
 
 /// Refreshes this node's copy of the settings until the edge is dropped. After a failed read the copy stays in use.
 pub(crate) async fn poll(commerce: Weak<Commerce>, interval: Duration) {
+    // Without a copy, this node can start no lot while the settings' shard is down, so the first read comes early.
+    let mut delay = interval / 10;
     loop {
-        tokio::time::sleep(interval).await;
+        tokio::time::sleep(delay).await;
         let Some(commerce) = commerce.upgrade() else { return };
-        if let Err(error) = commerce::site::refresh(&commerce, Consistency::Leader).await {
-            tracing::debug!(%error, "cannot read the site's settings");
+        match commerce::site::refresh(&commerce, Consistency::Leader).await {
+            Ok(_) if commerce.has_outbox() => delay = interval,
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "cannot read the site's settings"),
         }
     }
 }

@@ -120,7 +120,8 @@ impl SiteSummary {
         let configured = |url: &str| (!url.is_empty()).then(|| url.to_owned());
         let hosted = |document: Document| {
             let base = || state.routes.public_url(&state.options.public_url);
-            (site.documents.contains_key(&document)).then(|| format!("{}/{}", base(), document.as_str()))
+            let is_hosted = site.documents.contains_key(&document);
+            is_hosted.then(|| format!("{}/{}", base(), document.as_str()))
         };
         let (accent, documents) = (settings.accent.as_deref(), site.documents.iter());
         SiteSummary {

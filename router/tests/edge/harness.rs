@@ -35,7 +35,7 @@ pub(crate) fn options() -> Options {
         // Tests count the edge's requests.
         intervals: router::TaskIntervals {
             guest_bans_poll_ms: 3_600_000,
-            site_poll_ms: 3_600_000,
+            site_poll_ms: 86_400_000,
             ..router::TaskIntervals::default()
         },
         ..Options::default()

@@ -9,6 +9,8 @@ use crate::{
 use reqwest::Method;
 use router::{ExternalUrls, Options, WebhookConfig};
 use serde_json::json;
+use std::time::Duration;
+use testkit::timing;
 
 #[tokio::test]
 async fn invalid_settings_name_their_field_and_change_nothing() {
@@ -49,6 +51,26 @@ async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
     assert_eq!(other.get("/api/v1/payments").await.1["commission_bps"], 800);
     let log = audit_log(&shop.edge, "").await;
     assert_eq!(log, ["olga: site settings: commission 800 bps, selling open"]);
+}
+
+#[tokio::test]
+async fn another_edge_polls_a_change_and_keeps_it_while_the_shards_are_down() {
+    let (shop, mut polling) = (Shop::at_version(6).await, options());
+    polling.intervals.site_poll_ms = 10;
+    let other = TestEdge::over(shop.edge.fake.clone(), polling, |ports| ports).await;
+    assert_eq!(other.get("/api/v1/site").await.1["name"], "Rushroom");
+
+    set(&shop, json!({"name": "Kiln"})).await;
+    let renamed = async {
+        while other.get("/api/v1/site").await.1["name"] != "Kiln" {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let limit = timing::limit(Duration::from_secs(20));
+    tokio::time::timeout(limit, renamed).await.unwrap();
+
+    (1..=3).for_each(|node| shop.edge.fake.down(node));
+    assert_eq!(other.get("/api/v1/site").await.1["name"], "Kiln");
 }
 
 #[tokio::test]
