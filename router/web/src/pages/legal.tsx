@@ -27,7 +27,9 @@ export default function Legal(): VNode {
     <article class="narrow-page" data-testid="legal">
       <h1 tabIndex={-1}>{t(`footer.${name}`)}</h1>
       {shown && version && (inForce === undefined || version < inForce) && (
-        <p class="banner warn">{t('legal.outdated')}</p>
+        <p class="banner warn">
+          {t('legal.outdated')} {url && <a href={inForce ? `/${name}` : url} target="_top">{t('legal.current')}</a>}
+        </p>
       )}
       {shown && <DocumentText shown={shown} />}
       {list.items?.length === 0 && (
