@@ -19,6 +19,7 @@ export default defineConfig({
       '/whep': proxied,
       '/hls': proxied,
       '/media': proxied,
+      '/themes': proxied,
       '/ws': { ...proxied, ws: true },
     },
   },
