@@ -185,7 +185,7 @@ keys! {
     archive_cache_bytes: u64 = "archive.cache_bytes", "33554432", "bytes", "Page cache of the embedded archive.";
     archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", "201326592", "bytes", "Memory for cached search results when archive.url is set.";
     items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Minimum free space on a local item media disk. Uploads that would go below it are rejected.";
-    items_quota_bytes: u64 = "items.quota_bytes", "0", "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. Applies from cluster version 6. 0: no quota.";
+    items_quota_bytes: u64 = "items.quota_bytes", "1099511627776", "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. Applies from cluster version 6. 0: no quota.";
     items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
     items_signed_url_hours: u32 = "items.signed_url_hours" or "items.sign_h", "0", "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
     items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";

@@ -30,7 +30,7 @@ impl Default for Options {
             strike_lifetime_ms: 90 * 24 * HOUR_MS,
             address_retention_ms: 180 * 24 * HOUR_MS,
             webhook_retry_ms: 5_000,
-            upload_quota_bytes: 0,
+            upload_quota_bytes: 1 << 40,
         }
     }
 }

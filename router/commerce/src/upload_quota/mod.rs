@@ -1,15 +1,16 @@
 //! The quota of bytes that one seller may upload in 30 days.
 //!
-//! An upload is charged its declared length when it is created, by compare-and-swap on one record of its seller, so
-//! concurrent uploads through different nodes cannot exceed the quota. It limits growth rather than the total, because
-//! the media of sold lots stay, and a total would eventually stop every regular seller.
+//! An upload is charged its declared length when it is created. The charges queue at the leader of the seller's
+//! partition, so concurrent uploads neither exceed the quota nor fail with conflicts. The quota limits growth rather
+//! than the total, because the media of sold lots stay, and a total would eventually stop every regular seller.
 
 use crate::{
-    context::Context,
+    context::{Context, Operation, Transaction},
     error::{Error, Result},
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
+use async_trait::async_trait;
 use auction::Id;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -20,7 +21,10 @@ const WINDOW_DAYS: u64 = 30;
 const RECENT_UPLOADS: usize = 64;
 
 pub(crate) fn register(registry: &mut Registry) {
-    registry.kind::<UploadUsage>();
+    registry
+        .kind::<UploadUsage>()
+        .operation::<ChargeUpload>()
+        .operation::<RefundUpload>();
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,9 +93,13 @@ pub async fn charge(cx: &Context, seller: &Id, upload: &str, bytes: u64) -> Resu
     if !is_enforced(cx) {
         return Ok(());
     }
-    let (day, quota_bytes) = (cx.now_ms() / DAY_MS, cx.options.upload_quota_bytes);
-    let change = |usage: Option<UploadUsage>| usage.unwrap_or_default().charged(upload, bytes, quota_bytes, day);
-    cx.records.update(seller, "", change).await.map(drop)
+    let charge = ChargeUpload {
+        seller: seller.clone(),
+        upload: upload.to_owned(),
+        bytes,
+        quota_bytes: cx.options.upload_quota_bytes,
+    };
+    cx.call(&charge).await
 }
 
 /// Returns the bytes of an upload that was deleted before it was processed. Idempotent.
@@ -99,8 +107,56 @@ pub async fn refund(cx: &Context, seller: &Id, upload: &str) -> Result<()> {
     if !is_enforced(cx) {
         return Ok(());
     }
-    let change = |usage: Option<UploadUsage>| Ok(usage.unwrap_or_default().refunded(upload));
-    cx.records.update(seller, "", change).await.map(drop)
+    let (seller, upload) = (seller.clone(), upload.to_owned());
+    cx.call(&RefundUpload { seller, upload }).await
+}
+
+#[derive(Serialize, Deserialize)]
+struct ChargeUpload {
+    seller: Id,
+    upload: String,
+    bytes: u64,
+    /// The edge's setting. The leader may have the quota disabled while a new value is rolled out.
+    quota_bytes: u64,
+}
+
+#[async_trait]
+impl Operation for ChargeUpload {
+    const NAME: &'static str = "upload.charge";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let usage = tx.get::<UploadUsage>("").await?.unwrap_or_default();
+        let usage = usage.charged(&self.upload, self.bytes, self.quota_bytes, tx.now_ms() / DAY_MS)?;
+        tx.put("", &usage).await
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct RefundUpload {
+    seller: Id,
+    upload: String,
+}
+
+#[async_trait]
+impl Operation for RefundUpload {
+    const NAME: &'static str = "upload.refund";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let Some(usage) = tx.get::<UploadUsage>("").await? else {
+            return Ok(());
+        };
+        tx.put("", &usage.refunded(&self.upload)).await
+    }
 }
 
 #[cfg(test)]

@@ -5,16 +5,20 @@ use crate::{
     harness::{TestEdge, TestUser, options, send_json},
 };
 use futures_util::future::join_all;
-use goods::MediaStore;
+use goods::{MediaStore, VIDEO_BYTES_MAX};
 use object_store::{memory::InMemory, path::Path};
-use router::Ports;
+use router::{Options, Ports};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// An edge with a quota of 1,000 bytes, and a seller with the draft `tea`.
-async fn start(fake: Fake) -> (TestEdge, TestUser) {
+fn quota_of(bytes: u64) -> Options {
     let mut options = options();
-    options.orders.upload_quota_bytes = 1_000;
+    options.orders.upload_quota_bytes = bytes;
+    options
+}
+
+/// An edge, and a seller with the draft `tea`.
+async fn start(fake: Fake, options: Options) -> (TestEdge, TestUser) {
     let media_store = Some(MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true));
     let edge = TestEdge::over(fake, options, |ports| Ports { media_store, ..ports }).await;
     let seller = edge.guest("seller").await;
@@ -35,7 +39,7 @@ async fn create(edge: &TestEdge, seller: &TestUser, lot: &str, bytes: u64) -> Re
 
 #[tokio::test]
 async fn concurrent_uploads_cannot_exceed_one_sellers_quota() {
-    let (edge, seller) = start(Fake::new()).await;
+    let (edge, seller) = start(Fake::new(), quota_of(1_000)).await;
     let results = join_all((0..5).map(|_| create(&edge, &seller, "tea", 300))).await;
     let refusals: Vec<Value> = results.into_iter().filter_map(Result::err).collect();
     assert_eq!(refusals.len(), 2);
@@ -55,7 +59,7 @@ async fn concurrent_uploads_cannot_exceed_one_sellers_quota() {
 
 #[tokio::test]
 async fn a_cancelled_or_unsupported_upload_is_refunded() {
-    let (edge, seller) = start(Fake::new()).await;
+    let (edge, seller) = start(Fake::new(), quota_of(1_000)).await;
     let upload = create(&edge, &seller, "tea", 1_000).await.unwrap();
     let cancel = edge.http.delete(edge.url(&upload)).bearer_auth(&seller.token);
     assert_eq!(send_json(cancel).await.0, 204);
@@ -71,7 +75,19 @@ async fn a_cancelled_or_unsupported_upload_is_refunded() {
 }
 
 #[tokio::test]
-async fn the_quota_waits_for_cluster_version_6() {
-    let (edge, seller) = start(Fake::at_version_5()).await;
-    create(&edge, &seller, "tea", 2_000).await.unwrap();
+async fn the_default_quota_is_one_tebibyte() {
+    let (edge, seller) = start(Fake::new(), options()).await;
+    for _ in 0..(1_u64 << 40) / VIDEO_BYTES_MAX {
+        create(&edge, &seller, "tea", VIDEO_BYTES_MAX).await.unwrap();
+    }
+    let problem = create(&edge, &seller, "tea", 1).await.unwrap_err();
+    assert_eq!(problem["code"], "upload_quota");
+}
+
+#[tokio::test]
+async fn there_is_no_quota_if_it_is_zero_or_below_cluster_version_6() {
+    for (fake, bytes) in [(Fake::new(), 0), (Fake::at_version_5(), 1_000)] {
+        let (edge, seller) = start(fake, quota_of(bytes)).await;
+        create(&edge, &seller, "tea", 2_000).await.unwrap();
+    }
 }
