@@ -7,7 +7,7 @@ use super::authorize;
 use crate::{
     auth::{AuthUser, User},
     http::{
-        pagination::{PageQuery, encode_cursor},
+        pagination::{PageQuery, decode_cursor, encode_cursor},
         problem::{EdgeCode, Problem},
         query,
     },
@@ -130,7 +130,8 @@ impl OrderSearch {
         for _ in 0..BATCHES_PER_REQUEST {
             let (lines, next) = self.batch(state, cursor.as_deref(), limit - found.len()).await?;
             found.extend(self.matches(state, &lines).await);
-            let is_done = self.is_past_period(&lines) || (self.number.is_some() && !found.is_empty());
+            let has_number = self.number.is_some() && !found.is_empty();
+            let is_done = has_number || self.is_past_period(&lines, next.as_deref())?;
             cursor = next.filter(|_| !is_done);
             if cursor.is_none() || found.len() >= limit {
                 break;
@@ -152,9 +153,14 @@ impl OrderSearch {
         Box::pin(state.lines(&self.scope, cursor, limit)).await
     }
 
-    fn is_past_period(&self, lines: &[ListedLine]) -> bool {
-        let oldest_ms = self.from_ms.saturating_sub(TIME_SLACK_MS);
-        lines.iter().any(|row| row.order.lines[row.line].created_ms < oldest_ms)
+    /// Whether the scan has passed `from_ms`, by the time that its list is sorted by. In the archive's list, one
+    /// order's own time can be far earlier than its neighbours', after a long clock stall or if it is unknown.
+    fn is_past_period(&self, lines: &[ListedLine], next: Option<&str>) -> Result<bool, Problem> {
+        let position_ms = match self.scope {
+            ListScope::All => decode_cursor(next)?.map(|(at_ms, _)| at_ms),
+            _ => lines.last().map(|row| row.order.lines[row.line].created_ms),
+        };
+        Ok(position_ms.is_some_and(|at_ms| at_ms < self.from_ms.saturating_sub(TIME_SLACK_MS)))
     }
 
     async fn matches(&self, state: &OrdersState, lines: &[ListedLine]) -> Vec<OrderDetails> {

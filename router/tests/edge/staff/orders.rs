@@ -162,6 +162,17 @@ async fn a_search_continues_after_a_page_without_matches() {
 }
 
 #[tokio::test]
+async fn an_order_that_the_archive_dates_much_later_does_not_end_a_search() {
+    let shop = Shop::at_version(6).await;
+    let (amy, operator) = (&shop.edge.member("amy"), &shop.staff(Rights::OPERATOR));
+    let minute = now_ms() / 60_000;
+    shop.sell_and_archive("stalled", "Vase", amy, minute + 48 * 60).await;
+    let between_ms = sell_two(&shop).await;
+    let query = format!("from_ms={between_ms}&limit=1");
+    assert_eq!(search(&shop, operator, &query).await, ["cup"]);
+}
+
+#[tokio::test]
 async fn the_export_follows_the_search_has_no_address_and_is_audited() {
     let shop = Shop::at_version(6).await;
     sell_two(&shop).await;
