@@ -349,7 +349,7 @@ impl AppState {
                 options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce,
                 auctions, social),
             admin: wire!(AdminState:
-                options, admin, audit, authorizer; restore_permits: Semaphore::new(1),
+                options, routes, admin, audit, authorizer; restore_permits: Semaphore::new(1),
                 api_tokens: wire!(ApiTokens: records, audit)),
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState: auctions, tokens),

@@ -109,8 +109,10 @@ pub(crate) async fn stop(
     let who = user.map_or_else(|| "anonymous".to_owned(), |u| u.id.to_string());
     tracing::warn!(target: "rushroom::audit", who, node, "stopping a node from the cluster page");
     // The entry comes first, because the node to stop may be this one.
-    let entry = state.audit.record_as(&who, &format!("stop node {node}"), None);
-    _ = tokio::time::timeout(AUDIT_TIMEOUT, entry.into_future()).await;
+    if state.routes.map().nodes.contains_key(&NodeId(node)) {
+        let entry = state.audit.record_as(&who, &format!("stop node {node}"), None);
+        _ = tokio::time::timeout(AUDIT_TIMEOUT, entry.into_future()).await;
+    }
     match state.admin.stop_node(NodeId(node)).await {
         Ok(()) => Ok(StatusCode::ACCEPTED),
         Err(PortError::NotFound) => Err(Problem::reason(Reason::NotFound).with_detail("no such node")),

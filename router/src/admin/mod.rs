@@ -14,12 +14,14 @@ use crate::{
     http::problem::Problem,
     options::Options,
     ports::Admin,
+    routing::ShardRouter,
 };
 use std::sync::Arc;
 
 /// State of the operator endpoints.
 pub(crate) struct AdminState {
     pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
     pub(crate) admin: Arc<dyn Admin>,
     pub(crate) audit: AuditLog,
     pub(crate) authorizer: Arc<Authorizer>,

@@ -16,7 +16,9 @@ async fn stopping_a_node_of_a_demo_is_audited() {
         ..options()
     })
     .await;
-    let stop = demo.http.post(demo.url("/api/v1/admin/nodes/2/stop"));
-    assert_eq!(send_json(stop).await.0, 202);
+    for (node, status) in [(2, 202), (99, 404)] {
+        let stop = demo.http.post(demo.url(&format!("/api/v1/admin/nodes/{node}/stop")));
+        assert_eq!(send_json(stop).await.0.as_u16(), status);
+    }
     assert_eq!(audit_log(&demo, "").await, ["anonymous: stop node 2"]);
 }
