@@ -70,8 +70,6 @@ export const listDeeds = (cursor?: string, kind?: 'action' | 'read') => ask('get
 /** Pictures and films that aren't ready, those first that were given up. */
 export const listWork = (limit: number, signal: AbortSignal) => ask('get', '/api/v1/admin/work', { query: { limit }, hat: 'bidder', signal });
 export const retryWork = (id: string, good: string) => ask('post', '/api/v1/admin/work/{id}/{good}/retry', { at: { id, good }, hat: 'bidder' });
-/** Everybody's, for operators and auditors. */
-export const listSales = (cursor?: string) => ask('get', '/api/v1/orders', { query: { who: 'all', ...(cursor && { cursor }) }, hat: 'bidder' });
 /** All of it, however long that takes to come. */
 export const exportMe = () => ask('get', '/api/v1/me/export', { hat: 'bidder', ms: 300_000 });
 export const eraseMe = () => ask('delete', '/api/v1/me', { hat: 'bidder' });
