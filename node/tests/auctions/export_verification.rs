@@ -5,11 +5,16 @@
 //! ```
 
 use crate::common::{Cluster, TIMEOUT, auction, create_users};
-use client::wire::{NewAuction, Rush};
+use client::{
+    Api,
+    wire::{NewAuction, Rush},
+};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::timing;
+
+const YEAR_2100_MS: u64 = 4_102_444_800_000;
 
 /// Exports of one auction in successive phases.
 struct Exports {
@@ -19,6 +24,8 @@ struct Exports {
     sold: String,
     /// The export of a second, cancelled auction.
     cancelled: String,
+    /// The export of a third auction, which only pre-bids decided.
+    pre_bids: String,
 }
 
 fn lot(id: &str) -> NewAuction {
@@ -60,22 +67,34 @@ async fn exports(cluster: &Cluster) -> Exports {
     selling.start("off").await.unwrap();
     selling.cancel("off", "cracked").await.unwrap();
     let cancelled = export("off").await;
-    let deadline = Instant::now() + TIMEOUT;
-    // The local replica may apply the close later than the leader.
-    let sold = loop {
-        let sold = api.export("lot", true).await.unwrap();
-        if sold.contains("\"ty\":\"close\"") {
-            break sold;
-        }
-        assert!(Instant::now() < deadline, "the auction did not close");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    };
+    selling.create(&lot("early")).await.unwrap();
+    selling.schedule("early", YEAR_2100_MS).await.unwrap();
+    for (bidder, maximum) in bidders.iter().zip([1_200, 1_700]) {
+        let bidding = api.with_token(&bidder.token);
+        bidding.place_pre_bid("early", maximum, None).await.unwrap();
+    }
+    selling.start("early").await.unwrap();
+    let (sold, pre_bids) = (closed_export(&api, "lot").await, closed_export(&api, "early").await);
     Exports {
         draft,
         live,
         paused,
         sold,
         cancelled,
+        pre_bids,
+    }
+}
+
+/// Waits for the local replica, which may apply the close later than the leader.
+async fn closed_export(api: &Api, id: &str) -> String {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let export = api.export(id, true).await.unwrap();
+        if export.contains("\"ty\":\"close\"") {
+            return export;
+        }
+        assert!(Instant::now() < deadline, "auction {id} did not close");
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
@@ -226,6 +245,7 @@ fn assert_summaries(exports: &Exports) {
              closed at version N, so the history is complete",
         ),
         (&exports.cancelled, "closed at version N, so the history is complete"),
+        (&exports.pre_bids, "left the deadline unchanged: 2; closed at version N"),
     ];
     for (export, expected) in table {
         let summary = verify(export).unwrap_or_else(|why| panic!("{why}\n{export}"));

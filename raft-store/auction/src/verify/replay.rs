@@ -199,6 +199,18 @@ impl<'a> Replay<'a> {
         line.seal.is_some() && line.id.is_none() && is_at_opening && keeps_deadline
     }
 
+    /// Checks a pre-bid's revealed maximum, which the visible amount can exceed if it was outbid.
+    fn check_pre_bid_maximum(&self, maximum: Money, minimum: Money) -> CheckResult {
+        let is_below_buy_now = self.header.terms.buy_now.is_none_or(|now| maximum < now);
+        let is_in_range = (maximum >= minimum || maximum > self.price) && is_below_buy_now;
+        require(is_in_range, "maximum", || {
+            format!(
+                "a pre-bid of {maximum} must exceed the price, {}, and be below the buy-now price",
+                self.price
+            )
+        })
+    }
+
     fn bid(&mut self, line: &ExportedEvent) -> CheckResult {
         self.check_live()?;
         let terms = &self.header.terms;
@@ -240,6 +252,7 @@ impl<'a> Replay<'a> {
             let revealed = self.revealed_maximum(line)?;
             self.check_proxy_resolution(line, revealed, minimum)?;
             if is_pre_bid {
+                revealed.map_or(Ok(()), |maximum| self.check_pre_bid_maximum(maximum, minimum))?;
                 self.pre_bids += 1;
             } else {
                 self.check_deadline_change(line)?;

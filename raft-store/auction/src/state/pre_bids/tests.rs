@@ -299,18 +299,24 @@ fn the_verifier_rejects_a_forged_pre_bid() {
     open(&mut fixture);
     fixture.tick(OPENS_AT + 60_000);
     type Change = fn(&mut ExportHeader, &mut Vec<ExportedEvent>);
-    let table: [(&str, Change); 6] = [
+    let table: [(&str, Change); 7] = [
         // A live bid must cut, so it cannot pass as a pre-bid.
         ("ends_at", |_, lines| lines[2].id = Some("k".into())),
         ("ends_at", |_, lines| lines[2].ct += 1),
         ("ends_at", |_, lines| lines[2].ends_at -= 1),
         ("amount", |_, lines| {
-            (lines[2].amount, lines[2].price) = (Some(100), 100)
+            (lines[2].amount, lines[2].price) = (Some(100), 100);
         }),
         ("answer", |_, lines| {
-            (lines[2].amount, lines[2].price) = (Some(500), 500)
+            (lines[2].amount, lines[2].price) = (Some(500), 500);
         }),
         ("maximum", |header, _| header.proxy_bids[1].amount = 490),
+        // A maximum that the price has reached must not raise it by another increment.
+        ("maximum", |header, lines| {
+            header.proxy_bids[1].amount = 100;
+            lines[2].seal = Some(header.proxy_bids[1].commitment("a", "bob"));
+            (lines[2].amount, lines[2].price) = (Some(110), 110);
+        }),
     ];
     for (row, (code, change)) in table.into_iter().enumerate() {
         let (mut header, mut lines) = export(&fixture);
