@@ -1,4 +1,7 @@
 //! A bidder's pre-bid: a hidden maximum on a lot that has not opened. The auction's shard stores and applies it.
+//!
+//! An account also answers for the pre-bids of the guests that it has claimed. A shopper who signs in after placing one
+//! could otherwise not withdraw it, and would bid against it.
 
 use super::AuctionsState;
 use crate::{
@@ -11,8 +14,12 @@ use crate::{
     ports::Freshness,
     util::ids::base32,
 };
-use auction::{Action, Actor, AuctionId, Command, Id, Phase, Reason, Rights, Verdict, rules::pre_bid::PRE_BIDS_MAX};
+use auction::{
+    Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Id, Money, Phase, Reason, Rights, Verdict,
+    rules::pre_bid::PRE_BIDS_MAX,
+};
 use axum::{extract::State, http::StatusCode};
+use commerce::orders::{guests::party_ids, terms::CapFees};
 use marketplace::account::Relations;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -48,7 +55,9 @@ pub(crate) async fn get(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<PreBidBody>, Problem> {
     state.limits.check_command(&user)?;
-    let amount = state.routes.standing(&auction, &user.id).await?.pre_bid;
+    let own = state.routes.standing(&auction, &user.id).await?.pre_bid;
+    let as_guest = Box::pin(placed_as_guest(&state, &auction, &user.id)).await?;
+    let amount = as_guest.into_iter().map(|(_, maximum)| maximum).chain(own).max();
     Ok(axum::Json(PreBidBody { amount }))
 }
 
@@ -63,7 +72,7 @@ pub(crate) async fn place(
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     Bidder(bidder): Bidder,
-    key: IdempotencyKey,
+    IdempotencyKey(key): IdempotencyKey,
     Json(input): Json<NewPreBid>,
 ) -> Result<axum::Json<PreBidBody>, Problem> {
     let Amount::Valid(maximum) = input.amount else {
@@ -71,7 +80,8 @@ pub(crate) async fn place(
     };
     state.limits.check_command(&user)?;
     require_support(&state)?;
-    Box::pin(require_announced(&state, &auction)).await?;
+    let view = state.routes.read(&auction, Freshness::Linearizable).await?;
+    Box::pin(check_show(&state, &view, &user.id)).await?;
     // The token has the bidder's standing, but only the account knows whether they may still bid.
     let actor = if user.rights.has(Rights::BIDDER) {
         bidder
@@ -88,6 +98,17 @@ pub(crate) async fn place(
         return Err(rejection(&verdict));
     }
     state.accounts.index_auction(&user.id, &auction, Relations::BIDS);
+    let cap = CapFees {
+        seller: view.definition.seller,
+        auction: view.id,
+        currency: view.definition.terms.currency,
+    };
+    // The pre-bid stands, so a failure from here on must make the client retry, and not read as a rejection.
+    let capped = Box::pin(state.commerce.call(&cap)).await;
+    let replaced = Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await;
+    if capped.is_err() || replaced.is_err() {
+        return Err(Problem::edge(EdgeCode::Timeout));
+    }
     Ok(axum::Json(PreBidBody { amount: Some(maximum) }))
 }
 
@@ -101,15 +122,13 @@ pub(crate) async fn withdraw(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
-    key: IdempotencyKey,
+    IdempotencyKey(key): IdempotencyKey,
 ) -> Result<StatusCode, Problem> {
     state.limits.check_command(&user)?;
     require_support(&state)?;
+    Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await?;
     let verdict = submit(&state, &auction, user.actor(), key, Action::WithdrawPreBid).await?;
-    match verdict.outcome {
-        Ok(()) | Err(Reason::Stale) => Ok(StatusCode::NO_CONTENT),
-        Err(reason) => Err(Problem::reason(reason)),
-    }
+    check_withdrawn(&verdict).map(|()| StatusCode::NO_CONTENT)
 }
 
 /// A replica of an earlier release would stop at the command.
@@ -118,20 +137,61 @@ fn require_support(state: &AuctionsState) -> Result<(), Problem> {
     state.commerce.has_outbox().then_some(()).ok_or_else(unsupported)
 }
 
-/// Refuses a draft that is in no show. Any other phase is left to the shard, so that a retry gets its first verdict.
-async fn require_announced(state: &AuctionsState, auction: &AuctionId) -> Result<(), Problem> {
-    let view = state.routes.read(auction, Freshness::Linearizable).await?;
-    if view.phase == Phase::Draft && commerce::shows::show_of(&state.commerce, auction).await?.is_none() {
+/// Refuses a draft that is in no show, or whose show has banned the bidder. Any other phase is left to the shard, so
+/// that a retry gets its first verdict.
+async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<(), Problem> {
+    if view.phase != Phase::Draft {
+        return Ok(());
+    }
+    let Some(show) = commerce::shows::show_of(&state.commerce, &view.id).await? else {
         return Err(Problem::reason(Reason::NotOpen).with_detail("the auction is neither scheduled nor in a show"));
+    };
+    // This read may be stale or fail, because the show copies its bans to the lot before it starts it.
+    let stage = state.routes.read(show.id.as_id(), Freshness::AtLeast(0)).await;
+    let mut statuses = stage.iter().flat_map(|stage| &stage.bidders);
+    if statuses.any(|(user, status)| user == bidder && matches!(status, ApprovalStatus::Banned { .. })) {
+        return Err(Problem::reason(Reason::Barred));
     }
     Ok(())
+}
+
+/// The pre-bids of the guests that `user` has claimed, as (guest, maximum).
+async fn placed_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) -> Result<Vec<(Id, Money)>, Problem> {
+    let mut placed = Vec::new();
+    if !state.commerce.has_outbox() {
+        return Ok(placed);
+    }
+    for guest in party_ids(&state.commerce, user).await? {
+        if guest != *user {
+            let maximum = state.routes.standing(auction, &guest).await?.pre_bid;
+            placed.extend(maximum.map(|maximum| (guest, maximum)));
+        }
+    }
+    Ok(placed)
+}
+
+async fn withdraw_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) -> Result<(), Problem> {
+    for (id, _) in placed_as_guest(state, auction, user).await? {
+        let rights = Rights::default();
+        let verdict = submit(state, auction, Actor { id, rights }, None, Action::WithdrawPreBid).await?;
+        check_withdrawn(&verdict)?;
+    }
+    Ok(())
+}
+
+/// `stale` means that there was nothing to withdraw.
+fn check_withdrawn(verdict: &Verdict) -> Result<(), Problem> {
+    match verdict.outcome {
+        Ok(()) | Err(Reason::Stale) => Ok(()),
+        Err(reason) => Err(Problem::reason(reason)),
+    }
 }
 
 async fn submit(
     state: &AuctionsState,
     auction: &AuctionId,
     actor: Actor,
-    IdempotencyKey(key): IdempotencyKey,
+    key: Option<Id>,
     action: Action,
 ) -> Result<Verdict, Problem> {
     let command = Command {

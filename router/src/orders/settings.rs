@@ -109,7 +109,7 @@ pub(crate) async fn get_settings(
     Ok(axum::Json(SellerSettings::of(&state.commerce, &user.id).await?))
 }
 
-/// Replace the caller's seller settings. Lots that have started keep their shipping fees.
+/// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid.
 #[utoipa::path(put, path = "/api/v1/me/seller-settings", tag = "orders", request_body = SellerSettings,
     responses((status = 200, body = SellerSettings), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 422, body = Problem)))]

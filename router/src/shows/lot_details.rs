@@ -22,7 +22,7 @@ pub(crate) struct LotDetails {
     auction: AuctionBody,
     /// The item's images and videos, in display order. A copy without its own has those of the lot's `media_of`.
     media: Vec<MediaBody>,
-    /// The fee for a parcel's first lot, in minor units. The seller can change both fees until the lot opens.
+    /// The fee for a parcel's first lot, in minor units. Neither fee can rise once the lot has taken a pre-bid.
     shipping_fee: u64,
     /// The fee for each further lot.
     additional_shipping_fee: u64,

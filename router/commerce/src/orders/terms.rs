@@ -2,6 +2,8 @@
 //!
 //! The terms are frozen by the first of: the job that follows the opening, a bidder's first read, and the handover.
 //! Each uses the rates that were in force at the opening, so a seller cannot slip a change in before the job.
+//!
+//! A pre-bid commits its bidder before the opening, so it caps the lot's shipping fees at those that it was placed at.
 
 use super::model::SaleTerms;
 use crate::{
@@ -22,6 +24,7 @@ const MAX_EARLIER_RATES: usize = 16;
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<SellerSettings>().kind::<SaleTerms>();
     registry.operation::<ReplaceSettings>().operation::<FreezeTerms>();
+    registry.kind::<FeeCap>().operation::<CapFees>();
 }
 
 /// A seller's shipping fees in one currency, in minor units.
@@ -141,6 +144,63 @@ impl Operation for ReplaceSettings {
     }
 }
 
+/// Named after a lot: the lowest fees at which it has taken a pre-bid.
+#[derive(Serialize, Deserialize)]
+struct FeeCap(ShippingRate);
+
+impl RecordKind for FeeCap {
+    const KIND: &'static str = "fee_cap";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("public, and served with each lot");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::Until("the lot's terms are frozen");
+}
+
+/// A cap in another currency is void, because editing the currency discards the pre-bids.
+fn capped(mut terms: SaleTerms, cap: Option<FeeCap>, currency: Currency) -> SaleTerms {
+    if let Some(FeeCap(cap)) = cap.filter(|cap| cap.0.currency == currency) {
+        terms.base_fee = terms.base_fee.min(cap.fee);
+        terms.additional_fee = terms.additional_fee.min(cap.additional_fee);
+    }
+    terms
+}
+
+/// Keeps a lot's shipping fees from rising above their present amounts. Does nothing once its terms are frozen.
+#[derive(Serialize, Deserialize)]
+pub struct CapFees {
+    /// The lot's seller.
+    pub seller: Id,
+    /// The lot.
+    pub auction: AuctionId,
+    /// The lot's currency.
+    pub currency: Currency,
+}
+
+#[async_trait]
+impl Operation for CapFees {
+    const NAME: &'static str = "lot.cap_fees";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let (name, currency) = (self.auction.as_str(), self.currency);
+        if tx.get::<SaleTerms>(name).await?.is_some() {
+            return Ok(());
+        }
+        let (settings, cap) = (SellerSettings::read(tx).await?, tx.get::<FeeCap>(name).await?);
+        let terms = capped(settings.terms_at(tx.context(), currency, u64::MAX), cap, currency);
+        let cap = FeeCap(ShippingRate {
+            currency,
+            fee: terms.base_fee,
+            additional_fee: terms.additional_fee,
+        });
+        tx.put(name, &cap).await
+    }
+}
+
 /// Returns a lot's terms, and freezes them if that has not happened yet.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FreezeTerms {
@@ -160,12 +220,15 @@ impl Operation for FreezeTerms {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<SaleTerms> {
-        if let Some(terms) = tx.get(self.auction.as_str()).await? {
+        let name = self.auction.as_str();
+        if let Some(terms) = tx.get(name).await? {
             return Ok(terms);
         }
         let (cx, settings) = (tx.context(), SellerSettings::read(tx).await?);
         let terms = settings.site_terms_at(cx, self.currency, self.opened_ms).await?;
-        tx.put(self.auction.as_str(), &terms).await?;
+        let terms = capped(terms, tx.get::<FeeCap>(name).await?, self.currency);
+        tx.delete::<FeeCap>(name).await?;
+        tx.put(name, &terms).await?;
         Ok(terms)
     }
 }
@@ -182,12 +245,14 @@ pub(crate) async fn opened_ms(cx: &Context, view: &AuctionView) -> Result<Option
     Ok(open.map(|event| event.at_ms.unwrap_or_else(|| cx.now_ms())))
 }
 
-/// A lot's terms, and whether they are frozen. Before the lot opens, they follow the seller's settings.
+/// A lot's terms, and whether they are frozen. Until the lot opens, they follow the seller's settings and its cap.
 pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool)> {
     let (seller, currency) = (view.definition.seller.clone(), view.definition.terms.currency);
     let Some(opened_ms) = opened_ms(cx, view).await?.filter(|_| cx.has_outbox()) else {
         let settings = SellerSettings::of(cx, &seller).await?;
-        return Ok((settings.site_terms_at(cx, currency, u64::MAX).await?, false));
+        let cap = cx.records.get::<FeeCap>(&seller, view.id.as_str()).await?;
+        let terms = settings.site_terms_at(cx, currency, u64::MAX).await?;
+        return Ok((capped(terms, cap.map(|cap| cap.value), currency), false));
     };
     let freeze = FreezeTerms {
         seller,

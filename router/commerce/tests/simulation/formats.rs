@@ -7,6 +7,7 @@ use crate::{
     shows::{ShowRequest, set_up_seller},
     world::{Config, NODES, SHARDS, World, id, simulate, sleep_ms},
 };
+use auction::Currency;
 use commerce::{
     Commerce,
     ids::ShowId,
@@ -17,7 +18,7 @@ use commerce::{
         migration::Fulfillment,
         model::{Action, Event, Order, SaleTerms, ledger::Balances},
         records::{LedgerEntry, Purchase, Sale},
-        terms::SellerSettings,
+        terms::{CapFees, SellerSettings},
     },
     ports::cards::Chargeback,
     records::{RecordKind, kind::encode},
@@ -123,6 +124,14 @@ async fn write_every_format(world: &World) {
     sleep_ms(10_000).await;
     let change_accounts = |commerce: Arc<Commerce>| async move {
         commerce.call(&shipping_settings(&id(SELLER), 4_000)).await?;
+        let (seller, auction, currency) = (id(SELLER), id("queued"), Currency(*b"KRW"));
+        commerce
+            .call(&CapFees {
+                seller,
+                auction,
+                currency,
+            })
+            .await?;
         guests::claim(&commerce, &id(CLAIM.1), &id(CLAIM.0)).await
     };
     world.spawn_on(0, None, change_accounts).await.unwrap().unwrap();

@@ -170,8 +170,64 @@ async fn a_ban_from_the_show_drops_a_pre_bid() {
     assert_eq!(queue.place(&ann, 5_000).await, 5_000);
     let path = format!("shows/{}/bidders/{}", queue.show, ann.id);
     queue.as_seller(Method::PUT, &path, json!({"status": "barred"})).await;
+    assert_eq!(queue.place(&ann, 6_000).await, "barred");
     queue.start_next(&queue.show).await;
     assert_eq!(queue.edge.fake.view("pot").unwrap().seq, 1);
+}
+
+#[tokio::test]
+async fn shipping_costs_no_more_than_any_pre_bidder_was_shown() {
+    let queue = Queue::new().await;
+    let (ann, bob) = (queue.edge.member("ann"), queue.edge.member("bob"));
+    let details = format!("/api/v1/shows/{}/lots/pot", queue.show);
+    let fees = |body: &Value| json!([body["shipping_fee"], body["additional_shipping_fee"]]);
+    // the seller's new fees | the lot's fees | who then pre-bids
+    for ([fee, additional_fee], shown, bidder) in [
+        ([1_000, 100], [1_000, 100], None),
+        ([3_000, 500], [3_000, 500], Some(&ann)),
+        ([2_000, 900], [2_000, 500], Some(&bob)),
+        ([90_000, 90_000], [2_000, 500], None),
+    ] {
+        let rate = json!({"currency": "KRW", "fee": fee, "additional_fee": additional_fee});
+        let settings = json!({"shipping": [rate], "payment_instructions": ""});
+        queue.as_seller(Method::PUT, "me/seller-settings", settings).await;
+        assert_eq!(fees(&queue.edge.get(&details).await.1), json!(shown));
+        if let Some(bidder) = bidder {
+            assert_eq!(queue.place(bidder, 5_000).await, 5_000);
+        }
+    }
+    queue.start_next(&queue.show).await;
+    let (_, terms) = queue.edge.get("/api/v1/auctions/pot/sale-terms").await;
+    assert_eq!(fees(&terms), json!([2_000, 500]));
+    assert_eq!(terms["frozen"], true);
+}
+
+#[tokio::test]
+async fn an_account_replaces_or_withdraws_the_pre_bid_of_its_guest() {
+    for replaces in [true, false] {
+        let queue = Queue::new().await;
+        let (edge, ann) = (&queue.edge, queue.edge.member("ann"));
+        let guest = edge.guest("bidder").await;
+        assert_eq!(queue.place(&guest, 5_000).await, 5_000);
+        assert_eq!(queue.own(&ann).await, Value::Null);
+        let claim = edge.call(
+            Method::POST,
+            "/api/v1/me/guests",
+            Some(&ann),
+            json!({"token": guest.token}),
+        );
+        assert_eq!(claim.await.0, 204);
+        assert_eq!(queue.own(&ann).await, 5_000);
+        if replaces {
+            assert_eq!(queue.place(&ann, 4_000).await, 4_000);
+        } else {
+            assert_eq!(queue.withdraw(&ann).await, 204);
+        }
+        queue.start_next(&queue.show).await;
+        let view = edge.fake.view("pot").unwrap();
+        let leader = view.leader.as_ref().map(auction::Id::as_str);
+        assert_eq!((leader, view.price), (replaces.then_some(ann.id.as_str()), 1_000));
+    }
 }
 
 #[tokio::test]

@@ -44,7 +44,9 @@ export const orders = {
   'ledger.account.refunds_owed': 'Refunds still due',
   'ledger.account.commission_owed': 'Commission still due',
   'settings.shipping': 'Shipping fees',
-  'settings.shippingText': 'Leave a fee blank for free shipping. The additional fee applies to each extra lot that a buyer combines from one show. Lots that have started keep their fees.',
+  'settings.shippingText': 'Leave a fee blank for free shipping. The additional fee applies to each extra lot '
+    + 'that a buyer combines from one show. Lots that have started keep their fees. '
+    + 'A lot’s fees can’t go up once it has had a pre-bid.',
   'settings.fee': 'First item',
   'settings.additional_fee': 'Each additional item',
   'settings.feeInvalid': 'Enter each fee as an amount in its currency.',

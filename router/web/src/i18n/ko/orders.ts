@@ -46,7 +46,8 @@ export const orders: Record<keyof typeof english, string> = {
   'ledger.account.refunds_owed': '환불할 금액',
   'ledger.account.commission_owed': '납부할 수수료',
   'settings.shipping': '배송비',
-  'settings.shippingText': '비워 두면 무료 배송이에요. 같은 라이브에서 낙찰된 상품을 합배송하면 두 번째 상품부터 추가 배송비가 붙어요. 이미 시작한 경매의 배송비는 바뀌지 않아요.',
+  'settings.shippingText': '비워 두면 무료 배송이에요. 같은 라이브에서 낙찰된 상품을 합배송하면 두 번째 상품부터 추가 배송비가 붙어요. 이미 시작한 경매의 배송비는 바뀌지 않아요. '
+    + '사전 입찰을 받은 상품의 배송비는 올릴 수 없어요.',
   'settings.fee': '기본 배송비',
   'settings.additional_fee': '추가 배송비',
   'settings.feeInvalid': '배송비는 3,000처럼 숫자로 입력해 주세요.',
