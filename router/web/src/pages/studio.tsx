@@ -15,7 +15,6 @@ import { navigate, query } from '../state/navigation';
 import { startUploads } from '../state/uploads';
 import { Back } from '../ui/icons';
 import { lazy } from '../ui/kit/lazy';
-import { AuctionStudio } from '../ui/studio/auction';
 import { StudioHome } from '../ui/studio/home';
 import { ListingForm } from '../ui/studio/listingform';
 import { MediaPicker } from '../ui/studio/media';
@@ -24,6 +23,7 @@ import '../styles/studio.css';
 import '../styles/studio-live.css';
 
 const DEFAULT_DURATION_MS = 120_000;
+const AuctionStudio = lazy(async () => (await import('../ui/studio/auction')).AuctionStudio);
 const SellerGate = lazy(async () => (await withStrings(import('../ui/site/application'), 'onboarding')).SellerGate);
 
 export default function Studio({ id }: { id?: string }): VNode {
