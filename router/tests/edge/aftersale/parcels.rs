@@ -58,7 +58,8 @@ async fn lots_that_ship_together_are_one_row_with_paid_and_unpaid_totals() {
     check_out_with(&shop, "c", &["a", "b"], ann).await;
     shop.act("d", bob, "cancel", "canceled").await;
     assert_eq!(rows(&shop, "").await, json!([[["a", "b", "c"], 5_500, 1_500]]));
-    assert!(is_audited(&shop, "orders a b c: read the addresses"));
+    // Confirming the payment has recorded the read of `a` already.
+    assert!(is_audited(&shop, "orders b c: read the addresses"));
 
     let show = only_show(&shop).await;
     let expected = json!([[["d"], 0, 0], [["a", "b", "c"], 5_500, 1_500]]);
