@@ -10,6 +10,7 @@ pub(crate) fn is_account_id(id: &Id) -> bool {
 }
 
 /// The name in a guest's id: the hex-encoded full name if it has one, or else the name's ASCII letters and digits.
+/// A long name without any leaves only the placeholder `anon`, which is no name.
 pub(crate) fn name_in_guest_id(id: &str) -> Option<String> {
     const RANDOM_LEN: usize = 8;
     let (plain, tail) = id.strip_prefix("guest-")?.rsplit_once('-')?;
@@ -17,7 +18,8 @@ pub(crate) fn name_in_guest_id(id: &str) -> Option<String> {
     let full = hex::decode(encoded)
         .ok()
         .and_then(|bytes| String::from_utf8(bytes).ok());
-    Some(full.filter(|name| !name.is_empty()).unwrap_or_else(|| plain.to_owned()))
+    full.filter(|name| !name.is_empty())
+        .or_else(|| (plain != "anon").then(|| plain.to_owned()))
 }
 
 #[cfg(test)]
@@ -29,6 +31,7 @@ mod tests {
         for (id, name) in [
             ("guest-ann-0a1b2c3d", Some("ann")),
             ("guest-anon-ebafbceca780x7k2m9qa", Some("민지")),
+            ("guest-anon-x7k2m9qa", None),
             ("guest-ann-x", None),
             ("m-ann", None),
         ] {
