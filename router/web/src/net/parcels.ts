@@ -1,11 +1,13 @@
 /** API calls for a seller's parcels. */
 import { lotsIn, type ParcelDetails, type Shipment } from '../core/parcels';
 import { hasShipment } from '../core/tracking';
+import type { Problem } from '../core/types';
 import { ask, call, problemOf, Refused } from './api';
 import { actOnOrder, getOrderPage } from './orders';
 
 const hat = 'seller';
 const EXPORT_TIMEOUT_MS = 120_000;
+const STALE: Problem = { code: 'stale', title: 'the parcel has changed', status: 409 };
 
 /** Without either field, the current orders. */
 export interface ParcelScope { show?: string; all?: boolean }
@@ -32,7 +34,7 @@ export async function loadParcels(scope: ParcelScope, wanted: number, signal?: A
 
 /**
  * Ships the paid lots of `parcel`, or corrects the tracking of a shipped one. A lot that was paid since `parcel` was
- * read stays behind. Fails with `stale` if the address has changed since, or if it has shipped in another way.
+ * read stays behind. Fails with `stale` if the address or a packed lot has changed since.
  */
 export async function shipParcel(parcel: ParcelDetails, shipment: Shipment): Promise<void> {
   const packed = lotsIn(parcel, 'paid');
@@ -40,13 +42,16 @@ export async function shipParcel(parcel: ParcelDetails, shipment: Shipment): Pro
   const now = first && (await getOrderPage(first.auction, hat, { offer: first.offer }));
   if (now?.state === 'shipped' && hasShipment(now, shipment)) return;
   if (!now || now.state !== first?.state || JSON.stringify(now.address) !== JSON.stringify(parcel.address)) {
-    throw new Refused({ code: 'stale', title: 'the parcel has changed', status: 409 });
+    throw new Refused(STALE);
   }
   await actOnOrder(now, hat, {
     action: 'ship',
     carrier: shipment.carrier,
     tracking_number: shipment.trackingNumber,
     ...(packed.length > 0 && { lots: packed.map(({ auction }) => auction) }),
+  }).catch((caught: unknown) => {
+    // The server names `lots` if one of the others has been canceled, disputed or shipped.
+    throw problemOf(caught).detail?.startsWith('lots:') ? new Refused(STALE) : caught;
   });
 }
 
