@@ -45,7 +45,9 @@ const compact = (trackingNumber: string): string => trackingNumber.replace(/[\s-
 
 /** `undefined` if the sheet has no column of tracking numbers. */
 export function trackingRows(sheet: string[][]): TrackingRow[] | undefined {
-  const header = findHeader(sheet, COLUMNS);
+  const best = findHeader(sheet, COLUMNS);
+  // A carrier's file may name the carrier once, above the table.
+  const header = best?.columns.tracking === undefined ? findHeader(sheet, { ...COLUMNS, carrier: [] }) : best;
   const trackingColumn = header?.columns.tracking;
   if (!header || trackingColumn === undefined) return undefined;
   const carrierColumn = header.columns.carrier;

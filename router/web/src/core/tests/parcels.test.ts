@@ -61,6 +61,11 @@ describe('a tracking import', () => {
     expect(plan(sheet, '대한통운')).toEqual({ 3: 'ship bob CJ대한통운 0688912345' });
   });
 
+  it('does not take a carrier’s name above the table for the header', () => {
+    const sheet = [['택배사', '한진택배'], ['주문번호', '운송장번호'], [bob.reference, '12']];
+    expect(plan(sheet)).toEqual({ 3: 'ship bob UPS 12' });
+  });
+
   it('needs a column of tracking numbers, and skips rows without one', () => {
     expect(trackingRows([['reference', 'carrier'], [bob.reference, 'UPS']])).toBeUndefined();
     expect(trackingRows([HEADER, [bob.reference, 'UPS', '']])).toEqual([]);

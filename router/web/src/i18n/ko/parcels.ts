@@ -39,7 +39,7 @@ export const parcels: Record<keyof typeof en, string> = {
   'slip.heldBack.other': '이 주문의 다른 상품 {n}개는 이번 택배에 들어 있지 않아요.',
 
   'tracking.title': '운송장 일괄 등록',
-  'tracking.help': '발송 목록에 운송장 번호를 채우거나 택배사에서 받은 파일을 올려 주세요. 행마다 택배 번호나 주문 번호, 그리고 운송장 번호가 있어야 해요.',
+  'tracking.help': '발송 목록에 운송장 번호를 채우거나 택배사에서 받은 파일을 올려 주세요. 행마다 포장 명세서 번호나 주문 번호, 그리고 운송장 번호가 있어야 해요.',
   'tracking.file': 'CSV 또는 엑셀 파일',
   'tracking.carrier': '택배사가 없는 행에 쓸 택배사',
   'tracking.noColumn': '‘운송장 번호’ 열이 없어요. 열 이름을 넣고 파일을 다시 선택해 주세요.',
@@ -59,7 +59,7 @@ export const parcels: Record<keyof typeof en, string> = {
   'tracking.change.ship': '발송 처리',
   'tracking.change.correct': '운송장 변경',
   'tracking.change.none': '이미 발송',
-  'tracking.error.no_reference': '택배 번호나 주문 번호가 없어요.',
+  'tracking.error.no_reference': '포장 명세서 번호나 주문 번호가 없어요.',
   'tracking.error.unknown': '진행 중인 주문 중에 이 번호가 없어요.',
   'tracking.error.changed': '목록을 만든 뒤에 상품이나 주소가 바뀌었어요. 배송 관리에서 확인해 주세요.',
   'tracking.error.not_ready': '결제 전이거나 취소, 분쟁, 배송 완료 상태인 주문이에요.',
