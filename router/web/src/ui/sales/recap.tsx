@@ -41,7 +41,7 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
       <p class="recap-summary money">{summary.filter(Boolean).join(' · ')}</p>
       {recap && <SalesFigures totals={recap.totals} buyers={recap.buyers} parcelsToShip={recap.parcels_to_ship} />}
       <div class="lever-row">
-        {closed.length > 0 && <a class="button" href={parcelsHref}><Box />{t('recap.viewParcels')}</a>}
+        {sold.length + sales.size > 0 && <a class="button" href={parcelsHref}><Box />{t('recap.viewParcels')}</a>}
         {Boolean(recap?.parcels_to_ship) && (
           <a class="button soft" href={`${parcelsHref}&slips=all`}><List />{t('slip.open')}</a>
         )}

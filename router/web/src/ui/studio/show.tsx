@@ -59,7 +59,7 @@ export function ShowStudio({ id }: { id: string }): VNode {
       title={show.title} publicPath={href({ page: 'show', id })} isBroadcasting={isPublishing(broadcaster.onAir.value)}
       data={{ 'data-show': show.phase, 'data-lot': show.current ?? undefined, 'data-phase': running?.phase, 'data-bids': running?.bids, 'data-stream': show.stream ? 'up' : 'down' }}
       headerAction={<EndShow room={room} show={show} />}
-      camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={false} isPrivate={false} audience={t(show.phase !== 'live' ? `studio.audience.${show.phase}` : show.stream ? 'studio.audience.public' : 'studio.audience.noVideo')} />}
+      camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={false} isPrivate={false} audience={t(show.phase === 'upcoming' ? 'studio.audience.upcoming' : show.stream ? 'studio.audience.public' : 'studio.audience.noVideo')} />}
       panel={{ title: t('studio.lots'), count: upcoming(show).length, content: <Panel room={room} show={show} onAdd={add} /> }}>
       {requests > 0 && <p class="banner" role="status">{tn('studio.requests', requests)}</p>}
       {lot && running ? <RunningLot key={lot.id} room={lot} auction={running} cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null} />
