@@ -25,3 +25,9 @@ export function withoutTopSheet(search: string): string {
   if (top) params.delete(top);
   return params.toString();
 }
+
+/** Where to return after a provider's page: this page, with the queued lot that is open. */
+export function pathWithLot(path: string, search: string): string {
+  const lot = new URLSearchParams(search).get('lot');
+  return lot === null ? path : `${path}?lot=${encodeURIComponent(lot)}`;
+}

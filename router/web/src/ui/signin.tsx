@@ -3,12 +3,13 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { isValidName } from '../core/names';
+import { pathWithLot } from '../core/sheets';
 import { isKey, reason, t } from '../i18n';
 import { listWays, problemOf, signInGuest, type Way } from '../net/api';
 import { origin } from '../net/origins';
 import { arriving, failed, hasAccount, type Hat, signOut } from '../net/session';
 import { signInRequest, type SignInRequest } from '../state/chrome';
-import { path } from '../state/navigation';
+import { path, query } from '../state/navigation';
 import { InAppNotice } from './inapp';
 import { Confirm, Dialog } from './kit/dialog';
 
@@ -56,7 +57,7 @@ export function Ways({ required = false }: { required?: boolean }): VNode {
         <div class="ways">
           <InAppNotice />
           {ways.map(({ id, label }) => (
-            <a key={id} class="button ink" href={`${origin()}/auth/${id}?back=${encodeURIComponent(path.value)}`} data-testid={`way-${id}`}>{t('signin.by', { label: providerName(label) })}</a>
+            <a key={id} class="button ink" href={`${origin()}/auth/${id}?back=${encodeURIComponent(pathWithLot(path.value, query.value))}`} data-testid={`way-${id}`}>{t('signin.by', { label: providerName(label) })}</a>
           ))}
         </div>
       )}

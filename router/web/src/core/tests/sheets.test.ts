@@ -1,7 +1,7 @@
 // The room's sheets in the URL, and the amounts of the bid stepper and of a pre-bid.
 import { describe, expect, it } from 'vitest';
 import { checkPreBid } from '../prebid';
-import { withoutTopSheet, withSheet } from '../sheets';
+import { pathWithLot, withoutTopSheet, withSheet } from '../sheets';
 import { stepAmount } from '../terms';
 
 describe('sheets', () => {
@@ -19,6 +19,10 @@ describe('sheets', () => {
   it.each([
     ['?lot=a&panel=lots', 'panel=lots'], ['?panel=lots', ''], ['?x=1&checkout=a', 'x=1'], ['?x=1', 'x=1'],
   ])('closing the top sheet of %s leaves "%s"', (before, after) => expect(withoutTopSheet(before)).toBe(after));
+
+  it.each([
+    ['', '/s/x'], ['?panel=lots&fbclid=1', '/s/x'], ['?panel=lots&lot=a', '/s/x?lot=a'], ['?lot=%23', '/s/x?lot=%23'],
+  ])('signing in at "%s" returns to %s', (search, back) => expect(pathWithLot('/s/x', search)).toBe(back));
 });
 
 describe('the stepper', () => {

@@ -5,6 +5,7 @@ import { addressLines, blankAddress } from '../../core/address';
 import type { ShippingAddress } from '../../core/order';
 import { missingItem, type Wallet, type WalletItem, withParameter } from '../../core/payments';
 import { CARD_RETURN } from '../../core/routes';
+import { pathWithLot } from '../../core/sheets';
 import { t } from '../../i18n';
 import { openHostedPage } from '../../net/hostedpage';
 import { getWallet, saveAddress, startCardSetup } from '../../net/payments';
@@ -62,7 +63,8 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
   );
 }
 
-const returnPath = (isNewTab: boolean): string => (isNewTab ? withParameter('/me', CARD_RETURN, 'tab') : withParameter(location.pathname, CARD_RETURN, 'page'));
+const returnPath = (isNewTab: boolean): string => (isNewTab ? withParameter('/me', CARD_RETURN, 'tab')
+  : withParameter(pathWithLot(location.pathname, location.search), CARD_RETURN, 'page'));
 
 function CardStep({ wallet: { address }, onEditAddress }: { wallet: Wallet; onEditAddress: () => void }): VNode {
   const [isOpen, setOpen] = useState(false);
