@@ -25,7 +25,7 @@ import { Video } from '../ui/room/video';
 import { WatchStar } from '../ui/watch';
 import Missing from './missing';
 
-const PreBidSection = lazy(async () => (await withStrings(import('../ui/room/prebid'), 'prebid')).PreBidSection);
+const ScheduledPreBid = lazy(async () => (await withStrings(import('../ui/room/prebid'), 'prebid')).ScheduledPreBid);
 
 export default function RoomPage({ id = '' }: { id?: string }): VNode {
   const room = useMemo(() => new Room(id), [id]);
@@ -52,7 +52,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   const [isPreBidding, isScheduled] = [sheetValue('lot') !== null, auction.phase === 'scheduled'];
   useEffect(() => void (isPreBidding && !isScheduled && !show && closeSheet()), [isPreBidding, isScheduled]);
   const sheet = isPreBidding && isScheduled && (
-    <RoomSheet title={t('room.preBid')} testId="lot-sheet"><PreBidSection auction={auction} /></RoomSheet>
+    <RoomSheet title={t('room.preBid')} testId="lot-sheet"><ScheduledPreBid auction={auction} /></RoomSheet>
   );
   const showLink = show && <a class="link" href={href({ page: 'show', id: show.id })}>{t('room.toShow', { title: show.title })}</a>;
   const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={auction.title} />

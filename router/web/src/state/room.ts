@@ -118,6 +118,8 @@ export class Room extends Channel {
   #trackOwnBids(before: feed.Feed, { auction, events }: feed.Feed): void {
     const me = this.#bidder;
     if (me === undefined) return;
+    // A pre-bid that is outbid at the opening may have no event.
+    if (before.auction?.phase === 'scheduled' && auction?.phase === 'live') this.#tracker.peek()?.refresh();
     const own = events.filter(({ ty, actor, seq }) => (ty === 'bid' || ty === 'raise') && actor === me && seq > before.offset);
     // State mode may skip the bid with which the user took the lead.
     const newestSeq = own.at(-1)?.seq ?? (auction?.leader === me && before.auction?.leader !== me ? auction.seq : undefined);

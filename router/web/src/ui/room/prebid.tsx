@@ -1,6 +1,6 @@
 /** Places, changes and withdraws the user's pre-bid: a hidden maximum that takes effect when the lot opens. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { groupDigits, plainMoney } from '../../core/money';
 import { checkPreBid } from '../../core/prebid';
 import { isFarAbove } from '../../core/standing';
@@ -11,12 +11,14 @@ import { getPreBid, placePreBid, withdrawPreBid } from '../../net/prebids';
 import { hasAccount, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { useLooks } from '../../state/looks';
+import { useSaleTerms } from '../../state/saleterms';
 import { Check } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { SignInButton } from './dock';
 import { Readiness } from './readiness';
-import { BidStepper, keepFocus } from './stepper';
+import { BidStepper } from './stepper';
+import { TermsLine } from './terms';
 import '../../styles/roomsheets.css';
 
 /** The user may change the pre-bid on another device. */
@@ -40,6 +42,11 @@ export function PreBidSection(props: PreBidProps): VNode | null {
   );
 }
 
+/** Reads the shipping fee when the sheet opens, because the seller may have changed it since the room loaded. */
+export function ScheduledPreBid({ auction }: { auction: Auction }): VNode {
+  return <><TermsLine terms={useSaleTerms(auction)} /><PreBidSection auction={auction} /></>;
+}
+
 function refusalText(problem: Problem, { new_bidder_limit: limit, currency }: Auction): string {
   if (problem.code === 'new_bidder_limit' && limit != null) {
     return t(hasAccount.value ? 'ready.limit' : 'ready.guestLimit', { amount: money(limit, currency) });
@@ -60,25 +67,27 @@ function inputError(text: string, auction: Auction): string {
 function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
   const { id, version, currency, least, increments } = auction;
   // An edit of the lot can discard its pre-bids.
-  const [own, setOwn, hasFailed] = useLooks(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
+  const [own, setOwn, hasFailed, reload] = useLooks(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
   const [text, setText] = useState('');
   const [isChecked, setChecked] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);
+  const status = useRef<HTMLDivElement>(null);
   const { isBusy, problem, run } = useSingleAction();
+  const send = (request: () => Promise<void>) => run(() => request().catch((caught: unknown) => {
+    // A request that timed out may still have taken effect.
+    reload();
+    onRefused?.();
+    throw caught;
+  }));
   const typed = checkPreBid(text, auction);
   const edit = (next: string) => {
     setText(next);
     setChecked(false);
   };
-  const place = (bid: { amount: number; version: number }) => run(async () => {
+  const place = (bid: { amount: number; version: number }) => send(async () => {
     setUnconfirmed(undefined);
-    try {
-      setOwn(await placePreBid(id, bid.amount, bid.version));
-      edit('');
-    } catch (caught) {
-      onRefused?.();
-      throw caught;
-    }
+    setOwn(await placePreBid(id, bid.amount, bid.version));
+    edit('');
   });
   const submit = (event: Event) => {
     event.preventDefault();
@@ -87,20 +96,18 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
     const isLarge = isFarAbove(typed.minor, least, increment(increments, least));
     (isLarge ? setUnconfirmed : place)({ amount: typed.minor, version });
   };
-  const withdraw = () => run(() => withdrawPreBid(id).then(() => setOwn({ amount: null })));
+  const withdraw = () => send(async () => {
+    await withdrawPreBid(id);
+    // The button that has the focus is about to disappear.
+    status.current?.focus({ preventScroll: true });
+    setOwn({ amount: null });
+  });
   const held = own?.amount ?? undefined;
   const action = held === undefined ? 'place' : 'change';
   return (
     <>
-      <div role="status" data-testid="own-pre-bid" data-minor={held}>
-        {held !== undefined && (
-          <p class="pre-bid-own money">
-            <Check /><strong>{t('prebid.own', { amount: money(held, currency) })}</strong>
-            <GuardedButton class="link" data-testid="withdraw-pre-bid" aria-disabled={isBusy} onClick={withdraw}>
-              {t('prebid.withdraw')}
-            </GuardedButton>
-          </p>
-        )}
+      <div ref={status} role="status" tabIndex={-1} data-testid="own-pre-bid" data-minor={held}>
+        {held !== undefined && <OwnPreBid amount={money(held, currency)} isBusy={isBusy} onWithdraw={withdraw} />}
         {hasFailed && !own && <p class="hint">{t('prebid.loadFailed')}</p>}
       </div>
       <Readiness guests={auction.guests} level={auction.bidder_level}>
@@ -108,7 +115,7 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
           <BidStepper id="pre-bid" label={t('prebid.amount')} auction={auction} least={least} text={text} onText={edit}
             error={isChecked ? inputError(text, auction) : ''} />
           <GuardedButton meaning={version} type="submit" class="button big money" data-testid="place-pre-bid"
-            aria-disabled={isBusy} onMouseDown={keepFocus}>
+            aria-disabled={isBusy}>
             {typed.ok ? t(`prebid.${action}Amount`, { amount: money(typed.minor, currency) }) : t(`prebid.${action}`)}
           </GuardedButton>
         </form>
@@ -119,6 +126,19 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
           onYes={() => place(unconfirmed)} onNo={() => setUnconfirmed(undefined)} />
       )}
     </>
+  );
+}
+
+interface OwnPreBidProps { amount: string; isBusy: boolean; onWithdraw: () => void }
+
+function OwnPreBid({ amount, isBusy, onWithdraw }: OwnPreBidProps): VNode {
+  return (
+    <p class="pre-bid-own money">
+      <Check /><strong>{t('prebid.own', { amount })}</strong>
+      <GuardedButton class="link" data-testid="withdraw-pre-bid" aria-disabled={isBusy} onClick={onWithdraw}>
+        {t('prebid.withdraw')}
+      </GuardedButton>
+    </p>
   );
 }
 
