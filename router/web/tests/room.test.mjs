@@ -292,7 +292,7 @@ test('a queued lot opens beside the running one, and its pre-bid leads when it s
   await page.click(b.at('withdraw-pre-bid'));
   await page.waitForSelector(b.at('withdraw-pre-bid'), { state: 'detached' });
   await preBid(page, 25_000);
-  await onScreen(page, ['price', 'countdown', 'bid-now'].map(b.at));
+  await onScreen(page, ['.dock-lot .dock-item', ...['price', 'countdown', 'bid-now'].map(b.at)]);
   await b.shot(page, 'room-pre-bid-en-390');
 
   await page.goBack();
@@ -314,6 +314,37 @@ test('a queued lot opens beside the running one, and its pre-bid leads when it s
   await context.close();
 });
 
+test('a pre-bid shows although its response was an error, and is outbid when the auction opens', OPTIONS, async () => {
+  const auction = await draft('Brush rest');
+  const startIn = (ms) => post(`/auctions/${auction.id}/schedule`, { start_at_ms: Date.now() + ms });
+  await startIn(3_600_000);
+  // These two raise the price past Ann's pre-bid, which then has no event.
+  for (const [name, amount] of [['Bob', 30_000], ['Cho', 25_000]]) {
+    const { token } = await post('/auth/guest', { name, role: 'bidder' }, null);
+    const headers = { 'Content-Type': 'application/json', Authorization: `Bearer ${token}` };
+    const request = { method: 'PUT', body: JSON.stringify({ amount }), headers };
+    await cluster.api(node(), `/api/v1/auctions/${auction.id}/pre-bid`, request);
+  }
+  const { page, context, errors } = await b.person(chrome, PHONE);
+  await page.route('**/pre-bid', async (route) => {
+    if (route.request().method() !== 'PUT') return route.continue();
+    await route.fetch();
+    return route.fulfill({ status: 500, json: { status: 500, code: 'internal', title: 'Internal error' } });
+  });
+  await page.goto(`${cluster.base(node())}/a/${auction.id}`);
+  await b.signIn(page, 'bidder', 'Ann');
+  await page.click(b.at('open-lot'));
+  await page.waitForSelector(`${b.at('lot-sheet')} ${b.at('terms-line')}:has-text("shipping")`);
+  await preBid(page, 15_000);
+
+  await startIn(1_000);
+  await page.waitForSelector(b.at('lot-sheet'), { state: 'detached' });
+  await b.awaitPrice(page, 26_000);
+  await standing(page, 'outbid');
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
 test('the winner checks out in a sheet, which has the address for the next win', OPTIONS, async () => {
   const { show, lots, page, context, errors, loads } = await queue('Sunday ceramics', ['Vase', 'Bowl']);
   const sheet = b.at('checkout-sheet');
@@ -327,8 +358,13 @@ test('the winner checks out in a sheet, which has the address for the next win',
   await page.selectOption('#address-country', 'KR');
   await onScreen(page, [`${sheet} button[type=submit]`]);
   for (const [field, value] of Object.entries(ADDRESS)) await page.fill(`#address-${field}`, value);
+  assert.equal(await page.locator(`${sheet} a`).count(), 0, 'no link leaves the show');
+  // With the keyboard open, the dock must not return and move the button while it is pressed.
+  await page.setViewportSize({ width: 390, height: 440 });
+  await page.waitForSelector('.room-dock', { state: 'hidden' });
   await page.click(`${sheet} button[type=submit]`);
-  await page.waitForSelector(b.at('room-order'));
+  await page.waitForSelector(`${b.at('room-order')}:focus`);
+  await page.setViewportSize(PHONE);
   await b.shot(page, 'room-order-en-390');
   await page.getByRole('dialog').getByRole('button', { name: 'Keep watching' }).click();
 

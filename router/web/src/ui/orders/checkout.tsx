@@ -22,7 +22,7 @@ interface CheckoutProps {
   id: string;
   /** Opens the form even if the order has been checked out. */
   isEditing?: boolean;
-  /** Shows a known address as text, and keeps the total and the button in view. */
+  /** Shows a known address as text, keeps the total and the button in view, and has no link that leaves the show. */
   isSheet?: boolean;
   /** Also called if there is nothing to check out. `paymentPage` is the card processor's, if the buyer must visit it. */
   onDone: (order: OrderPage, paymentPage?: string | null) => void;
@@ -107,7 +107,7 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
       <form class="checkout" data-testid="checkout" onSubmit={submit} noValidate>
         <section class="panel stack checkout-items">
           <h2>{t('order.items')}</h2>
-          <LotList lots={quote.lots} currency={quote.currency} />
+          <LotList lots={quote.lots} currency={quote.currency} hasLinks={!isSheet} />
           {start.quote.lots.length > 1 && (
             <label class="choice">
               <input type="checkbox" id="combine" checked={combine} onChange={() => run(() => requote(!combine))} />

@@ -24,14 +24,17 @@ export const isOpenOffer = ({ offer, state }: { offer: number; state: OrderState
 export const OrderBadge = ({ order }: { order: { offer: number; state: OrderState } }): VNode =>
   (isOpenOffer(order) ? <span class="badge">{t('order.secondChance')}</span> : <StatusBadge status={order.state} />);
 
-export function LotList({ lots, currency }: { lots: OrderLot[]; currency: string }): VNode {
+interface LotListProps { lots: OrderLot[]; currency: string; hasLinks?: boolean }
+
+export function LotList({ lots, currency, hasLinks = true }: LotListProps): VNode {
   return (
     <ul class="order-lots" data-testid="lots">
       {lots.map((lot) => (
         <li key={lot.auction} data-lot={lot.auction}>
           <span class="thumb"><Cover id={lot.auction} /></span>
           <div>
-            <a class="clamp" href={href({ page: 'room', id: lot.auction })}>{lot.title}</a>
+            {hasLinks ? <a class="clamp" href={href({ page: 'room', id: lot.auction })}>{lot.title}</a>
+              : <p class="clamp small">{lot.title}</p>}
             {lots.some(({ status }) => (status === 'paid') !== (lot.status === 'paid')) && <StatusBadge status={lot.status} />}
           </div>
           <span class="money">{money(lot.amount, currency)}</span>

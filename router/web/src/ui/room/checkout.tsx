@@ -1,6 +1,6 @@
 /** Checkout and payment of a won lot in a sheet, while the show keeps playing. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { isUnpaid, type OrderPage } from '../../core/order';
 import { href } from '../../core/routes';
 import { money, t, when } from '../../i18n';
@@ -29,13 +29,16 @@ export function RoomCheckout({ lot }: { lot: string }): VNode {
 
 function Payment({ order }: { order: OrderPage }): VNode {
   const { state, due_ms: dueMs, charge } = order;
+  const element = useRef<HTMLDivElement>(null);
+  // The form that had the focus, and was scrolled, is gone.
+  useEffect(() => element.current?.focus(), []);
   const isCharging = charge?.status === 'pending';
   const isOwed = state === 'awaiting_payment' && !isCharging;
   const orderPath = href({ page: 'order', id: order.auction });
   const amount = money(headlineAmount(order), order.currency);
   const isPaidByCard = isOwed && order.payment_mode === 'provider' && order.seller_active;
   return (
-    <div class="stack" data-testid="room-order" data-state={state}>
+    <div ref={element} class="stack" tabIndex={-1} data-testid="room-order" data-state={state}>
       {isUnpaid(state) && !order.seller_active ? (
         <div class="banner bad" role="alert"><h3>{t('order.doNotPay.title')}</h3><p>{t('order.doNotPay')}</p></div>
       ) : (

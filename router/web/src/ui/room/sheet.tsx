@@ -13,6 +13,15 @@ interface RoomSheetProps {
   children: ComponentChildren;
 }
 
+/**
+ * A tap on a button leaves the focus in the field. Otherwise a phone would show the dock again between the press and
+ * the release, which loses the tap and puts the bid button under the finger.
+ */
+function keepTyping(event: MouseEvent): void {
+  const isTyping = document.activeElement?.matches('.room-sheet input');
+  if (isTyping && (event.target as Element).closest('button')) event.preventDefault();
+}
+
 export function RoomSheet({ title, testId, isTall = false, children }: RoomSheetProps): VNode {
   const element = useRef<HTMLElement>(null);
   const titleId = useId();
@@ -34,7 +43,7 @@ export function RoomSheet({ title, testId, isTall = false, children }: RoomSheet
   }, [opener]);
   return (
     <section ref={element} class="room-sheet" role="dialog" aria-labelledby={titleId} tabIndex={-1}
-      data-testid={testId} data-tall={isTall}>
+      data-testid={testId} data-tall={isTall} onMouseDown={keepTyping}>
       <div class="room-sheet-head">
         <h2 id={titleId} class="truncate">{title}</h2>
         <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={closeSheet}><Close /></button>
