@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock } from './lib/cluster.mjs';
+import { isMock, startEmptyNode } from './lib/cluster.mjs';
 import { stageWithProvider } from './lib/oidc.mjs';
 import { photo } from './lib/pottery.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
 const HOUR_MS = 3_600_000;
-const stage = stageWithProvider('discovery', {});
+// The demo's own porcelain jar would match the searches.
+const stage = stageWithProvider('discovery', {}, 'direct', startEmptyNode);
 const { url, member, post, look } = shopOf(stage, 'discovery');
 
 async function createShow(seller) {

@@ -1,9 +1,12 @@
 // A cluster for a test: `rushroom demo` as a process of its own, or (RUSHROOM_MOCK=1) the stand-in of dev/mock.mjs.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, watch, createWriteStream, mkdirSync } from 'node:fs';
+import { once } from 'node:events';
+import { closeSync, copyFileSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, watch, createWriteStream, mkdirSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { eventually } from './eventually.mjs';
 
 const ROOT = new URL('../../../..', import.meta.url).pathname;
 export const ARTIFACTS = new URL('../../artifacts', import.meta.url).pathname;
@@ -83,6 +86,39 @@ export async function startCluster(name, env = {}, payments = 'direct') {
   return { ...handle(() => read() ?? [], child, dir, name), restarted };
 }
 
+async function freeAddresses(count) {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return addresses;
+}
+
+/** As `startCluster`, but one `rushroom node` with no data. The demo always runs a show and auctions of its own. */
+export async function startEmptyNode(name, env = {}, payments = 'direct') {
+  const dir = mkdtempSync(join(tmpdir(), 'rushroom-web-'));
+  mkdirSync(ARTIFACTS, { recursive: true });
+  const [http, grpc] = await freeAddresses(2);
+  const node = { id: 1, http, log: join(dir, 'node.log') };
+  const settings = [
+    `node.dir=${join(dir, 'data')}`, `http.listen=${http}`, `grpc.listen=${grpc}`, `payments.provider=${payments}`,
+  ];
+  const output = openSync(node.log, 'a');
+  const child = spawn(binary(), ['node', ...settings.flatMap((setting) => ['--set', setting])], {
+    stdio: ['ignore', output, output], env: { ...process.env, ...env },
+  });
+  closeSync(output);
+  const isReady = () => {
+    assert.equal(child.exitCode ?? child.signalCode, null, 'the node exited before it was ready');
+    return fetch(`http://${http}/readyz`).then(({ ok }) => ok, () => false);
+  };
+  await eventually('the node is ready', isReady, Boolean, READY_MS).catch((error) => {
+    child.kill('SIGKILL');
+    throw new Error(`${error.message}\n${readFileSync(node.log, 'utf8').slice(-4_000)}`);
+  });
+  return handle(() => [node], child, dir, name, 1);
+}
+
 /** The end of what `child` says, once it has said all: an error that only a file tells is lost with the machine it ran on. */
 async function lastWords(child) {
   let said = '';
@@ -101,7 +137,7 @@ async function startMock(dir, log, name) {
   return handle(() => nodes, child, dir, name);
 }
 
-function handle(nodes, child, dir, name) {
+function handle(nodes, child, dir, name, initialNodes = 3) {
   const base = (node) => (String(node.http).includes('://') ? String(node.http).replace(/\/$/, '') : `http://${node.http}`);
   return {
     nodes,
@@ -134,7 +170,7 @@ function handle(nodes, child, dir, name) {
         return panics(readFileSync(log, 'utf8')).map((line) => `node ${id}: ${line}`);
       });
       rmSync(dir, { recursive: true, force: true });
-      if (!isMock) assert.equal(logs.length, Math.max(3, started.length), 'every node has a log');
+      if (!isMock) assert.equal(logs.length, Math.max(initialNodes, started.length), 'every node has a log');
       assert.deepEqual(found, [], 'no node panicked');
     },
   };

@@ -41,14 +41,14 @@ export async function signInAs(page, name) {
 }
 
 /** For all tests of a file: a browser (`chrome`), and a `cluster` that signs people in by such a provider; `env`: its other settings, or what makes them of the provider's. */
-export function stageWithProvider(name, env, payments) {
+export function stageWithProvider(name, env, payments, start = startCluster) {
   const stage = {};
   let provider;
   before(async () => {
     if (isMock) return;
     provider = startProvider();
     stage.provider = provider;
-    [stage.chrome, stage.cluster] = await Promise.all([b.launch(), startCluster(name, { ...provider.env, ...(typeof env === 'function' ? env(provider.env) : env) }, payments)]);
+    [stage.chrome, stage.cluster] = await Promise.all([b.launch(), start(name, { ...provider.env, ...(typeof env === 'function' ? env(provider.env) : env) }, payments)]);
   }, { timeout: 90_000 });
   afterEach((t) => b.wreckage(t));
   after(async () => {
