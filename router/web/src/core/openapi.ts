@@ -1443,6 +1443,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/gateway/authorize": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Authorize an RTMP or SRT encoder. For the ingest gateway. */
+        post: operations["postGatewayAuthorize"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/handles/{id}": {
         parameters: {
             query?: never;
@@ -2853,6 +2870,47 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/hls/{id}/index.m3u8": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get the multivariant playlist of a show's or an auction's live stream (Low-Latency HLS).
+         * @description Credentials are ignored, so a draft is refused even to its seller. Load this playlist again when one of its URLs
+         *     returns 404.
+         */
+        get: operations["getHlsIndexM3u8"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/hls/{id}/{generation}/{file}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a media playlist, an initialization segment, a segment or a part of a live stream.
+         * @description A blocking playlist reload, or a request for a hinted part, is held for up to 10 s.
+         */
+        get: operations["getHls"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/item-media/{id}/cover": {
         parameters: {
             query?: never;
@@ -3852,6 +3910,8 @@ export interface components {
         };
         /** @description Measurements of the seller's video encoder. */
         EncoderStatus: {
+            /** @description Whether the video is not H.264, so that the stream cannot be served as HLS. */
+            codec_unfit_for_hls: boolean;
             /** @description Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval. */
             ignores_keyframe_requests: boolean;
             /**
@@ -3859,6 +3919,11 @@ export interface components {
              * @description The time between the last two keyframes, or since the last one if that is longer. 0 without video.
              */
             keyframe_interval_ms: number;
+            /**
+             * Format: int32
+             * @description A bit mask of the simulcast layers that nobody watches, which the encoder may pause. Bit 0 is the lowest layer.
+             */
+            unwatched_layers: number;
             /** @description Empty if the settings are fine or no video is live. */
             warnings: components["schemas"]["EncoderWarning"][];
         };
@@ -4093,6 +4158,22 @@ export interface components {
         GalleryOrder: {
             /** @description The ids to put first, in order. */
             ids: string[];
+        };
+        /** @description The gateway may admit the client. */
+        GatewayGrant: {
+            /** @description Whether the show or auction has a publisher, which may be this gateway. */
+            live: boolean;
+        };
+        /** @description A client's attempt to use the gateway. Other fields are ignored. */
+        GatewayRequest: {
+            /** @description `publish` for an encoder, or `read` for the process that republishes its stream by WHIP. */
+            action?: string;
+            /** @description The client's address. Only loopback addresses may read. */
+            ip?: string;
+            /** @description `live/` and the id of the show or auction. */
+            path?: string;
+            /** @description The query of the client's URL, which contains `key=`. */
+            query?: string;
         };
         /**
          * @deprecated
@@ -5807,6 +5888,8 @@ export interface components {
              * @description Use `capabilities`.
              */
             hears: string[];
+            /** @description The base URL for `/hls/`, or empty for this edge's own. Absent from releases without HLS. */
+            hls_base_url?: string;
             /** Format: int64 */
             node: number;
             region: string;
@@ -5814,6 +5897,11 @@ export interface components {
             s: number;
             /** @enum {string} */
             t: "hello";
+            /**
+             * Format: int64
+             * @description The edge's wall clock at `s`, in Unix milliseconds.
+             */
+            unix_ms?: number;
             user?: components["schemas"]["User"] | null;
         } | {
             a: string;
@@ -6221,6 +6309,12 @@ export interface components {
              * @description Expiry in Unix milliseconds. A stream that has already started continues.
              */
             expires_ms: number;
+            /** @description The secret stream key for `rtmp_url`. */
+            rtmp_key?: string | null;
+            /** @description The server URL for an RTMP encoder. Absent unless the operator runs an RTMP gateway. */
+            rtmp_url?: string | null;
+            /** @description The URL for an SRT encoder, which contains the secret key. Absent unless the operator runs an SRT gateway. */
+            srt_url?: string | null;
             /** @description A bearer token that can only publish to this auction. */
             token: string;
             /** @description The auction's WHIP URL, at the cluster's public URL or else on this node. Any node works. */
@@ -12131,6 +12225,75 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postGatewayAuthorize: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["GatewayRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GatewayGrant"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -18129,6 +18292,139 @@ export interface operations {
             };
         };
     };
+    getHlsIndexM3u8: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.apple.mpegurl": string;
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getHls: {
+        parameters: {
+            query?: {
+                /** @description Holds the request until the playlist contains the segment with this media sequence number. */
+                _HLS_msn?: number;
+                /** @description Waits only for this part of that segment. */
+                _HLS_part?: number;
+            };
+            header?: never;
+            path: {
+                id: string;
+                generation: string;
+                file: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.apple.mpegurl": string;
+                    "video/mp4": unknown;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getItemMediaCover: {
         parameters: {
             query?: never;
@@ -18555,6 +18851,8 @@ export interface operations {
             query?: {
                 /** @description The client's media region. An SFU there is preferred if it has room. The default is the edge's region. */
                 region?: string;
+                /** @description Marks a spectator who can play HLS, and who gets `busy` when the SFUs near capacity. Bidders omit it. */
+                fallback?: "hls";
             };
             header?: never;
             path: {
@@ -18588,6 +18886,15 @@ export interface operations {
             };
             /** @description Unsupported Media Type */
             415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
