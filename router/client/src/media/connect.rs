@@ -8,7 +8,7 @@ use rtc::rtp_transceiver::rtp_sender::{RTCPFeedback, RTCRtpCodec, RTCRtpCodecPar
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use webrtc::media_stream::track_remote::TrackRemote;
 use webrtc::peer_connection::{
     MediaEngine, PeerConnection, PeerConnectionBuilder, PeerConnectionEventHandler, RTCIceGatheringState,
@@ -97,7 +97,8 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn build(bind: IpAddr) -> Result<Connection, MediaClientError> {
+    /// `keyframe_requests` is notified of each PLI from the peer.
+    pub(super) async fn build(bind: IpAddr, keyframe_requests: Arc<Notify>) -> Result<Connection, MediaClientError> {
         let mut engine = MediaEngine::default();
         engine.register_codec(vp8(), RtpCodecKind::Video).map_err(failed)?;
         engine.register_codec(opus(), RtpCodecKind::Audio).map_err(failed)?;
@@ -109,7 +110,10 @@ impl Connection {
         let registry = Registry::new()
             .with(Slot::NackGenerator, nack.build())
             .with(Slot::NackResponder, NackResponderBuilder::new().build())
-            .with(reports::SLOT, ReportInterceptor::new(sender_reports.clone()));
+            .with(
+                reports::SLOT,
+                ReportInterceptor::new(sender_reports.clone(), keyframe_requests),
+            );
         let registry = configure_rtcp_reports(registry);
         let registry = configure_twcc_receiver_only(registry, &mut engine).map_err(failed)?;
         let settings = SettingEngineBuilder::new()

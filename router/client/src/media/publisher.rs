@@ -13,7 +13,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use webrtc::media_stream::track_local::TrackLocal;
 use webrtc::media_stream::track_local::static_rtp::TrackLocalStaticRTP;
@@ -57,6 +57,7 @@ pub struct Publisher {
     stop: CancellationToken,
     skip_delete: Arc<AtomicBool>,
     sent: watch::Receiver<u64>,
+    keyframe_requests: Arc<Notify>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -67,11 +68,13 @@ impl Publisher {
         let stop = CancellationToken::new();
         let (counter, sent) = watch::channel(0);
         let skip_delete = Arc::new(AtomicBool::new(false));
+        let keyframe_requests = Arc::new(Notify::new());
         let run = PublisherTask {
             options,
             clip,
             signal,
             counter,
+            keyframe_requests: keyframe_requests.clone(),
             skip_delete: skip_delete.clone(),
             stop: stop.clone(),
         };
@@ -80,6 +83,7 @@ impl Publisher {
             stop,
             skip_delete,
             sent,
+            keyframe_requests,
             task: tokio::spawn(run.reconnect_loop()),
         })
     }
@@ -88,6 +92,12 @@ impl Publisher {
     pub fn play(&self, clip: &Bytes) -> Result<(), MediaClientError> {
         self.clip.send_replace(Clip::parse(clip)?);
         Ok(())
+    }
+
+    /// Waits for a keyframe request (PLI), or returns at once if one arrived since the last call. The publisher does
+    /// not act on requests. To respond as an encoder would, restart the clip with [`Publisher::play`].
+    pub async fn keyframe_requested(&self) {
+        self.keyframe_requests.notified().await;
     }
 
     /// Watches the number of frames sent.
@@ -113,6 +123,7 @@ struct PublisherTask {
     clip: watch::Receiver<Clip>,
     signal: Arc<dyn Signaling>,
     counter: watch::Sender<u64>,
+    keyframe_requests: Arc<Notify>,
     skip_delete: Arc<AtomicBool>,
     stop: CancellationToken,
 }
@@ -201,7 +212,7 @@ impl PublisherTask {
     }
 
     async fn run_connection(&self) -> Result<(), MediaClientError> {
-        let mut connection = Connection::build(self.options.bind).await?;
+        let mut connection = Connection::build(self.options.bind, self.keyframe_requests.clone()).await?;
         let result = self.publish(&mut connection).await;
         let signal = (!self.skip_delete.load(Ordering::Relaxed)).then(|| self.signal.clone());
         connection.close(signal, result.is_ok()).await;

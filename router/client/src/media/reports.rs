@@ -1,13 +1,15 @@
-//! An interceptor that records incoming RTCP sender reports, and a delay estimate based on them.
+//! An interceptor that observes incoming RTCP sender reports and PLIs, and a delay estimate based on the reports.
 
 use parking_lot::Mutex;
 use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
+use rtc::rtcp::payload_feedbacks::picture_loss_indication::PictureLossIndication;
 use rtc::rtcp::sender_report::SenderReport;
 use rtc::sansio::Protocol;
 use rtc::shared::error::Error;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
+use tokio::sync::Notify;
 
 /// The interceptor position closest to the network.
 pub(super) const SLOT: Slot = Slot::Custom(500);
@@ -52,18 +54,20 @@ impl DelayEstimator {
     }
 }
 
-/// Records sender reports and passes all packets through.
+/// Records sender reports, signals keyframe requests and passes all packets through.
 #[derive(Default)]
 pub(super) struct ReportInterceptor {
     sender_reports: SenderReports,
+    keyframe_requests: Arc<Notify>,
     inward: VecDeque<TaggedPacket>,
     outward: VecDeque<TaggedPacket>,
 }
 
 impl ReportInterceptor {
-    pub(super) fn new(sender_reports: SenderReports) -> ReportInterceptor {
+    pub(super) fn new(sender_reports: SenderReports, keyframe_requests: Arc<Notify>) -> ReportInterceptor {
         ReportInterceptor {
             sender_reports,
+            keyframe_requests,
             ..ReportInterceptor::default()
         }
     }
@@ -78,6 +82,12 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for ReportInterceptor {
 
     fn handle_read(&mut self, message: TaggedPacket) -> Result<(), Error> {
         if let Packet::Rtcp(packets) = &message.message.packet {
+            if packets
+                .iter()
+                .any(|packet| packet.as_any().is::<PictureLossIndication>())
+            {
+                self.keyframe_requests.notify_one();
+            }
             for report in packets
                 .iter()
                 .filter_map(|packet| packet.as_any().downcast_ref::<SenderReport>())

@@ -131,7 +131,7 @@ impl ViewerTask {
     }
 
     async fn run_connection(&self) -> Result<(), MediaClientError> {
-        let mut connection = Connection::build(self.options.bind).await?;
+        let mut connection = Connection::build(self.options.bind, Arc::default()).await?;
         let result = self.watch(&mut connection).await;
         connection.close(Some(self.signal.clone()), result.is_ok()).await;
         result
