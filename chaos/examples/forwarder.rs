@@ -20,7 +20,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 use str0m::change::SdpOffer;
-use str0m::media::{MediaKind, Mid};
+use str0m::media::{KeyframeRequestKind, MediaKind, Mid};
 use str0m::net::{Protocol, Receive};
 use str0m::rtp::{RtpPacket, RtpWrite};
 use str0m::{Candidate, Event, Input, Output, Rtc};
@@ -42,6 +42,8 @@ struct Peer {
     /// rollover.
     first_seq: [Option<u64>; 2],
     due: Instant,
+    /// Whether this viewer has sent a keyframe request that is still to be forwarded.
+    needs_keyframe: bool,
 }
 
 /// A GSO batch: datagrams for one receiver, all of equal size except the last.
@@ -104,12 +106,23 @@ impl Peer {
                 Ok(Output::Event(Event::MediaAdded(media))) => {
                     self.mids[usize::from(media.kind == MediaKind::Video)] = Some(media.mid);
                 }
+                Ok(Output::Event(Event::KeyframeRequest(_))) => self.needs_keyframe = true,
                 Ok(Output::Event(_)) => {}
                 Err(error) => {
                     eprintln!("disconnecting a peer: {error}");
                     self.rtc.disconnect();
                 }
             }
+        }
+    }
+
+    /// Sends a PLI to the publisher.
+    fn request_keyframe(&mut self, now: Instant) {
+        let Some(mid) = self.mids[1] else { return };
+        let mut api = self.rtc.direct_api();
+        if let Some(stream) = api.stream_rx_by_mid(mid, None) {
+            stream.request_keyframe(KeyframeRequestKind::Pli);
+            self.due = now;
         }
     }
 
@@ -171,7 +184,12 @@ fn serve(socket: UdpSocket, new_peers: &Receiver<Peer>) -> Result<(), Box<dyn Er
             peer.drain(&output, &mut batch, &mut packets);
         }
         let now = Instant::now();
+        let needs_keyframe = peers.iter().any(|peer| peer.needs_keyframe);
         for peer in &mut peers {
+            peer.needs_keyframe = false;
+            if needs_keyframe && peer.is_publisher {
+                peer.request_keyframe(now);
+            }
             packets.iter().for_each(|packet| peer.forward(now, packet));
             let has_media = !packets.is_empty() && !peer.is_publisher;
             if peer.rtc.is_alive() && (has_media || peer.due <= now) {
@@ -201,6 +219,7 @@ fn accept(
         mids: [None; 2],
         first_seq: [None; 2],
         due: now,
+        needs_keyframe: false,
     };
     peer_tx.send(peer)?;
     Ok(answer.to_sdp_string())

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import medooze from 'medooze-media-server'
 import semantic from 'semantic-sdp'
 
-const CODECS = { video: { codecs: ['vp8'], rtcpfbs: [{ id: 'nack' }, { id: 'nack', params: ['pli'] }] }, audio: { codecs: ['opus'] } }
+const CODECS = { video: { codecs: ['vp8'], rtx: true, rtcpfbs: [{ id: 'nack' }, { id: 'nack', params: ['pli'] }] }, audio: { codecs: ['opus'] } }
 
 // Its own certificate is RSA, which our DTLS doesn't take.
 const folder = mkdtempSync(join(tmpdir(), 'medooze-'))

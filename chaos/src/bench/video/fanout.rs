@@ -1,4 +1,4 @@
-//! The SFU's cost per viewer: one publisher and hundreds of viewers on the same node.
+//! The SFU's cost per viewer and its playback quality: one publisher and hundreds of viewers on the same node.
 //!
 //! ```text
 //!   publisher (this process) --WHIP--> node 1 of three --WHEP--> 200 light viewers (this process)
@@ -12,10 +12,13 @@
 //! all viewers at once, and the time that packets spend in the node (`residence`) is the length of that work. It is not
 //! comparable with figures for paced streams.
 //!
-//! `--beside DIR` interleaves runs against other SFUs, with the same publisher and viewers. Those have no shards,
-//! metrics or GOP replay. Each ratio is that SFU's CPU time divided by ours.
+//! Time to the first frame and freezes under packet loss are measured on a fresh server with fewer viewers.
+//!
+//! `--beside DIR` interleaves runs against other SFUs, with the same publisher and viewers. Those have no shards or
+//! GOP replay. Each ratio is that SFU's CPU time divided by ours, and is omitted if either one starved a viewer.
 
 mod light_viewer;
+mod playback;
 mod run;
 mod servers;
 mod viewers;
@@ -47,23 +50,42 @@ pub(crate) struct FanoutOptions {
     /// Rounds with `--beside`. Results are medians over them.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
-    /// Run only these baselines: `str0m`, `medooze`, `janus`.
+    /// Run only these baselines: `str0m`, `medooze`, `janus`, `livekit`, `mediamtx`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// The measurements to run.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "cost,playback")]
+    measure: Vec<Measurement>,
 }
 
-/// Results reported as medians for every server. Lost packets are summed instead.
-const MEDIAN_KEYS: [&str; 7] = [
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Measurement {
+    /// CPU time and memory per viewer.
+    Cost,
+    /// Time to the first frame, and frozen time at 2% packet loss.
+    Playback,
+}
+
+/// Results reported as medians for every server.
+const MEDIAN_KEYS: [&str; 13] = [
     "cpu_per_viewer_second",
     "us_per_packet",
     "delay_ms_p50",
     "delay_ms_p99",
     "join_ms_p50",
     "kib_per_viewer",
+    "packets_per_viewer_second",
+    "first_frame_ms_p50",
+    "first_frame_ms_max",
+    "frozen_percent",
+    "frozen_percent_max",
+    "fps_with_loss",
     "others_percent",
 ];
+/// Results summed over the rounds, because a median would hide a round that failed to deliver.
+const SUM_KEYS: [&str; 3] = ["lost", "starved_viewers", "freezes"];
 
-/// One server's results per round, and the number of rounds that failed.
+/// One server's results per round and measurement, and the number of those runs that failed.
 #[derive(Debug, Default)]
 struct Runs {
     figures: Vec<Value>,
@@ -73,7 +95,7 @@ struct Runs {
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn fanout(options: &FanoutOptions) -> Result<Value> {
     let Some(dir) = &options.beside else {
-        return run_once("ours", options).await;
+        return measure_ours(options).await;
     };
     let is_selected = |name: &&str| options.only.is_empty() || options.only.iter().any(|only| only == name);
     let baselines: Vec<&str> = BASELINES.into_iter().filter(is_selected).collect();
@@ -83,12 +105,17 @@ pub(crate) async fn fanout(options: &FanoutOptions) -> Result<Value> {
         options.only
     );
     servers::check_installed(dir, &baselines)?;
+    let mut schedule: Vec<(&str, Measurement)> = Vec::new();
+    for measurement in &options.measure {
+        schedule.push(("ours", *measurement));
+        schedule.extend(baselines.iter().map(|name| (*name, *measurement)));
+    }
     let mut runs: BTreeMap<&str, Runs> = BTreeMap::new();
     for round in 1..=options.rounds {
-        for name in ["ours"].into_iter().chain(baselines.iter().copied()) {
-            let run = run_once(name, options).await;
+        for (name, measurement) in schedule.iter().copied() {
+            let run = run_once(name, measurement, options).await;
             let runs = runs.entry(name).or_default();
-            match run.with_context(|| format!("{name}, round {round}")) {
+            match run.with_context(|| format!("{name}, {measurement:?}, round {round}")) {
                 Ok(figures) => {
                     tracing::info!(round, %figures, "{name}");
                     runs.figures.push(figures);
@@ -105,13 +132,28 @@ pub(crate) async fn fanout(options: &FanoutOptions) -> Result<Value> {
     Ok(comparison(options, &runs))
 }
 
-async fn run_once(name: &str, options: &FanoutOptions) -> Result<Value> {
+/// Runs each measurement once against Rushroom alone, and merges the results.
+async fn measure_ours(options: &FanoutOptions) -> Result<Value> {
+    let mut merged = Map::from_iter([("bench".to_owned(), Value::from("media"))]);
+    let mut quiet = true;
+    for measurement in &options.measure {
+        let figures = run_once("ours", *measurement, options).await?;
+        quiet &= figures["quiet"] == true;
+        if let Value::Object(figures) = figures {
+            merged.extend(figures);
+        }
+    }
+    merged.insert("quiet".into(), quiet.into());
+    Ok(Value::Object(merged))
+}
+
+async fn run_once(name: &str, measurement: Measurement, options: &FanoutOptions) -> Result<Value> {
     let before = resource_usage::busy_percent().await?;
     let server = match &options.beside {
         Some(dir) if name != "ours" => Server::baseline(name, dir).await?,
         _ => Server::ours(options.seconds + options.viewers).await?,
     };
-    let figures = run::measure(options, &server, before).await?;
+    let figures = run::measure(options, measurement, &server, before).await?;
     server.check()?;
     Ok(figures)
 }
@@ -122,6 +164,14 @@ fn comparison(options: &FanoutOptions, runs: &BTreeMap<&str, Runs>) -> Value {
         let all = runs.get(name).into_iter().flat_map(|runs| &runs.figures);
         median(all.filter_map(|figures| figures[what].as_f64()))
     };
+    let sum_of = |name: &str, what: &str| {
+        let all = runs.get(name).into_iter().flat_map(|runs| &runs.figures);
+        all.filter_map(|figures| figures[what].as_u64())
+            .reduce(u64::saturating_add)
+    };
+    // A server that does not deliver the stream would look cheap.
+    let cpu_of =
+        |name: &str| median_of(name, MEDIAN_KEYS[0]).filter(|_| sum_of(name, "starved_viewers").unwrap_or(0) == 0);
     let mut out = Map::new();
     out.insert("bench".into(), "media".into());
     for (name, number) in [
@@ -131,8 +181,8 @@ fn comparison(options: &FanoutOptions, runs: &BTreeMap<&str, Runs>) -> Value {
     ] {
         out.insert(name.into(), number.into());
     }
-    let ours = median_of("ours", MEDIAN_KEYS[0]);
-    for (name, Runs { figures: all, failed }) in runs {
+    let ours = cpu_of("ours");
+    for (name, Runs { failed, .. }) in runs {
         let prefix = if *name == "ours" {
             String::new()
         } else {
@@ -143,12 +193,15 @@ fn comparison(options: &FanoutOptions, runs: &BTreeMap<&str, Runs>) -> Value {
                 out.insert(format!("{prefix}{what}"), value.into());
             }
         }
-        let lost: u64 = all.iter().filter_map(|figures| figures["lost"].as_u64()).sum();
-        out.insert(format!("{prefix}lost"), lost.into());
+        for what in SUM_KEYS {
+            if let Some(sum) = sum_of(name, what) {
+                out.insert(format!("{prefix}{what}"), sum.into());
+            }
+        }
         if *failed > 0 {
             out.insert(format!("{prefix}failed"), (*failed).into());
         }
-        if let (false, Some(ours), Some(theirs)) = (prefix.is_empty(), ours, median_of(name, MEDIAN_KEYS[0])) {
+        if let (false, Some(ours), Some(theirs)) = (prefix.is_empty(), ours, cpu_of(name)) {
             out.insert(
                 format!("ratio_{name}"),
                 ((theirs / ours * 100.0).round() / 100.0).into(),
@@ -176,10 +229,13 @@ mod tests {
             beside: None,
             rounds: 3,
             only: Vec::new(),
+            measure: vec![Measurement::Cost],
         };
         let run = |cpu: f64, lost: u64| json!({"cpu_per_viewer_second": cpu, "lost": lost, "quiet": lost < 2});
         let of = |figures: Vec<Value>, failed| Runs { figures, failed };
+        let starving = json!({"cpu_per_viewer_second": 0.003, "starved_viewers": 7});
         let runs = BTreeMap::from([
+            ("livekit", of(vec![run(0.004, 0), starving, run(0.004, 0)], 0)),
             ("ours", of(vec![run(0.002, 0), run(0.001, 0), run(0.0005, 1)], 0)),
             ("janus", of(vec![run(0.005, 2), run(0.004, 3), run(0.009, 0)], 1)),
             ("medooze", of(Vec::new(), 3)),
@@ -198,5 +254,7 @@ mod tests {
             (&json!(1), &json!(3))
         );
         assert!(figures.get("ratio_medooze").is_none(), "nothing to compare with");
+        assert_eq!(figures["livekit_starved_viewers"], 7);
+        assert!(figures.get("ratio_livekit").is_none(), "one round did not deliver");
     }
 }

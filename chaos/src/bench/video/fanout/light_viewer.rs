@@ -6,8 +6,10 @@
 //! ```
 //!
 //! The caller supplies datagrams and the time, and sends what is left in `out`. It uses the same STUN, DTLS and SRTP
-//! crates as the node. It never sends a NACK, so every packet that the server drops is counted as lost.
+//! crates as the node. Without a `Playback` it never sends a NACK, so every packet that the server drops is counted as
+//! lost.
 
+use super::playback::{Playback, VideoPacket};
 use anyhow::{Context as _, Result, bail, ensure};
 use client::media::vp8::{Frames, descriptor};
 use rtc::{
@@ -52,7 +54,14 @@ const CONSENT_INTERVAL: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Payload types in our offer.
 const VIDEO_PAYLOAD_TYPE: u8 = 96;
+const RTX_PAYLOAD_TYPE: u8 = 97;
 const AUDIO_PAYLOAD_TYPE: u8 = 111;
+/// RTCP packet types and their common feedback message type (RFC 4585): generic NACK, and PLI.
+const TRANSPORT_FEEDBACK: u8 = 205;
+const PAYLOAD_FEEDBACK: u8 = 206;
+const FEEDBACK_FORMAT: u8 = 1;
+/// Keeps a NACK within the MTU.
+const MAX_NACK_ENTRIES: usize = 250;
 
 /// The DTLS certificate and configuration that all viewers of this process share.
 pub(super) struct Identity {
@@ -100,11 +109,15 @@ pub(super) struct TrackCounters {
 }
 
 impl TrackCounters {
-    fn packet(&mut self, ssrc: u32, sequence: u16) {
-        let number = match self.newest {
+    fn extended(&self, sequence: u16) -> u64 {
+        match self.newest {
             None => (1 << 16) + u64::from(sequence),
             Some(newest) => newest.saturating_add_signed(i64::from(sequence.wrapping_sub(newest as u16) as i16)),
-        };
+        }
+    }
+
+    fn packet(&mut self, ssrc: u32, sequence: u16) {
+        let number = self.extended(sequence);
         self.newest = self.newest.max(Some(number));
         self.ssrc = ssrc;
         self.packets += u64::from(number >= *self.first.get_or_insert(number));
@@ -148,7 +161,13 @@ pub(super) struct LightViewer {
     reported: Instant,
     /// Frame assembler, dropped once the first keyframe is complete.
     frames: Option<Frames>,
+    /// If set, the viewer sends NACKs and PLIs and measures freezes.
+    pub(super) playback: Option<Playback>,
+    /// Probability that an arriving RTP packet is discarded, as if the network had lost it.
+    pub(super) loss_rate: f64,
     pub(super) video: TrackCounters,
+    /// Video packets that ended a frame. Unlike the packet count, this does not change if a server repacketizes.
+    pub(super) video_frames: u64,
     pub(super) audio: TrackCounters,
     /// Packets that failed authentication or replay protection.
     pub(super) refused: u64,
@@ -169,7 +188,10 @@ impl LightViewer {
             consented: false,
             reported: now,
             frames: Some(Frames::default()),
+            playback: None,
+            loss_rate: 0.0,
             video: TrackCounters::default(),
+            video_frames: 0,
             audio: TrackCounters::default(),
             refused: 0,
             out: Vec::new(),
@@ -185,10 +207,18 @@ impl LightViewer {
             ("audio", AUDIO_PAYLOAD_TYPE, "opus/48000/2"),
         ];
         for (mid, (name, payload, map)) in media.into_iter().enumerate() {
+            let (rtx_format, rtx_attributes) = if payload == VIDEO_PAYLOAD_TYPE {
+                (
+                    format!(" {RTX_PAYLOAD_TYPE}"),
+                    format!("a=rtpmap:{RTX_PAYLOAD_TYPE} rtx/90000\r\na=fmtp:{RTX_PAYLOAD_TYPE} apt={payload}\r\n"),
+                )
+            } else {
+                (String::new(), String::new())
+            };
             sdp += &format!(
-                "m={name} 9 UDP/TLS/RTP/SAVPF {payload}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\na=recvonly\r\na=rtcp-mux\r\n\
+                "m={name} 9 UDP/TLS/RTP/SAVPF {payload}{rtx_format}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\na=recvonly\r\na=rtcp-mux\r\n\
                  a=ice-ufrag:{}\r\na=ice-pwd:{}\r\na=fingerprint:sha-256 {}\r\na=setup:actpass\r\na=rtpmap:{payload} {map}\r\n\
-                 a=rtcp-fb:{payload} nack\r\na=rtcp-fb:{payload} nack pli\r\n\
+                 a=rtcp-fb:{payload} nack\r\na=rtcp-fb:{payload} nack pli\r\n{rtx_attributes}\
                  a=candidate:1 1 udp 2130706431 {} {} typ host\r\n",
                 self.ufrag,
                 self.password,
@@ -221,7 +251,7 @@ impl LightViewer {
         self.keys.is_some()
     }
 
-    /// Sends any STUN checks, DTLS retransmissions and receiver reports that are due.
+    /// Sends any STUN checks, DTLS retransmissions and RTCP packets that are due.
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Result<()> {
         let interval = if self.consented {
             CONSENT_INTERVAL
@@ -240,6 +270,21 @@ impl LightViewer {
         if now >= self.reported + REPORT_INTERVAL {
             self.reported = now;
             self.report()?;
+        }
+        self.request_repairs(now)
+    }
+
+    fn request_repairs(&mut self, now: Instant) -> Result<()> {
+        let (Some(playback), Some((_, send))) = (&mut self.playback, &mut self.keys) else {
+            return Ok(());
+        };
+        for sequences in playback.poll_nacks(now).chunks(MAX_NACK_ENTRIES) {
+            let nack = feedback(TRANSPORT_FEEDBACK, self.video.ssrc, sequences);
+            self.out.push(send.encrypt_rtcp(&nack)?.to_vec());
+        }
+        if playback.poll_pli(now) {
+            let pli = feedback(PAYLOAD_FEEDBACK, self.video.ssrc, &[]);
+            self.out.push(send.encrypt_rtcp(&pli)?.to_vec());
         }
         Ok(())
     }
@@ -313,7 +358,7 @@ impl LightViewer {
             Some(20..=63) => self.handshake(now, bytes)?,
             // Payload types 64 to 95 are RTCP (RFC 5761), which is ignored.
             Some(128..=191) if bytes.len() > 12 && !(64..96).contains(&(bytes[1] & 0x7f)) => {
-                return Ok(self.media(bytes));
+                return Ok(self.media(now, bytes));
             }
             _ => {}
         }
@@ -343,7 +388,10 @@ impl LightViewer {
         }
     }
 
-    fn media(&mut self, bytes: &[u8]) -> ViewerEvent {
+    fn media(&mut self, now: Instant, bytes: &[u8]) -> ViewerEvent {
+        if self.loss_rate > 0.0 && rand::random::<f64>() < self.loss_rate {
+            return ViewerEvent::Nothing;
+        }
         let plain = self
             .keys
             .as_mut()
@@ -357,26 +405,65 @@ impl LightViewer {
             self.refused += 1;
             return ViewerEvent::Nothing;
         };
-        if header.payload_type != VIDEO_PAYLOAD_TYPE {
-            self.audio.packet(header.ssrc, header.sequence_number);
-            return ViewerEvent::Nothing;
+        if header.padding {
+            let padding = payload.last().map_or(0, |length| usize::from(*length));
+            payload = &payload[..payload.len().saturating_sub(padding)];
         }
-        self.video.packet(header.ssrc, header.sequence_number);
+        let sequence = match header.payload_type {
+            VIDEO_PAYLOAD_TYPE => {
+                self.video.packet(header.ssrc, header.sequence_number);
+                self.video_frames += u64::from(header.marker);
+                header.sequence_number
+            }
+            RTX_PAYLOAD_TYPE => {
+                // The payload starts with the original sequence number (RFC 4588). Bandwidth probes have none.
+                let Some((original, rest)) = payload.split_first_chunk::<2>() else {
+                    return ViewerEvent::Nothing;
+                };
+                payload = rest;
+                u16::from_be_bytes(*original)
+            }
+            _ => {
+                self.audio.packet(header.ssrc, header.sequence_number);
+                return ViewerEvent::Nothing;
+            }
+        };
+        let described = descriptor(payload);
+        if let Some(playback) = &mut self.playback {
+            let packet = VideoPacket {
+                starts_keyframe: described.is_some_and(|described| described.keyframe),
+                ends_frame: header.marker && described.is_some(),
+            };
+            playback.receive(now, self.video.extended(sequence), packet);
+        }
         if let Some(frames) = &mut self.frames
             && frames
-                .packet(header.sequence_number, header.timestamp, header.marker, payload)
+                .packet(sequence, header.timestamp, header.marker, payload)
                 .is_some_and(|whole| whole.keyframe)
         {
             self.frames = None;
             return ViewerEvent::FirstKeyframe;
         }
-        match descriptor(payload) {
+        match described {
             Some(described) if described.starts => {
                 described.picture.map_or(ViewerEvent::Nothing, ViewerEvent::FrameStart)
             }
             _ => ViewerEvent::Nothing,
         }
     }
+}
+
+/// A compound RTCP packet: an empty receiver report, and a feedback message with a NACK entry per sequence number.
+fn feedback(packet_type: u8, media_ssrc: u32, sequences: &[u16]) -> Vec<u8> {
+    let mut packet = vec![0x80, 201, 0, 1, 0, 0, 0, 1, 0x80 | FEEDBACK_FORMAT, packet_type];
+    packet.extend_from_slice(&(2 + sequences.len() as u16).to_be_bytes());
+    packet.extend_from_slice(&[0, 0, 0, 1]);
+    packet.extend_from_slice(&media_ssrc.to_be_bytes());
+    for sequence in sequences {
+        packet.extend_from_slice(&sequence.to_be_bytes());
+        packet.extend_from_slice(&[0; 2]);
+    }
+    packet
 }
 
 /// Derives the SRTP contexts for receiving and sending.

@@ -1,16 +1,17 @@
 //! One run of the fan-out benchmark: publishes to a server, connects the viewers and measures the server's process.
 //!
 //! ```text
-//!   publisher alone (3 s) --> all viewers join --> settle (2 s) --> read counters --> measured time --> read counters
+//!   cost:      publisher alone (3 s) --> all viewers join --> settle (2 s) --> measured time
+//!   playback:  8 timed joins (10 s) --> 32 more viewers join --> settle (2 s) --> measured time with 2% loss
 //! ```
 
 use super::{
-    FanoutOptions,
+    FanoutOptions, Measurement,
     servers::Server,
     viewers::{self, Audience, SendTimes},
 };
 use crate::harness::resource_usage::{self, CpuSnapshot};
-use anyhow::{Context as _, Result};
+use anyhow::{Result, bail};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use client::{
     Api,
@@ -35,35 +36,116 @@ const SETTLE_TIME: Duration = Duration::from_secs(2);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// Highest background load, as a percentage of all cores, for a valid comparison.
 const MAX_BACKGROUND_PERCENT: f64 = 5.0;
+/// libwebrtc's minimum interval between the keyframes that it produces on request.
+const MIN_KEYFRAME_INTERVAL: Duration = Duration::from_millis(300);
+/// A viewer with a lower frame rate is starved: the server did not send it the whole stream.
+const MIN_FPS: u64 = FPS as u64 * 9 / 10;
+/// The timed joins fall evenly over the GOP, and are too far apart for a server to throttle its keyframe requests.
+const TIMED_JOINS: usize = 8;
+const TIMED_JOIN_SPACING: Duration = Duration::from_millis(1_250);
+/// Few enough viewers that no server is short of CPU time.
+const PLAYBACK_VIEWERS: usize = 40;
+const LOSS_RATE: f64 = 0.02;
 
 /// Measures `server` and returns the results. `before` is the background load before it started, in percent.
-pub(super) async fn measure(options: &FanoutOptions, server: &Server, before: f64) -> Result<serde_json::Value> {
-    let pid = server.pid;
+pub(super) async fn measure(
+    options: &FanoutOptions,
+    measurement: Measurement,
+    server: &Server,
+    before: f64,
+) -> Result<serde_json::Value> {
     let sent = Arc::new(SendTimes::new());
     let publisher = publish(options, server, sent.clone()).await?;
+    let mut audience = Audience::new(options.ip, Arc::new(server.signal("whep")?), sent)?;
+    let measuring = async {
+        match measurement {
+            Measurement::Cost => measure_cost(options, server, &mut audience).await,
+            Measurement::Playback => measure_playback(options, server, &mut audience).await,
+        }
+    };
+    let figures = tokio::select! {
+        figures = measuring => figures,
+        error = serve_keyframe_requests(&publisher) => Err(error),
+    };
+    // Also after a failure, because a dropped publisher would keep running beside the next server.
+    publisher.stop().await;
+    let mut figures = figures?;
+    let background = figures["others_percent"].as_f64().unwrap_or(0.0).max(before);
+    figures["others_percent_before"] = before.into();
+    figures["quiet"] = (background <= MAX_BACKGROUND_PERCENT).into();
+    Ok(figures)
+}
+
+/// Responds to keyframe requests as a browser's encoder does. Returns only on failure.
+async fn serve_keyframe_requests(publisher: &Publisher) -> anyhow::Error {
+    let clip = clip();
+    loop {
+        publisher.keyframe_requested().await;
+        if let Err(error) = publisher.play(&clip) {
+            return error.into();
+        }
+        tokio::time::sleep(MIN_KEYFRAME_INTERVAL).await;
+    }
+}
+
+async fn measure_cost(options: &FanoutOptions, server: &Server, audience: &mut Audience) -> Result<serde_json::Value> {
+    let pid = server.pid;
     let alone = CpuSnapshot::now(&[&[pid]])?;
     tokio::time::sleep(IDLE_TIME).await;
     let alone = alone.since(&[&[pid]])?;
     let rss = resource_usage::rss_mib(pid)?;
-    let mut audience = Audience::new(options.ip, Arc::new(server.signal("whep")?), sent)?;
     let began = Instant::now();
     audience
-        .join(options.viewers as usize, options.joining as usize)
+        .join(options.viewers as usize, options.joining as usize, Duration::ZERO)
         .await?;
     tracing::info!(viewers = options.viewers, took = ?began.elapsed(), "all viewers have joined");
     tokio::time::sleep(SETTLE_TIME).await;
-    let window = Window::begin(server, &audience).await?;
+    let window = Window::begin(server, audience).await?;
     tokio::time::sleep(Duration::from_secs(options.seconds)).await;
-    let results = window.end(server, &audience).await?;
+    let starved = audience.starved(MIN_FPS * options.seconds);
+    let results = window.end(server, audience).await?;
     audience.check().await?;
     let rss = (resource_usage::rss_mib(pid)? - rss).max(0.0);
-    publisher.stop().await;
-    let mut figures = figures(options, &results, &audience);
+    let mut figures = figures(options, &results, audience);
+    figures["starved_viewers"] = starved.into();
     figures["cores_without_viewers"] = digits(alone.groups[0] / alone.seconds, 3).into();
     figures["kib_per_viewer"] = digits(rss * 1024.0 / options.viewers as f64, 1).into();
-    figures["others_percent_before"] = before.into();
-    figures["quiet"] = (results.spent.others_percent().max(before) <= MAX_BACKGROUND_PERCENT).into();
     Ok(figures)
+}
+
+async fn measure_playback(
+    options: &FanoutOptions,
+    server: &Server,
+    audience: &mut Audience,
+) -> Result<serde_json::Value> {
+    audience.has_playback = true;
+    audience.join(TIMED_JOINS, TIMED_JOINS, TIMED_JOIN_SPACING).await?;
+    let (first_frame_us, slowest_us) = (audience.joins.value_at_quantile(0.5), audience.joins.max());
+    audience
+        .join(PLAYBACK_VIEWERS - TIMED_JOINS, PLAYBACK_VIEWERS, Duration::ZERO)
+        .await?;
+    tokio::time::sleep(SETTLE_TIME).await;
+    let usage = CpuSnapshot::now(&server.groups())?;
+    let began = Instant::now();
+    audience.begin_loss(LOSS_RATE);
+    tokio::time::sleep(Duration::from_secs(options.seconds)).await;
+    let viewers = audience.playback_stats();
+    let seconds = began.elapsed().as_secs_f64();
+    let others_percent = usage.since(&server.groups())?.others_percent();
+    audience.check().await?;
+    let viewer_seconds = viewers.len() as f64 * seconds;
+    let frozen: Duration = viewers.iter().map(|viewer| viewer.frozen).sum();
+    let worst = viewers.iter().map(|viewer| viewer.frozen).max().unwrap_or_default();
+    let frames: u64 = viewers.iter().map(|viewer| viewer.frames).sum();
+    let freezes: u64 = viewers.iter().map(|viewer| viewer.freezes).sum();
+    Ok(serde_json::json!({
+        "first_frame_ms_p50": digits(first_frame_us as f64 / 1e3, 1),
+        "first_frame_ms_max": digits(slowest_us as f64 / 1e3, 1),
+        "frozen_percent": digits(frozen.as_secs_f64() * 100.0 / viewer_seconds, 2),
+        "frozen_percent_max": digits(worst.as_secs_f64() * 100.0 / seconds, 2),
+        "freezes": freezes, "fps_with_loss": digits(frames as f64 / viewer_seconds, 1),
+        "others_percent": others_percent,
+    }))
 }
 
 /// Starts the publisher and waits for its warm-up frames.
@@ -80,8 +162,11 @@ async fn publish(options: &FanoutOptions, server: &Server, sent: Arc<SendTimes>)
     };
     let publisher = Publisher::start(seller, Arc::new(server.signal("whip")?))?;
     let mut frames_sent = publisher.sent();
-    let warm = tokio::time::timeout(START_TIMEOUT, frames_sent.wait_for(|sent| *sent >= WARM_UP_FRAMES)).await;
-    warm.context("the publisher did not start")??;
+    let warm_up = async { frames_sent.wait_for(|sent| *sent >= WARM_UP_FRAMES).await.is_ok() };
+    if !tokio::time::timeout(START_TIMEOUT, warm_up).await.unwrap_or(false) {
+        publisher.stop().await;
+        bail!("the publisher did not start within {START_TIMEOUT:?}");
+    }
     Ok(publisher)
 }
 
@@ -162,6 +247,7 @@ fn figures(options: &FanoutOptions, results: &WindowResults, audience: &Audience
     let viewer_seconds = options.viewers as f64 * spent.seconds;
     let packets = sum.packets as f64;
     let send_workers: f64 = thread_cpu(&results.threads, "media-lane");
+    let delay_ms = |quantile| audience.delay_ms(quantile).map(|ms| digits(ms, 2));
     let join_ms = |quantile| digits(audience.joins.value_at_quantile(quantile) as f64 / 1e3, 1);
     let mut figures = serde_json::json!({
         "bench": "media", "viewers": options.viewers, "seconds": options.seconds,
@@ -170,7 +256,7 @@ fn figures(options: &FanoutOptions, results: &WindowResults, audience: &Audience
         "lane_us_per_packet": digits(send_workers * 1e6 / packets, 2),
         "packets": sum.packets, "packets_per_viewer_second": digits(packets / viewer_seconds, 1),
         "lost": sum.lost, "refused": sum.refused, "dropped_by_node": results.dropped,
-        "delay_ms_p50": digits(audience.delay_ms(0.5), 2), "delay_ms_p99": digits(audience.delay_ms(0.99), 2),
+        "delay_ms_p50": delay_ms(0.5), "delay_ms_p99": delay_ms(0.99),
         "join_ms_p50": join_ms(0.5), "join_ms_p99": join_ms(0.99),
         "client_cpu_per_viewer_second": digits(spent.groups[1] / viewer_seconds, 6),
         "others_percent": spent.others_percent(),

@@ -3,7 +3,10 @@
 //! A task wakes once per burst and drains its socket. As in a browser, the sockets do not use GRO, so the measurement
 //! includes the kernel's cost of splitting the node's GSO batches.
 
-use super::light_viewer::{Identity, LightViewer, ViewerEvent};
+use super::{
+    light_viewer::{Identity, LightViewer, ViewerEvent},
+    playback::{Playback, PlaybackStats},
+};
 use anyhow::{Context as _, Result, anyhow};
 use client::media::Signaling;
 use hdrhistogram::Histogram;
@@ -22,6 +25,8 @@ use tokio_util::task::AbortOnDropHandle;
 /// Timer interval of a viewer while it joins, and afterwards.
 const JOINING_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timer interval of a viewer that sends NACKs.
+const PLAYBACK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Timeout for a viewer's first keyframe.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Socket receive buffer, as browsers request it.
@@ -77,6 +82,8 @@ pub(super) struct Audience {
     connected: Vec<ConnectedViewer>,
     /// Time from offer to first keyframe, in microseconds.
     pub(super) joins: Histogram<u64>,
+    /// Whether viewers that join from now on get a `Playback`.
+    pub(super) has_playback: bool,
 }
 
 impl Audience {
@@ -89,18 +96,23 @@ impl Audience {
             delays: Arc::new(Mutex::new(Histogram::new(3)?)),
             connected: Vec::new(),
             joins: Histogram::new(3)?,
+            has_playback: false,
         })
     }
 
-    /// Connects `count` viewers, `at_once` at a time, and waits for each one's first keyframe.
-    pub(super) async fn join(&mut self, count: usize, at_once: usize) -> Result<()> {
+    /// Connects `count` viewers, `at_once` at a time and `spacing` apart, and waits for each one's first keyframe.
+    pub(super) async fn join(&mut self, count: usize, at_once: usize, spacing: Duration) -> Result<()> {
         let mut joining = JoinSet::new();
         for n in 0..count {
             if joining.len() >= at_once {
                 let joined = joining.join_next().await.context("no viewer is joining")??;
                 self.add(joined?)?;
             }
-            let light = LightViewer::new(self.identity.clone(), Instant::now());
+            if n > 0 && !spacing.is_zero() {
+                tokio::time::sleep(spacing).await;
+            }
+            let mut light = LightViewer::new(self.identity.clone(), Instant::now());
+            light.playback = self.has_playback.then(Playback::default);
             let connecting = connect_viewer(
                 self.ip,
                 light,
@@ -128,9 +140,39 @@ impl Audience {
         for connected in &self.connected {
             let mut viewer = connected.viewer.lock();
             viewer.video.begin();
+            viewer.video_frames = 0;
             viewer.audio.begin();
             viewer.refused = 0;
         }
+    }
+
+    /// Makes every viewer discard this fraction of its RTP packets, and starts measuring freezes.
+    pub(super) fn begin_loss(&self, rate: f64) {
+        for connected in &self.connected {
+            let mut viewer = connected.viewer.lock();
+            viewer.loss_rate = rate;
+            if let Some(playback) = &mut viewer.playback {
+                playback.begin(Instant::now());
+            }
+        }
+    }
+
+    /// Each viewer's frames and freezes since `begin_loss`.
+    pub(super) fn playback_stats(&self) -> Vec<PlaybackStats> {
+        let mut stats = Vec::new();
+        for connected in &self.connected {
+            let viewer = connected.viewer.lock();
+            stats.extend(viewer.playback.as_ref().map(|playback| playback.stats(Instant::now())));
+        }
+        stats
+    }
+
+    /// The number of viewers that have received fewer frames than `minimum` since `begin`.
+    pub(super) fn starved(&self, minimum: u64) -> usize {
+        let viewers = self.connected.iter();
+        viewers
+            .filter(|connected| connected.viewer.lock().video_frames < minimum)
+            .count()
     }
 
     pub(super) fn sum(&self) -> PacketTotals {
@@ -144,9 +186,11 @@ impl Audience {
         sum
     }
 
-    /// A quantile of the time from sending a frame until a viewer read its first packet.
-    pub(super) fn delay_ms(&self, quantile: f64) -> f64 {
-        self.delays.lock().value_at_quantile(quantile) as f64 / 1e3
+    /// A quantile of the time from sending a frame until a viewer read its first packet. `None` if the server
+    /// removes the frame numbers, as MediaMTX does.
+    pub(super) fn delay_ms(&self, quantile: f64) -> Option<f64> {
+        let delays = self.delays.lock();
+        (!delays.is_empty()).then(|| delays.value_at_quantile(quantile) as f64 / 1e3)
     }
 
     /// Fails if any viewer has disconnected.
@@ -219,7 +263,9 @@ impl ViewerTask {
                 let mut viewer = self.viewer.lock();
                 viewer.handle_timeout(now)?;
                 due = now
-                    + if viewer.is_open() {
+                    + if viewer.playback.is_some() {
+                        PLAYBACK_POLL_INTERVAL
+                    } else if viewer.is_open() {
                         POLL_INTERVAL
                     } else {
                         JOINING_POLL_INTERVAL
