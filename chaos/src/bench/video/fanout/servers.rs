@@ -19,7 +19,7 @@ use client::{Api, Role, media::HttpSignaling};
 use std::{path::Path, time::Duration};
 
 /// The baseline SFUs. `chaos/peers` builds and describes them.
-pub(super) const BASELINES: [&str; 3] = ["str0m", "medooze", "janus"];
+pub(super) const BASELINES: [&str; 5] = ["str0m", "medooze", "janus", "livekit", "mediamtx"];
 
 const AUCTION: &str = "bench-media";
 const START_TIMEOUT: Duration = Duration::from_secs(30);
