@@ -7,7 +7,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # A target that others need takes ARGS only when it was asked for by name.
 own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## this list (ARGS: only the lines with that word)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
@@ -69,12 +69,21 @@ bench-sides: build ## bids while Redis, Cassandra, S3 or the sign-in provider ha
 bench-archive: build ## an archive in Cassandra, also while it is away: ARGS="--auctions 100000 --away 60" (of the nodes' own: make bench ARGS=archive)
 	CASSANDRA_JIT=c2 CASSANDRA_HEAP=2G RUSHROOM_BIN=$(TARGET)/release/rushroom WITH=cassandra .ci/full out/services $(TARGET)/release/chaos bench archive --services out/services $(ARGS)
 
+# $(call default,FLAG,VALUE): the flag with that value, unless ARGS sets it.
+default = $(if $(findstring $(1),$(ARGS)),,$(1) $(2))
+
 # Media servers offer every address that the machine has: here there is only loopback.
-bench-media: build ## a viewer's cost beside Medooze, Janus and str0m (builds them into out/peers): ARGS="--viewers 500 --seconds 8"
+bench-media: build ## the SFU beside LiveKit, MediaMTX, Medooze, Janus and str0m (builds them into out/peers): ARGS="--only livekit --measure cost"
 	chaos/peers/install out/peers media
 	$(CARGO) build --release --locked -p chaos --example forwarder
 	install -D $(TARGET)/release/examples/forwarder out/peers/bin/forwarder
-	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 $(ARGS)
+	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 \
+	  $(call default,--rounds,1) $(call default,--seconds,8) $(call default,--joining,64) $(ARGS)
+
+bench-hls: build ## HLS delay in Chromium beside MediaMTX (installs it into out/peers): ARGS="--part-ms 500 --rounds 3"
+	chaos/peers/install out/peers hls
+	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
+	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns node router/web/tests/hls-delay.bench.mjs --peers out/peers $(ARGS)
 
 chaos: build ## 20 minutes of random faults, then 10,000 card sales; or one run: ARGS="--seed 2", ARGS="chaos/plans/smoke.toml"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run $(ARGS)
