@@ -78,7 +78,7 @@ bench-media: build ## the SFU beside LiveKit, MediaMTX, Medooze, Janus and str0m
 	$(CARGO) build --release --locked -p chaos --example forwarder
 	install -D $(TARGET)/release/examples/forwarder out/peers/bin/forwarder
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 \
-	  $(call default,--rounds,1) $(call default,--seconds,8) $(call default,--joining,64) $(ARGS)
+	  $(call default,--rounds,1) $(call default,--seconds,8) $(call default,--joining,32) $(ARGS)
 
 bench-hls: build ## HLS delay in Chromium beside MediaMTX (installs it into out/peers): ARGS="--part-ms 500 --rounds 3"
 	chaos/peers/install out/peers hls

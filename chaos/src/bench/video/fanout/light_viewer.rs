@@ -48,8 +48,10 @@ use std::{
 
 /// Placeholder peer address for the DTLS endpoint.
 const DTLS_PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
-/// Retransmission interval of an unanswered STUN check or DTLS flight.
+/// Retransmission interval of an unanswered STUN check.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(100);
+/// The DTLS crate gives up after seven retransmissions and has no backoff, so a shorter interval fails a busy server.
+const FLIGHT_INTERVAL: Duration = Duration::from_secs(1);
 const CONSENT_INTERVAL: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Payload types in our offer.
@@ -87,7 +89,7 @@ impl Identity {
             // A benchmark does not need to authenticate the server.
             .with_insecure_skip_verify(true)
             .with_extended_master_secret(ExtendedMasterSecretType::Require)
-            .with_flight_interval(RETRANSMIT_INTERVAL)
+            .with_flight_interval(FLIGHT_INTERVAL)
             .build(false, None)?;
         Ok(Identity {
             provider,
@@ -342,7 +344,8 @@ impl LightViewer {
             let mut report = vec![0x81, 201, 0, 7, 0, 0, 0, 1];
             report.extend_from_slice(&track.ssrc.to_be_bytes());
             report.extend_from_slice(&[0; 4]);
-            report.extend_from_slice(&(newest as u32).to_be_bytes());
+            // Our extended numbers start in the second cycle. LiveKit discards a report that is a cycle ahead.
+            report.extend_from_slice(&(newest.saturating_sub(1 << 16) as u32).to_be_bytes());
             report.extend_from_slice(&[0; 12]);
             self.out.push(send.encrypt_rtcp(&report)?.to_vec());
         }
