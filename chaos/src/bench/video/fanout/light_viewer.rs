@@ -131,6 +131,31 @@ impl TrackCounters {
         self.first = self.newest.map(|newest| newest + 1);
     }
 
+    fn receiver_report(&self) -> Vec<u8> {
+        // Our extended numbers start in the second cycle. LiveKit discards a report that is a cycle ahead.
+        let newest = self.newest.unwrap_or(0).saturating_sub(1 << 16) as u32;
+        let mut report = vec![0x81, 201, 0, 7, 0, 0, 0, 1];
+        report.extend_from_slice(&self.ssrc.to_be_bytes());
+        report.extend_from_slice(&[0; 4]);
+        report.extend_from_slice(&newest.to_be_bytes());
+        report.extend_from_slice(&[0; 12]);
+        report
+    }
+
+    /// A compound RTCP packet: a receiver report, and a feedback message with a NACK entry per sequence number.
+    fn feedback(&self, packet_type: u8, sequences: &[u16]) -> Vec<u8> {
+        let mut packet = self.receiver_report();
+        packet.extend_from_slice(&[0x80 | FEEDBACK_FORMAT, packet_type]);
+        packet.extend_from_slice(&(2 + sequences.len() as u16).to_be_bytes());
+        packet.extend_from_slice(&[0, 0, 0, 1]);
+        packet.extend_from_slice(&self.ssrc.to_be_bytes());
+        for sequence in sequences {
+            packet.extend_from_slice(&sequence.to_be_bytes());
+            packet.extend_from_slice(&[0; 2]);
+        }
+        packet
+    }
+
     /// Number of missing sequence numbers.
     pub(super) fn lost(&self) -> u64 {
         let (first, newest) = self.first.zip(self.newest).unwrap_or((1, 0));
@@ -281,11 +306,11 @@ impl LightViewer {
             return Ok(());
         };
         for sequences in playback.poll_nacks(now).chunks(MAX_NACK_ENTRIES) {
-            let nack = feedback(TRANSPORT_FEEDBACK, self.video.ssrc, sequences);
+            let nack = self.video.feedback(TRANSPORT_FEEDBACK, sequences);
             self.out.push(send.encrypt_rtcp(&nack)?.to_vec());
         }
         if playback.poll_pli(now) {
-            let pli = feedback(PAYLOAD_FEEDBACK, self.video.ssrc, &[]);
+            let pli = self.video.feedback(PAYLOAD_FEEDBACK, &[]);
             self.out.push(send.encrypt_rtcp(&pli)?.to_vec());
         }
         Ok(())
@@ -340,13 +365,10 @@ impl LightViewer {
     fn report(&mut self) -> Result<()> {
         let Some((_, send)) = &mut self.keys else { return Ok(()) };
         for track in [&self.video, &self.audio] {
-            let Some(newest) = track.newest else { continue };
-            let mut report = vec![0x81, 201, 0, 7, 0, 0, 0, 1];
-            report.extend_from_slice(&track.ssrc.to_be_bytes());
-            report.extend_from_slice(&[0; 4]);
-            // Our extended numbers start in the second cycle. LiveKit discards a report that is a cycle ahead.
-            report.extend_from_slice(&(newest.saturating_sub(1 << 16) as u32).to_be_bytes());
-            report.extend_from_slice(&[0; 12]);
+            if track.newest.is_none() {
+                continue;
+            }
+            let report = track.receiver_report();
             self.out.push(send.encrypt_rtcp(&report)?.to_vec());
         }
         Ok(())
@@ -454,19 +476,6 @@ impl LightViewer {
             _ => ViewerEvent::Nothing,
         }
     }
-}
-
-/// A compound RTCP packet: an empty receiver report, and a feedback message with a NACK entry per sequence number.
-fn feedback(packet_type: u8, media_ssrc: u32, sequences: &[u16]) -> Vec<u8> {
-    let mut packet = vec![0x80, 201, 0, 1, 0, 0, 0, 1, 0x80 | FEEDBACK_FORMAT, packet_type];
-    packet.extend_from_slice(&(2 + sequences.len() as u16).to_be_bytes());
-    packet.extend_from_slice(&[0, 0, 0, 1]);
-    packet.extend_from_slice(&media_ssrc.to_be_bytes());
-    for sequence in sequences {
-        packet.extend_from_slice(&sequence.to_be_bytes());
-        packet.extend_from_slice(&[0; 2]);
-    }
-    packet
 }
 
 /// Derives the SRTP contexts for receiving and sending.
