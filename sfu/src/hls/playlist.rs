@@ -49,7 +49,8 @@ pub(super) struct MediaPlaylist<'a> {
 impl MediaPlaylist<'_> {
     fn write_header(&self, f: &mut Formatter<'_>, first: &Segment) -> fmt::Result {
         let part_target = self.window.part_target;
-        let hold_back = seconds(3 * part_target);
+        // The specification requires two parts and recommends three. This leaves 1.5 parts for a late or slow one.
+        let hold_back = seconds(part_target * 5 / 2);
         writeln!(f, "{HEADER}\n#EXT-X-TARGETDURATION:{TARGET_DURATION_S}")?;
         writeln!(
             f,

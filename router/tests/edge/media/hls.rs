@@ -107,7 +107,9 @@ async fn every_response_states_how_long_a_cdn_may_keep_it() {
         assert_eq!(reply.header("content-type"), content_type, "{path}");
         assert_eq!(reply.header("access-control-allow-origin"), "*", "{path}");
         assert_eq!(reply.header("retry-after").is_empty(), status != 503, "{path}");
-        assert_eq!(reply.header("vary"), "", "{path}");
+        // The web app's fallback answers unknown paths. It compresses, but no cache stores its errors.
+        let vary = if text == "no_such_path" { "accept-encoding" } else { "" };
+        assert_eq!(reply.header("vary"), vary, "{path}");
     }
 }
 
