@@ -106,7 +106,8 @@ test('a viewer whose UDP and TCP media are blocked gets HLS', OPTIONS, async (t)
   await viewer.page.goto(`${cluster.base(act.node(cluster, 2))}/a/${auction.id}`);
   await hlsAdvances(viewer, 'behind the firewall');
   assert.equal(requests.of('offer')[0]?.status, 201, 'the SFU had room, so the firewall is the cause');
-  assert.equal(await b.frames(viewer.page), 0, 'no WebRTC frame passed the firewall');
+  // The element's own count is of no use: Chromium paints a frame whenever a session's track ends.
+  assert.equal(await viewer.page.getAttribute('.video', 'data-frames'), '0', 'no WebRTC frame passed the firewall');
   await viewer.page.click(b.at('sound'));
   await hlsChimes(viewer, 'behind the firewall');
   t.diagnostic(`the page announces a delay of ${await announcedDelay(viewer)} s`);

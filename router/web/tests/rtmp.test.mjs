@@ -216,7 +216,7 @@ test('the republisher stops when the auction is cancelled', OPTIONS, async (t) =
   const auction = await startAuction('cancelled');
   publish(t, auction.rtmp);
   await plays((await watch(t, 'cancelled')).page);
-  await post('/auctions/cancelled/cancel', {}, auction.token);
+  await post('/auctions/cancelled/cancel', { reason: 'The lot is damaged' }, auction.token);
   await until(t.signal, () => gatewayLog.includes('republish cancelled: Rushroom refused the key'));
   await until(t.signal, () => descendants(gateway.pid).length === 0);
 });
