@@ -97,8 +97,9 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   const webrtc = isRunning(before.webrtc) ? inputs.webrtc : undefined;
   const hls = isRunning(before.hls) ? inputs.hls : undefined;
   const hlsWorks = hls === 'playing' || hls === 'paused';
-  // Audio alone does not replace HLS, because WebRTC's first keyframe may be seconds away.
-  const webrtcWorks = webrtc === 'playing' || (webrtc === 'audio' && (state.shown === 'webrtc' || !hlsWorks));
+  // Audio alone does not replace HLS, even while that is buffering, because WebRTC's first keyframe may be seconds away.
+  const hlsMayWork = hlsWorks || (hls === 'loading' && before.hlsFailure === undefined);
+  const webrtcWorks = webrtc === 'playing' || (webrtc === 'audio' && (state.shown === 'webrtc' || !hlsMayWork));
 
   if (webrtc === 'busy' || (state.shown === 'hls' && hlsWorks && !webrtcWorks && runtimeMs(state.webrtc, now) > CONNECT_MS)) {
     state.webrtc = stopped(now + webrtcBackoffMs(state.webrtc.failures, inputs, random), state.webrtc.failures + 1);
