@@ -100,6 +100,13 @@ describe('bidding', () => {
     expect(viewer.run({ webrtc: 'playing' })).toBe('webrtc: webrtc');
   });
 
+  it('falls back to audio when HLS fails, but not while it is buffering', () => {
+    const viewer = onHls();
+    viewer.run({ isBidding: true, webrtc: 'connecting' });
+    expect(viewer.run({ webrtc: 'audio', hls: 'loading' }, 3_000)).toBe('hls: webrtc hls');
+    expect(viewer.run({ hls: 'failed' })).toBe('webrtc: webrtc');
+  });
+
   it.each(['busy', 'connecting'] as const)('stays on one HLS player and backs off while WebRTC is %s', (webrtc) => {
     const viewer = onHls();
     viewer.run({ isBidding: true, webrtc }, 300_000);
