@@ -248,7 +248,7 @@ fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<
 
 fn filter() -> tracing_subscriber::EnvFilter {
     tracing_subscriber::EnvFilter::try_from_env("RUSHROOM_LOG")
-        .unwrap_or_else(|_| "info,rtc=warn,rtc_ice=warn,webrtc=warn".into())
+        .unwrap_or_else(|_| "info,rtc=warn,rtc_dtls=error,rtc_ice=warn,webrtc=warn".into())
 }
 
 fn check_files(files: &[PathBuf], out: &mut String) -> anyhow::Result<check::Status> {
