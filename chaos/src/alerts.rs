@@ -17,9 +17,9 @@ mod load;
 mod prometheus;
 mod scenarios;
 
-use crate::harness::cluster::{self, Cluster};
 use anyhow::{Context as _, Result};
 use client::Api;
+use harness::cluster::{self, Cluster};
 use judge::check::Status;
 use prometheus::Prometheus;
 use std::{

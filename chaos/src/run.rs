@@ -37,9 +37,9 @@ mod workload;
 pub(crate) use plan::Plan;
 pub(crate) use recorder::Recorder;
 
-use crate::harness::{clock, cluster};
 use anyhow::{Context as _, Result, bail};
 use disaster::{BackOffice, Disaster};
+use harness::{clock, cluster};
 use judge::{
     check::{Status, check},
     history::{End, History, Record},

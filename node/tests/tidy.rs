@@ -78,14 +78,18 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "proto",
         ],
     ),
+    ("harness", &["client", "judge", "local-cluster"]),
+    (
+        "benchmarks",
+        &["archive", "auction", "client", "harness", "placement", "proto"],
+    ),
     (
         "chaos",
         &[
-            "archive",
             "auction",
-            "placement",
-            "proto",
+            "benchmarks",
             "client",
+            "harness",
             "emulator",
             "fake-login",
             "fake-stripe",

@@ -1,8 +1,8 @@
 //! Background load and fixtures for the alert scenarios. Failed requests are expected and ignored.
 
-use crate::bench::upload;
 use anyhow::{Context as _, Result};
 use client::{Api, Role, wire::NewAuction};
+use harness::upload;
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 

@@ -8,9 +8,9 @@ use super::{
     faults::{FakeMetrics, PartitionProxy, SlowDisk, SmallDisk},
     load,
 };
-use crate::harness::cluster;
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, ApiOptions};
+use harness::cluster;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},

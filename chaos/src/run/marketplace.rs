@@ -16,11 +16,11 @@ pub(crate) use orders::{OrderClient, OrderRequest};
 pub(crate) use webhooks::WebhookReceiver;
 
 use super::{Plan, Recorder, testbed::retry};
-use crate::harness::clock;
 use anyhow::{Context as _, Error, Result, ensure};
 use client::{Api, ApiError, ApiOptions, LotStatus, NewShow, Role, SeededRng, Session, Show, wire::NewAuction};
 use fulfilment::{FinishedParcel, Fulfilment};
 use futures_util::future::try_join_all;
+use harness::clock;
 use judge::history::{OrderAction, ProxyBid, Record, Sale, ShowState};
 use reqwest::Method;
 use serde_json::json;

@@ -24,9 +24,9 @@ use super::{
     video::Broadcast,
     workload::SharedAuctions,
 };
-use crate::harness::clock;
 use anyhow::{Context as _, Result};
 use effect::Effect;
+use harness::clock;
 use judge::history::{FaultEvent, Record};
 use serde_json::json;
 use std::{

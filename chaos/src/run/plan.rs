@@ -10,8 +10,8 @@ pub(crate) use payments::Payments;
 pub(crate) use regions::Regions;
 pub(crate) use topology::{NodeSpec, Role, Topology};
 
-use crate::harness::clock;
 use anyhow::{Context as _, Result, ensure};
+use harness::clock;
 use judge::history::{Meta, RegionSetup};
 use serde::Deserialize;
 use std::{

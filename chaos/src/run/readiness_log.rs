@@ -1,8 +1,8 @@
 //! Probes `/readyz` of every initial node, as a load balancer does, and writes `ready` records.
 
 use super::{Recorder, testbed::Testbed};
-use crate::harness::clock;
 use anyhow::Result;
+use harness::clock;
 use judge::history::{ReadinessProbe, Record};
 use std::{sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::MissedTickBehavior};

@@ -1,6 +1,6 @@
 //! Appends records to the history from any task, and allocates process, operation and connection ids.
 
-use crate::harness::clock;
+use harness::clock;
 use judge::history::{AcknowledgedWrite, Backlog, ClockStall, Completion, Invocation, Nanos, Record, Writer};
 use parking_lot::Mutex;
 use std::{

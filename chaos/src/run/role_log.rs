@@ -10,9 +10,9 @@
 //! request has timed out.
 
 use super::{Plan, Recorder, testbed::Testbed, workload::SharedAuctions};
-use crate::harness::clock;
 use anyhow::Result;
 use client::{Api, ApiOptions, wire::Cluster};
+use harness::clock;
 use judge::history::{Backlog, Record, Role};
 use std::{
     cell::RefCell,

@@ -14,9 +14,9 @@ pub(crate) use admin::Placement;
 pub(crate) use environment::{BACKUP_PREFIX, Environment};
 
 use super::plan::{NodeSpec, Role, Topology};
-use crate::harness::cluster::{self, PORT_RANGE};
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{Api, ApiOptions};
+use harness::cluster::{self, PORT_RANGE};
 use local_cluster::{Node, NodeConfig, Ports, Signal};
 use std::{
     cell::{Cell, RefCell},

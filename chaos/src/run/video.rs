@@ -14,7 +14,6 @@
 //! because nobody bids on it and the history format has no `stream` events.
 
 use super::{Plan, Recorder, plan, regions::HostedShow};
-use crate::harness::clock;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use client::{
@@ -23,6 +22,7 @@ use client::{
     wire::NewAuction,
 };
 use futures_util::future::{join_all, try_join_all};
+use harness::clock;
 use judge::history::{Completion, Invocation, Nanos, Record, VideoFrame};
 use parking_lot::Mutex;
 use std::{

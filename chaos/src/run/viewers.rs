@@ -1,8 +1,8 @@
 //! Event viewers. Each follows one auction on its own WebSocket, reconnects at random and records what it receives.
 
 use super::{Plan, Recorder, plan::WorkloadSpec, workload::SharedAuctions};
-use crate::harness::clock;
 use client::{SeededRng, Socket, SocketEvent, SocketOptions, wire::Event};
+use harness::clock;
 use judge::history::{Nanos, Record, Subscription, ViewerEvent};
 use std::{sync::Arc, time::Duration};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};

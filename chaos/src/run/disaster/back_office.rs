@@ -1,18 +1,15 @@
 //! The writes that a disaster must keep besides trade: photos, accounts, audit entries, a ban and an erasure.
 
 use super::JITTER_MS;
-use crate::{
-    bench::upload,
-    harness::clock,
-    run::{
-        Recorder,
-        marketplace::{CardServices, OrderClient, OrderRequest},
-        plan::DisasterSpec,
-        testbed::{Testbed, retry},
-    },
+use crate::run::{
+    Recorder,
+    marketplace::{CardServices, OrderClient, OrderRequest},
+    plan::DisasterSpec,
+    testbed::{Testbed, retry},
 };
 use anyhow::{Context as _, Error, Result, ensure};
 use client::{Api, ApiOptions, Role, SeededRng, Session, wire::NewAuction};
+use harness::{clock, upload};
 use image::{ImageFormat, Rgb, RgbImage};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};

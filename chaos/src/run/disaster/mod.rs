@@ -21,9 +21,9 @@ use super::{
     testbed::{BACKUP_PREFIX, Options, Testbed},
     trade::{AbortedTrade, Trade},
 };
-use crate::harness::{backup_store::BackupStore, clock};
 use anyhow::{Context as _, Error, Result};
 use client::{ApiOptions, SeededRng};
+use harness::{backup_store::BackupStore, clock};
 use judge::history::{CommandResult, Destruction, ExternalEffects, FaultEvent, Record, RestoredCluster};
 use serde_json::{Value, json};
 use std::{

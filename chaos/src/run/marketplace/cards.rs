@@ -5,12 +5,12 @@ mod people;
 mod sale;
 
 use super::orders::OrderClient;
-use crate::harness::clock;
 use crate::run::{Recorder, plan::Payments, testbed::Environment};
 use anyhow::{Context as _, Error, Result};
 use client::{Api, ApiOptions, SeededRng, Session};
 use fake_login::FakeLogin;
 use fake_stripe::{Books, FakeStripe, Faults, SECRET_KEY, WEBHOOK_SECRET};
+use harness::clock;
 use judge::history::{CardPlan, Nanos, RESTORE_TOLERANCE, Record};
 use parking_lot::Mutex;
 use people::People;

@@ -10,9 +10,10 @@ use super::{
     ORDER_GUARANTEES_VERSION,
     orders::{OrderClient, OrderRequest},
 };
-use crate::{harness::clock, run::Recorder};
+use crate::run::Recorder;
 use anyhow::Result;
 use client::SeededRng;
+use harness::clock;
 use judge::history::{ORDER_STATUSES, OrderAction, OrderState, ParcelState, Record};
 use reqwest::Method;
 use serde_json::json;

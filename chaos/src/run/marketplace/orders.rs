@@ -1,8 +1,8 @@
 //! The HTTP client of the order routes.
 
 use super::{POLL_INTERVAL, TIMEOUT};
-use crate::harness::clock;
 use anyhow::{Context as _, Result, bail, ensure};
+use harness::clock;
 use judge::history::OrderState;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;

@@ -1,13 +1,13 @@
 //! Faults of what a node depends on: its wall clock, the optional services and the backup store.
 
 use super::Effect;
-use crate::harness::clock;
 use crate::run::{
     plan::FaultKind,
     schedule::Step,
     testbed::{BACKUP_PREFIX, Environment, Testbed, retry},
 };
 use anyhow::{Context as _, Result, ensure};
+use harness::clock;
 use local_cluster::Signal;
 use serde::Deserialize;
 use std::time::Duration;

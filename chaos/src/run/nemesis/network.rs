@@ -1,20 +1,18 @@
 //! Faults of the network between nodes. Clients can always reach their edges.
 
 use super::Effect;
-use crate::{
-    harness::{clock, cluster::FIRST_STATELESS_ID},
-    run::{
-        Recorder,
-        plan::FaultKind,
-        schedule::{Step, shuffled},
-        testbed::{
-            Testbed,
-            network::{self, PacketFilter},
-        },
+use crate::run::{
+    Recorder,
+    plan::FaultKind,
+    schedule::{Step, shuffled},
+    testbed::{
+        Testbed,
+        network::{self, PacketFilter},
     },
 };
 use anyhow::{Result, ensure};
 use client::SeededRng;
+use harness::{clock, cluster::FIRST_STATELESS_ID};
 use judge::history::{Isolation, Record};
 use std::time::{Duration, Instant};
 

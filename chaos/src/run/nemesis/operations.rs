@@ -1,15 +1,13 @@
 //! Operations through the admin API. A fault may delay an operation or get it refused, but it must succeed in the end.
 
 use super::Effect;
-use crate::{
-    harness::{clock, cluster::FIRST_STATELESS_ID},
-    run::{
-        plan::{NodeSpec, Role},
-        role_log::RoleLog,
-        testbed::{Placement, Testbed, retry},
-    },
+use crate::run::{
+    plan::{NodeSpec, Role},
+    role_log::RoleLog,
+    testbed::{Placement, Testbed, retry},
 };
 use anyhow::{Context as _, Result, ensure};
+use harness::{clock, cluster::FIRST_STATELESS_ID};
 use judge::history::Nanos;
 use std::{
     cell::{Cell, RefCell},

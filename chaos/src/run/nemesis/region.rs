@@ -1,15 +1,13 @@
 //! Faults that take away a whole region.
 
 use super::{Effect, process};
-use crate::{
-    harness::clock,
-    run::{
-        Recorder,
-        schedule::Step,
-        testbed::{Testbed, network::PacketFilter},
-    },
+use crate::run::{
+    Recorder,
+    schedule::Step,
+    testbed::{Testbed, network::PacketFilter},
 };
 use anyhow::Result;
+use harness::clock;
 use judge::history::{Nanos, Record, RegionLoss};
 use local_cluster::Node;
 

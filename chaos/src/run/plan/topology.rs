@@ -1,7 +1,7 @@
 //! The nodes of a plan, with their zones, regions and roles.
 
-use crate::harness::cluster::FIRST_STATELESS_ID;
 use anyhow::{Context as _, Result, ensure};
+use harness::cluster::FIRST_STATELESS_ID;
 use local_cluster::{INITIAL_MEMBERS, Member};
 use serde::Deserialize;
 use std::collections::BTreeSet;

@@ -4,16 +4,14 @@
 //! second, so each such duel yields a bid a second. Every bid is valid and has no competitor, so it is accepted exactly
 //! if it arrives in time. A late bid closes the auction, and the duel continues on a new one.
 
-use crate::{
-    harness::clock,
-    run::{Recorder, testbed::Testbed, trade::api_options},
-};
+use crate::run::{Recorder, testbed::Testbed, trade::api_options};
 use anyhow::{Context as _, Result};
 use client::{
     Api, BidError, Role, SeededRng, Socket, SocketOptions,
     clock::CountdownDisplay,
     wire::{NewAuction, SoftClose},
 };
+use harness::clock;
 use judge::history::{LastBid, Record};
 use std::{sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::sleep};

@@ -1,12 +1,10 @@
 //! The quiet period: counts elections and relay failovers, and records the show's `clock` frames in every region.
 
 use super::{HostedShow, last_bids};
-use crate::{
-    harness::clock,
-    run::{Recorder, plan::Regions, testbed::Testbed},
-};
+use crate::run::{Recorder, plan::Regions, testbed::Testbed};
 use anyhow::{Context as _, Result};
 use client::{Socket, SocketEvent, SocketOptions};
+use harness::clock;
 use judge::history::{ClockFrame, QuietPeriod, Record};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;

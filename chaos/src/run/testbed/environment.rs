@@ -9,11 +9,9 @@ use super::{
     storage,
     wan::Wan,
 };
-use crate::{
-    harness::{backup_store::BackupStore, services::Service},
-    run::plan::{FaultKind, NodeSpec, Plan, Role},
-};
+use crate::run::plan::{FaultKind, NodeSpec, Plan, Role};
 use anyhow::{Context as _, Result, ensure};
+use harness::{backup_store::BackupStore, services::Service};
 use std::{
     collections::BTreeMap,
     net::Ipv4Addr,

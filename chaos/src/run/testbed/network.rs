@@ -10,8 +10,8 @@
 //! because many kernels lack netem.
 
 use super::sandbox::{require, run};
-use crate::harness::process::supervised_command;
 use anyhow::{Context as _, Result};
+use harness::process::supervised_command;
 use std::{
     ffi::OsStr,
     net::Ipv4Addr,

@@ -1,13 +1,13 @@
 //! The seller of the checked auctions. With `relist`, it replaces each auction that closes by a new one.
 
 use super::SharedAuctions;
-use crate::harness::clock;
 use crate::run::{Plan, Recorder, regions::HostedShow, viewers::EventViewers};
 use anyhow::{Context as _, Result};
 use client::{
     Api, ApiOptions, Role,
     wire::{Auction, NewAuction, Rush},
 };
+use harness::clock;
 use judge::history::{Completion, Invocation};
 use std::{sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;

@@ -3,11 +3,11 @@
 //! No step waits for the provider calls of the step before it, so refunds and chargebacks race with payouts.
 
 use super::{Shop, people::SHIPPING_FEE};
-use crate::harness::clock;
 use crate::run::marketplace::{orders::OrderRequest, outcome, unless_refused};
 use anyhow::{Context as _, Result, ensure};
 use client::{SeededRng, Session, wire::NewAuction};
 use fake_stripe::{Card, DisputeStatus};
+use harness::clock;
 use judge::history::{CardSale, Record};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
