@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints docs/reference/metrics.md from the `describe_*!` calls in the workspace's metrics.rs files.
+"""Prints docs/reference/metrics.md from the tables in the workspace's metrics.rs files.
 
 A node only exports a metric after its first sample, so the source is the one complete list.
 """
@@ -11,12 +11,12 @@ from itertools import groupby
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-DECLARATION = re.compile(r'const (\w+): &str =\s*"(rushroom_\w+)";')
-DESCRIPTION = re.compile(
-    r'describe_(counter|gauge|histogram)!\(\s*(\w+),\s*(?:Unit::\w+,\s*)?"((?:[^"\\]|\\.)*)"', re.DOTALL
+TABLE = re.compile(r"^metric_table::declare! \{$.*?^\}$", re.DOTALL | re.MULTILINE)
+ROW_START = re.compile(r"^    \w+: ", re.MULTILINE)
+ROW = re.compile(
+    r'^    \w+: (\w+) =\s+"(\w+)"(?:\s+as "(\w+)")?((?:\s+or "\w+")*),\s+"((?:[^"\\]|\\.)*)"',
+    re.DOTALL | re.MULTILINE,
 )
-ALIAS = re.compile(r'\(\s*"(rushroom_\w+)",\s*(\w+),?\s*\)')
-IN_SECONDS = re.compile(r"\((\w+), (\1_SECONDS)\)")
 HEADER = """\
 # Metrics
 
@@ -40,25 +40,23 @@ class Metric:
         return self.name.split("_")[1]
 
 
-def metrics_in(source: str) -> list[Metric]:
-    names = dict(DECLARATION.findall(source))
-    in_seconds = dict(IN_SECONDS.findall(source))
+def metrics_in(path: Path) -> list[Metric]:
+    table = "".join(TABLE.findall(path.read_text(encoding="utf-8")))
+    rows = ROW.findall(table)
+    if not rows or len(rows) != len(ROW_START.findall(table)):
+        sys.exit(f"{path}: the metric table is missing, or has a row that this script cannot parse")
     metrics = []
-    for kind, constant, text in DESCRIPTION.findall(source):
-        aliases = [names[constant]] if constant in in_seconds else []
-        aliases += [alias for alias, target in ALIAS.findall(source) if target == constant]
+    for kind, recorded, in_seconds, alias_list, text in rows:
+        aliases = [recorded] if in_seconds else []
+        aliases += re.findall(r'"(\w+)"', alias_list)
         description = re.sub(r"\\\n\s*", "", text).replace('\\"', '"')
-        metrics.append(Metric(names[in_seconds.get(constant, constant)], kind, description, tuple(aliases)))
+        metrics.append(Metric(in_seconds or recorded, kind.lower(), description, tuple(aliases)))
     return metrics
 
 
 def main() -> None:
     paths = [*ROOT.glob("*/src/**/metrics.rs"), *ROOT.glob("router/*/src/metrics.rs")]
-    sources = [path.read_text(encoding="utf-8") for path in paths]
-    metrics = sorted(metric for source in sources for metric in metrics_in(source))
-    declared = {name for source in sources for _, name in DECLARATION.findall(source)}
-    if missing := sorted(declared - {name for metric in metrics for name in (metric.name, *metric.aliases)}):
-        sys.exit(f"no describe_*! call with a literal description for: {', '.join(missing)}")
+    metrics = sorted(metric for path in paths for metric in metrics_in(path))
     print(HEADER)
     for area, members in groupby(metrics, key=lambda metric: metric.area):
         print(f"\n## `rushroom_{area}_*`\n\n| Metric | Type | Description |\n|---|---|---|")

@@ -3,47 +3,73 @@
 mod page;
 
 use anyhow::{Context as _, Result};
+use metric_table::{Metric, MetricKind};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-const INFO: &str = "rushroom_node_info";
-const REMOTE_COMMANDS: &str = "rushroom_node_remote_commands_total";
-const REMOTE_SHED: &str = "rushroom_node_remote_refused_total";
-const CLOCK_ROUND_TRIP: &str = "rushroom_node_clock_round_trip_seconds";
-const SHARD_CALLS: &str = "rushroom_shard_calls_total";
-const SHARD_BYTES: &str = "rushroom_shard_bytes_total";
-const STREAM_COMMANDS: &str = "rushroom_node_stream_commands_total";
-const VIDEO_PLACEMENTS: &str = "rushroom_node_video_placements_total";
-const ARCHIVED: &str = "rushroom_node_archived_events_total";
-const ARCHIVE_FAILED: &str = "rushroom_node_archive_failed_total";
-const TLS_EXPIRY: &str = "rushroom_node_tls_expiry_days";
-const TLS_EXPIRY_SECONDS: &str = "rushroom_node_tls_expiry_seconds";
-const TLS_FAILED: &str = "rushroom_node_tls_failed_total";
-const TLS_ROTATED: &str = "rushroom_node_tls_rotated_total";
-const UNAUTHORIZED: &str = "rushroom_node_unauthorized_calls_total";
-const UPTIME: &str = "rushroom_node_uptime_seconds";
-const READY: &str = "rushroom_node_ready";
-const LIMIT: &str = "rushroom_node_limit";
-const LAST_EXIT: &str = "rushroom_node_last_exit";
-const LOG_DROPPED: &str = "rushroom_node_log_dropped_lines_total";
-const ADMIN_CHANGES: &str = "rushroom_node_admin_changes_total";
-const BACKUP_ENABLED: &str = "rushroom_backup_enabled";
-const BACKUP_AGE: &str = "rushroom_backup_age_seconds";
-const BACKUP_WINDOW_START: &str = "rushroom_backup_window_start_timestamp_seconds";
-const BACKUP_WINDOW_END: &str = "rushroom_backup_window_end_timestamp_seconds";
-const BACKUP_UPLOADED: &str = "rushroom_backup_uploaded_bytes_total";
-const MEDIA_BACKUP_AGE: &str = "rushroom_backup_media_age_seconds";
-const MEDIA_BACKUP_FAILURES: &str = "rushroom_backup_media_failures_total";
-const BACKUP_FAILURES: &str = "rushroom_backup_failures_total";
+metric_table::declare! {
+    const TABLE;
 
-/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
-const ALIASES: &[(&str, &str)] = &[
-    ("rushroom_node_tls_left_days", TLS_EXPIRY),
-    ("rushroom_node_not_allowed_total", UNAUTHORIZED),
-    ("rushroom_node_last_end", LAST_EXIT),
+    INFO: Gauge = "rushroom_node_info", "Always 1; the labels give the node id and build version";
+    REMOTE_COMMANDS: Counter = "rushroom_node_remote_commands_total", "Commands forwarded to other nodes";
+    REMOTE_SHED: Counter = "rushroom_node_remote_refused_total",
+        "Commands not forwarded because too many were in flight or the peer was not connected";
+    CLOCK_ROUND_TRIP: Histogram = "rushroom_node_clock_round_trip_seconds",
+        "Round-trip time of clock pings to other nodes";
+    SHARD_CALLS: Counter = "rushroom_shard_calls_total",
+        "Requests, responses and stream messages of this node's Shards and Chats gRPC services";
+    SHARD_BYTES: Counter = "rushroom_shard_bytes_total",
+        "Message bytes received and sent by this node's Shards and Chats gRPC services";
+    STREAM_COMMANDS: Counter = "rushroom_node_stream_commands_total",
+        "Stream up and down commands sent to auctions, by result";
+    VIDEO_PLACEMENTS: Counter = "rushroom_node_video_placements_total",
+        "WHIP and WHEP offers received here, by the SFU that accepted (result): local, remote or refused (none)";
+    ARCHIVED: Counter = "rushroom_node_archived_events_total", "Events written to the archive";
+    ARCHIVE_FAILED: Counter = "rushroom_node_archive_failed_total",
+        "Failed attempts to archive a shard; each is retried after a second without data loss";
+    TLS_EXPIRY: Gauge = "rushroom_node_tls_expiry_days" as "rushroom_node_tls_expiry_seconds"
+        or "rushroom_node_tls_left_days",
+        "Time until expiry, by certificate (what): certificate (tls.cert), authority (tls.ca) or https (http.tls_cert)";
+    TLS_FAILED: Counter = "rushroom_node_tls_failed_total",
+        "TLS failures by code and operation (at): accept or dial (handshakes), or rotate (certificate reloads)";
+    TLS_ROTATED: Counter = "rushroom_node_tls_rotated_total", "Successful certificate reloads";
+    UNAUTHORIZED: Counter = "rushroom_node_unauthorized_calls_total" or "rushroom_node_not_allowed_total",
+        "gRPC calls rejected because the caller is not authorized";
+    UPTIME: Gauge = "rushroom_node_uptime_seconds", "Time since the process started";
+    READY: Gauge = "rushroom_node_ready", "1 while /readyz reports ready";
+    LIMIT: Gauge = "rushroom_node_limit", "Capacity limits in effect, by the name of their key in [limits]";
+    LAST_EXIT: Gauge = "rushroom_node_last_exit" or "rushroom_node_last_end",
+        "Always 1; the label (how) gives the previous process's exit: first (none), clean, crashed, failed or diverged";
+    LOG_DROPPED: Counter = "rushroom_node_log_dropped_lines_total",
+        "Log lines dropped because stderr was stalled, closed or full";
+    ADMIN_CHANGES: Counter = "rushroom_node_admin_changes_total",
+        "Cluster changes requested through this node, by whether they were forced and by outcome: done, shown (dry run) or a rejection code";
+    BACKUP_ENABLED: Gauge = "rushroom_backup_enabled",
+        "1 if this shard node runs continuous backup (backup.url), else 0";
+    BACKUP_AGE: Gauge = "rushroom_backup_age_seconds",
+        "Time since the end of the restore window or, without a window, since this node started backing up";
+    BACKUP_WINDOW_START: Gauge = "rushroom_backup_window_start_timestamp_seconds",
+        "The earliest Unix time to which the cluster can be restored; 0 if there is none";
+    BACKUP_WINDOW_END: Gauge = "rushroom_backup_window_end_timestamp_seconds",
+        "The latest Unix time to which the cluster can be restored; 0 if there is none";
+    BACKUP_UPLOADED: Counter = "rushroom_backup_uploaded_bytes_total",
+        "Bytes of log and snapshots that this node has backed up";
+    MEDIA_BACKUP_AGE: Gauge = "rushroom_backup_media_age_seconds",
+        "Age of the oldest file of item media or recordings that this node still has to back up; 0 if there is none";
+    MEDIA_BACKUP_FAILURES: Counter = "rushroom_backup_media_failures_total",
+        "Failed attempts to back up item media or recordings; each is retried";
+    BACKUP_FAILURES: Counter = "rushroom_backup_failures_total",
+        "Failed attempts of continuous backup; each is retried";
+}
+
+/// The tables of all crates.
+const TABLES: &[&[Metric]] = &[
+    TABLE,
+    archive::METRICS,
+    raft_store::metrics::TABLE,
+    router::metrics::TABLE,
+    router::metrics::COMMERCE_TABLE,
+    sfu::metrics::TABLE,
 ];
-
-/// Metrics that are recorded in another unit, each with the name under which `/metrics` exports it in seconds.
-const IN_SECONDS: &[(&str, &str)] = &[(TLS_EXPIRY, TLS_EXPIRY_SECONDS)];
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
@@ -60,71 +86,31 @@ const BUCKETS_SECONDS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
 ];
 
-/// A packet's residence time in the media plane, which needs finer buckets.
-const RESIDENCE: &str = "rushroom_media_residence_seconds";
-const BUCKETS_RESIDENCE: &[f64] = &[
-    0.00005, 0.0001, 0.00015, 0.0002, 0.0003, 0.0005, 0.00075, 0.001, 0.0015, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.015,
-    0.02, 0.03, 0.05, 0.1, 1.0,
-];
-
 /// Installs the recorder and describes every metric of every crate. Once per process.
 pub(crate) fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
-    let handle = PrometheusBuilder::new()
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), BUCKETS_SECONDS)
-        .context("metric buckets")?
-        .set_buckets_for_metric(Matcher::Suffix("_ms".into()), BUCKETS_MS)
-        .context("metric buckets")?
-        .set_buckets_for_metric(Matcher::Suffix("_commands".into()), BUCKETS_COUNTS)
-        .context("metric buckets")?
-        .set_buckets_for_metric(Matcher::Suffix("_records".into()), BUCKETS_COUNTS)
-        .context("metric buckets")?
-        .set_buckets_for_metric(Matcher::Full(RESIDENCE.into()), BUCKETS_RESIDENCE)
-        .context("metric buckets")?
-        .install_recorder()
-        .context("installing the metrics recorder")?;
-    metrics::describe_counter!(ARCHIVED, "Events written to the archive");
-    metrics::describe_counter!(
-        ARCHIVE_FAILED,
-        "Failed attempts to archive a shard; each is retried after a second without data loss"
-    );
-    metrics::describe_gauge!(INFO, "Always 1; the labels give the node id and build version");
-    metrics::describe_counter!(REMOTE_COMMANDS, "Commands forwarded to other nodes");
-    metrics::describe_counter!(
-        REMOTE_SHED,
-        "Commands not forwarded because too many were in flight or the peer was not connected"
-    );
-    metrics::describe_histogram!(CLOCK_ROUND_TRIP, "Round-trip time of clock pings to other nodes");
-    metrics::describe_counter!(
-        STREAM_COMMANDS,
-        "Stream up and down commands sent to auctions, by result"
-    );
-    metrics::describe_gauge!(LIMIT, "Capacity limits in effect, by the name of their key in [limits]");
-    metrics::describe_counter!(
-        VIDEO_PLACEMENTS,
-        "WHIP and WHEP offers received here, by the SFU that accepted (result): local, remote or refused (none)"
-    );
-    metrics::describe_gauge!(UPTIME, "Time since the process started");
-    metrics::describe_gauge!(READY, "1 while /readyz reports ready");
-    metrics::describe_gauge!(
-        LAST_EXIT,
-        "Always 1; the label (how) gives the previous process's exit: first (none), clean, crashed, failed or diverged"
-    );
-    metrics::describe_counter!(
-        ADMIN_CHANGES,
-        "Cluster changes requested through this node, by whether they were forced and by outcome: done, shown (dry run) or a rejection code"
-    );
-    metrics::describe_counter!(
-        LOG_DROPPED,
-        "Log lines dropped because stderr was stalled, closed or full"
-    );
-    describe_tls();
-    describe_backup();
-    ShardTraffic::describe();
-    raft_store::metrics::describe();
-    router::metrics::describe();
+    let by_unit = [
+        ("_seconds", BUCKETS_SECONDS),
+        ("_ms", BUCKETS_MS),
+        ("_commands", BUCKETS_COUNTS),
+        ("_records", BUCKETS_COUNTS),
+    ];
+    let by_unit = by_unit.map(|(unit, buckets)| (Matcher::Suffix(unit.into()), buckets));
+    // The exporter prefers a match of the full name.
+    let by_name = declared().filter_map(|metric| Some((Matcher::Full(metric.name.into()), metric.buckets?)));
+    let mut builder = PrometheusBuilder::new();
+    for (matcher, buckets) in by_name.chain(by_unit) {
+        builder = builder
+            .set_buckets_for_metric(matcher, buckets)
+            .context("metric buckets")?;
+    }
+    let handle = builder.install_recorder().context("installing the metrics recorder")?;
+    describe();
+    // The `sfu` crate initializes its series when the media plane starts.
+    raft_store::metrics::initialize();
+    router::metrics::initialize();
+    ShardTraffic::register().add(0, 0);
     // Export the series at zero, so that an alert can detect its first increase.
     admin_change_counter("done".into(), true).increment(0);
-    // The `sfu` crate describes its metrics when the media plane starts.
     metrics::gauge!(INFO, "version" => raft_store::state::cluster_version::BUILD_VERSION, "node" => node.to_string())
         .set(1.0);
     Ok(Exporter {
@@ -133,14 +119,18 @@ pub(crate) fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
     })
 }
 
-fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let tables = [
-        ALIASES,
-        raft_store::metrics::ALIASES,
-        router::metrics::ALIASES,
-        sfu::metrics::ALIASES,
-    ];
-    tables.into_iter().flatten().copied()
+fn declared() -> impl Iterator<Item = &'static Metric> {
+    TABLES.iter().copied().flatten()
+}
+
+fn describe() {
+    for metric in declared() {
+        match metric.kind {
+            MetricKind::Counter => metrics::describe_counter!(metric.name, metric.help),
+            MetricKind::Gauge => metrics::describe_gauge!(metric.name, metric.help),
+            MetricKind::Histogram => metrics::describe_histogram!(metric.name, metric.help),
+        }
+    }
 }
 
 /// The source of `/metrics`.
@@ -152,11 +142,7 @@ pub(crate) struct Exporter {
 
 impl Exporter {
     pub(crate) fn render(&self) -> String {
-        let names = page::Names {
-            aliases: aliases().collect(),
-            in_seconds: [IN_SECONDS, raft_store::metrics::IN_SECONDS].concat(),
-        };
-        page::render(&self.handle.render(), &names, self.with_deprecated)
+        page::render(&self.handle.render(), TABLES, self.with_deprecated)
     }
 
     /// Folds the raw samples of histograms into their buckets.
@@ -188,18 +174,6 @@ pub(crate) struct ShardTraffic {
 }
 
 impl ShardTraffic {
-    fn describe() {
-        metrics::describe_counter!(
-            SHARD_CALLS,
-            "Requests, responses and stream messages of this node's Shards and Chats gRPC services"
-        );
-        metrics::describe_counter!(
-            SHARD_BYTES,
-            "Message bytes received and sent by this node's Shards and Chats gRPC services"
-        );
-        ShardTraffic::register().add(0, 0);
-    }
-
     pub(crate) fn register() -> ShardTraffic {
         ShardTraffic {
             messages: metrics::counter!(SHARD_CALLS),
@@ -282,51 +256,6 @@ pub(crate) fn unauthorized_call() {
     metrics::counter!(UNAUTHORIZED).increment(1);
 }
 
-fn describe_tls() {
-    metrics::describe_gauge!(
-        TLS_EXPIRY,
-        "Time until expiry, by certificate (what): certificate (tls.cert), authority (tls.ca) or https (http.tls_cert)"
-    );
-    metrics::describe_counter!(
-        TLS_FAILED,
-        "TLS failures by code and operation (at): accept or dial (handshakes), or rotate (certificate reloads)"
-    );
-    metrics::describe_counter!(TLS_ROTATED, "Successful certificate reloads");
-    metrics::describe_counter!(UNAUTHORIZED, "gRPC calls rejected because the caller is not authorized");
-}
-
-fn describe_backup() {
-    metrics::describe_gauge!(
-        MEDIA_BACKUP_AGE,
-        "Age of the oldest file of item media or recordings that this node still has to back up; 0 if there is none"
-    );
-    metrics::describe_counter!(
-        MEDIA_BACKUP_FAILURES,
-        "Failed attempts to back up item media or recordings; each is retried"
-    );
-    metrics::describe_gauge!(
-        BACKUP_ENABLED,
-        "1 if this shard node runs continuous backup (backup.url), else 0"
-    );
-    metrics::describe_gauge!(
-        BACKUP_AGE,
-        "Time since the end of the restore window or, without a window, since this node started backing up"
-    );
-    metrics::describe_gauge!(
-        BACKUP_WINDOW_START,
-        "The earliest Unix time to which the cluster can be restored; 0 if there is none"
-    );
-    metrics::describe_gauge!(
-        BACKUP_WINDOW_END,
-        "The latest Unix time to which the cluster can be restored; 0 if there is none"
-    );
-    metrics::describe_counter!(
-        BACKUP_UPLOADED,
-        "Bytes of log and snapshots that this node has backed up"
-    );
-    metrics::describe_counter!(BACKUP_FAILURES, "Failed attempts of continuous backup; each is retried");
-}
-
 /// Exports the state of continuous backup. While it is off there is no age, which would read as a fresh backup.
 pub(crate) fn backup_status(health: &proto::cluster::v1::BackupHealth, uploaded_bytes: u64, failures: u64) {
     metrics::gauge!(BACKUP_ENABLED).set(f64::from(u8::from(health.enabled)));
@@ -359,6 +288,20 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
+    /// Each deprecated alias, with its metric.
+    fn aliases() -> impl Iterator<Item = (&'static str, &'static Metric)> {
+        declared().flat_map(|metric| metric.aliases.iter().map(move |alias| (*alias, metric)))
+    }
+
+    #[test]
+    fn every_name_is_declared_once() {
+        let current = declared().flat_map(|metric| metric.in_seconds.into_iter().chain([metric.name]));
+        let mut seen = std::collections::BTreeSet::new();
+        for name in current.chain(aliases().map(|(alias, _)| alias)) {
+            assert!(seen.insert(name), "{name}");
+        }
+    }
+
     /// The type line and samples of the family `name`, with the name removed.
     fn family(page: &str, name: &str) -> Vec<String> {
         let type_line = format!("# TYPE {name} ");
@@ -378,10 +321,10 @@ mod tests {
             let builder = PrometheusBuilder::new().set_buckets(BUCKETS_MS).unwrap();
             let recorder = builder.build_recorder();
             metrics::with_local_recorder(&recorder, || {
-                describe_tls();
-                for ((_, new), value) in aliases().zip(1..) {
-                    record(new, value);
-                    record(new, value + 100);
+                describe();
+                for ((_, metric), value) in aliases().zip(1..) {
+                    record(metric.name, value);
+                    record(metric.name, value + 100);
                 }
             });
             let (handle, with_deprecated) = (recorder.handle(), true);
@@ -390,11 +333,11 @@ mod tests {
                 with_deprecated,
             }
             .render();
-            let in_seconds = [IN_SECONDS, raft_store::metrics::IN_SECONDS].concat();
-            for (old, new) in aliases() {
+            for (old, metric) in aliases() {
+                let new = metric.name;
                 assert!(family(&page, new).len() > 1, "{new} has no samples");
                 assert_eq!(family(&page, old), family(&page, new), "{old}");
-                let current = in_seconds.iter().find(|pair| pair.0 == new).map_or(new, |pair| pair.1);
+                let current = metric.in_seconds.unwrap_or(new);
                 assert!(
                     page.contains(&format!("# HELP {old} Deprecated: use {current}\n")),
                     "{old}"

@@ -1,34 +1,54 @@
 //! The edge's metrics: names, units, descriptions and recording functions.
 
-use metrics::{Counter, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{Counter, Histogram, counter, gauge, histogram};
 use std::{sync::LazyLock, time::Duration};
 
-const SOCKETS: &str = "rushroom_edge_sockets";
-const CONNECTIONS: &str = "rushroom_edge_connections_total";
-const CLOSES: &str = "rushroom_edge_closes_total";
-const ROOMS: &str = "rushroom_edge_rooms";
-const RESUBSCRIBES: &str = "rushroom_edge_feed_resubscriptions_total";
-const ENCODED: &str = "rushroom_edge_encoded_frames_total";
-const SENT: &str = "rushroom_edge_sent_frames_total";
-const LAG_SNAPSHOTS: &str = "rushroom_edge_viewer_snapshots_total";
-const CHAT_SKIPPED: &str = "rushroom_edge_chat_skipped_total";
-const BIDS: &str = "rushroom_edge_bids_total";
-const ADMISSION_WAIT: &str = "rushroom_edge_admission_wait_seconds";
-const BID_TIME: &str = "rushroom_edge_bid_seconds";
-const LOCAL_VERDICTS: &str = "rushroom_edge_bids_answered_locally_total";
-const BIDS_SHED: &str = "rushroom_edge_bids_shed_total";
-const THROTTLES: &str = "rushroom_edge_socket_yields_total";
-const SHARD_REQUESTS: &str = "rushroom_edge_shard_requests_total";
-const PROBLEMS: &str = "rushroom_edge_problems_total";
-const SIGN_INS_FAILED: &str = "rushroom_edge_sign_ins_failed_total";
-const LIMITED: &str = "rushroom_edge_limited_total";
-const INDEX_UPDATES: &str = "rushroom_edge_account_index_updates_total";
-const PUSHES: &str = "rushroom_edge_pushes_total";
-const REDIS_ERRORS: &str = "rushroom_edge_redis_errors_total";
-const MEDIA_JOBS: &str = "rushroom_edge_media_jobs_total";
-const VIDEO_LATENCY: &str = "rushroom_edge_video_latency_seconds";
-const HLS_REQUESTS: &str = "rushroom_edge_hls_requests_total";
-const HLS_OVERFLOWS: &str = "rushroom_edge_hls_overflows_total";
+pub use commerce::metrics::TABLE as COMMERCE_TABLE;
+
+metric_table::declare! {
+    pub const TABLE;
+
+    SOCKETS: Gauge = "rushroom_edge_sockets", "WebSockets open at this edge";
+    CONNECTIONS: Counter = "rushroom_edge_connections_total",
+        "HTTP connections by outcome (fate): accepted, turned_away (limit reached) or silent (no request in time)";
+    CLOSES: Counter = "rushroom_edge_closes_total", "WebSockets closed by the edge, by close code";
+    ROOMS: Gauge = "rushroom_edge_rooms", "Auctions with a feed at this edge";
+    RESUBSCRIBES: Counter = "rushroom_edge_feed_resubscriptions_total" or "rushroom_edge_refollows_total",
+        "Feed resubscriptions, by whether events were missed (gap)";
+    ENCODED: Counter = "rushroom_edge_encoded_frames_total", "Frames encoded for rooms (each is shared by all viewers)";
+    SENT: Counter = "rushroom_edge_sent_frames_total", "Frames sent to viewers";
+    LAG_SNAPSHOTS: Counter = "rushroom_edge_viewer_snapshots_total", "Snapshots sent to viewers that lagged too far";
+    CHAT_SKIPPED: Counter = "rushroom_edge_chat_skipped_total", "Chat messages skipped for slow viewers";
+    BIDS: Counter = "rushroom_edge_bids_total", "Bids by outcome: accepted, a rejection code, timeout, unavailable";
+    ADMISSION_WAIT: Histogram = "rushroom_edge_admission_wait_seconds" or "rushroom_edge_gate_wait_seconds",
+        "Time that bids waited for an admission permit before being sent to the leader";
+    BID_TIME: Histogram = "rushroom_edge_bid_seconds", "Bid latency from arrival at the edge to the verdict";
+    LOCAL_VERDICTS: Counter = "rushroom_edge_bids_answered_locally_total" or "rushroom_edge_bids_settled_total",
+        "Bids answered from the local replica or room: definitively too low or too late, or a retry";
+    BIDS_SHED: Counter = "rushroom_edge_bids_shed_total" or "rushroom_edge_bids_turned_away_total",
+        "Bids shed with busy by admission control";
+    THROTTLES: Counter = "rushroom_edge_socket_yields_total" or "rushroom_edge_gave_way_total",
+        "Times a pipelining WebSocket client was throttled because of scheduler lag";
+    SHARD_REQUESTS: Counter = "rushroom_edge_shard_requests_total" or "rushroom_edge_asks_total",
+        "Requests to shards by reply (answer); only verdict in a stable cluster";
+    PROBLEMS: Counter = "rushroom_edge_problems_total", "HTTP error responses by code";
+    SIGN_INS_FAILED: Counter = "rushroom_edge_sign_ins_failed_total", "Failed sign-ins by provider and reason";
+    LIMITED: Counter = "rushroom_edge_limited_total", "Requests refused by a rate limit, by kind";
+    INDEX_UPDATES: Counter = "rushroom_edge_account_index_updates_total" or "rushroom_edge_ties_total",
+        "Updates of users' auction indexes by outcome (fate): said (applied), again (retried), lost (retries exhausted), full (queue overflow)";
+    PUSHES: Counter = "rushroom_edge_pushes_total",
+        "Push notifications by outcome (fate): sent, gone (subscription expired), refused (by the push service), lost (retries exhausted), full (queue overflow)";
+    REDIS_ERRORS: Counter = "rushroom_edge_redis_errors_total" or "rushroom_edge_commons_failed_total",
+        "Failed Redis requests by purpose (about): limits, denied (revocations), viewers, chat";
+    MEDIA_JOBS: Counter = "rushroom_edge_media_jobs_total" or "rushroom_edge_goods_total",
+        "Image and video jobs on this node, by outcome (fate): ready, refused (permanent), failed (will be retried), put_off (store unreachable)";
+    VIDEO_LATENCY: Histogram = "rushroom_edge_video_latency_seconds" or "rushroom_edge_seen_delay_seconds",
+        "Video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)";
+    HLS_REQUESTS: Counter = "rushroom_edge_hls_requests_total",
+        "HLS requests for live streams by source: cache, coalesced (joined a fetch), origin (started a fetch) or shed (too many held)";
+    HLS_OVERFLOWS: Counter = "rushroom_edge_hls_overflows_total",
+        "WHEP offers refused so that the spectator plays HLS and leaves the reserved SFU capacity to bidders";
+}
 
 // Handles of the series that every bid updates, because a lookup hashes the name and takes a lock.
 static SENT_FRAMES: LazyLock<Counter> = LazyLock::new(|| counter!(SENT));
@@ -37,104 +57,9 @@ static SHARD_VERDICTS: LazyLock<Counter> = LazyLock::new(|| counter!(SHARD_REQUE
 static BID_TIMES: LazyLock<Histogram> = LazyLock::new(|| histogram!(BID_TIME));
 static ADMISSION_WAITS: LazyLock<Histogram> = LazyLock::new(|| histogram!(ADMISSION_WAIT));
 
-/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
-pub const ALIASES: &[(&str, &str)] = &[
-    ("rushroom_edge_refollows_total", RESUBSCRIBES),
-    ("rushroom_edge_gate_wait_seconds", ADMISSION_WAIT),
-    ("rushroom_edge_bids_settled_total", LOCAL_VERDICTS),
-    ("rushroom_edge_bids_turned_away_total", BIDS_SHED),
-    ("rushroom_edge_gave_way_total", THROTTLES),
-    ("rushroom_edge_asks_total", SHARD_REQUESTS),
-    ("rushroom_edge_ties_total", INDEX_UPDATES),
-    ("rushroom_edge_commons_failed_total", REDIS_ERRORS),
-    ("rushroom_edge_goods_total", MEDIA_JOBS),
-    ("rushroom_edge_seen_delay_seconds", VIDEO_LATENCY),
-];
-
-/// Registers the metric descriptions. Called once by `node`.
-pub fn describe() {
-    commerce::metrics::describe();
-    describe_gauge!(SOCKETS, "WebSockets open at this edge");
-    describe_counter!(
-        CONNECTIONS,
-        "HTTP connections by outcome (fate): accepted, turned_away (limit reached) or silent (no request in time)"
-    );
-    describe_counter!(CLOSES, "WebSockets closed by the edge, by close code");
-    describe_gauge!(ROOMS, "Auctions with a feed at this edge");
-    describe_counter!(
-        RESUBSCRIBES,
-        "Feed resubscriptions, by whether events were missed (gap)"
-    );
-    describe_counter!(ENCODED, "Frames encoded for rooms (each is shared by all viewers)");
-    describe_counter!(SENT, "Frames sent to viewers");
-    describe_counter!(LAG_SNAPSHOTS, "Snapshots sent to viewers that lagged too far");
-    describe_counter!(CHAT_SKIPPED, "Chat messages skipped for slow viewers");
-    describe_counter!(
-        BIDS,
-        "Bids by outcome: accepted, a rejection code, timeout, unavailable"
-    );
-    describe_counter!(
-        LOCAL_VERDICTS,
-        "Bids answered from the local replica or room: definitively too low or too late, or a retry"
-    );
-    describe_counter!(BIDS_SHED, "Bids shed with busy by admission control");
-    describe_counter!(
-        THROTTLES,
-        "Times a pipelining WebSocket client was throttled because of scheduler lag"
-    );
-    describe_histogram!(
-        ADMISSION_WAIT,
-        "Time that bids waited for an admission permit before being sent to the leader"
-    );
-    describe_histogram!(BID_TIME, "Bid latency from arrival at the edge to the verdict");
-    describe_counter!(
-        SHARD_REQUESTS,
-        "Requests to shards by reply (answer); only verdict in a stable cluster"
-    );
-    describe_counter!(SIGN_INS_FAILED, "Failed sign-ins by provider and reason");
-    describe_counter!(PROBLEMS, "HTTP error responses by code");
-    describe_counter!(LIMITED, "Requests refused by a rate limit, by kind");
-    describe_histogram!(
-        VIDEO_LATENCY,
-        "Video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)"
-    );
-    describe_hls();
-    describe_background_tasks();
-    initialize();
-}
-
-fn describe_hls() {
-    describe_counter!(
-        HLS_REQUESTS,
-        "HLS requests for live streams by source: cache, coalesced (joined a fetch), origin (started a fetch) or shed (too many held)"
-    );
-    describe_counter!(
-        HLS_OVERFLOWS,
-        "WHEP offers refused so that the spectator plays HLS and leaves the reserved SFU capacity to bidders"
-    );
-}
-
-fn describe_background_tasks() {
-    describe_counter!(
-        MEDIA_JOBS,
-        "Image and video jobs on this node, by outcome (fate): ready, refused (permanent), failed (will be retried), put_off (store unreachable)"
-    );
-    describe_counter!(
-        REDIS_ERRORS,
-        "Failed Redis requests by purpose (about): limits, denied (revocations), viewers, chat"
-    );
-    describe_counter!(
-        PUSHES,
-        "Push notifications by outcome (fate): sent, gone (subscription expired), refused (by the push service), lost (retries exhausted), full (queue overflow)"
-    );
-    describe_counter!(
-        INDEX_UPDATES,
-        "Updates of users' auction indexes by outcome (fate): said (applied), again (retried), lost (retries exhausted), full (queue overflow)"
-    );
-}
-
-fn initialize() {
-    // Start at zero, so that an alert on a counter's increase catches the first increment.
+/// Exports series at zero, so that an alert on a counter's increase catches the first increment. Called once by `node`.
+pub fn initialize() {
+    commerce::metrics::initialize();
     counter!(CONNECTIONS, "fate" => "turned_away").increment(0);
     for outcome in ["accepted", "busy", "timeout", "unavailable"] {
         counter!(BIDS, "outcome" => outcome).increment(0);

@@ -7,32 +7,25 @@
 //!
 //! Seconds are derived, not recorded, because the recorder's counters hold only integers.
 
+use metric_table::Metric;
 use std::fmt::Write as _;
 
-/// The other names of recorded metrics.
-pub(super) struct Names {
-    /// Pairs of a deprecated alias and its recorded metric.
-    pub(super) aliases: Vec<(&'static str, &'static str)>,
-    /// Pairs of a recorded metric and its name in seconds.
-    pub(super) in_seconds: Vec<(&'static str, &'static str)>,
-}
-
 /// Turns the recorder's page into the exported one.
-pub(super) fn render(recorded: &str, names: &Names, with_deprecated: bool) -> String {
+pub(super) fn render(recorded: &str, tables: &[&[Metric]], with_deprecated: bool) -> String {
     let mut page = String::with_capacity(recorded.len());
     // The exporter ends each metric family with a blank line.
     for family in recorded.split_terminator("\n\n") {
         let type_line = family.lines().find_map(|line| line.strip_prefix("# TYPE "));
         let name = type_line.and_then(|line| line.split(' ').next()).unwrap_or_default();
-        let in_seconds = names.in_seconds.iter().find(|(recorded, _)| *recorded == name);
-        let in_seconds = in_seconds.map(|(_, in_seconds)| *in_seconds);
+        let metric = tables.iter().copied().flatten().find(|metric| metric.name == name);
+        let in_seconds = metric.and_then(|metric| metric.in_seconds);
         match in_seconds {
             Some(new) => family.lines().for_each(|line| page += &convert_line(line, name, new)),
             None => page.extend([family, "\n"]),
         }
         page.push('\n');
-        let aliases = names.aliases.iter().filter(|(_, recorded)| *recorded == name);
-        let deprecated = aliases.map(|(alias, _)| *alias).chain(in_seconds.map(|_| name));
+        let aliases = metric.map(|metric| metric.aliases).unwrap_or_default();
+        let deprecated = aliases.iter().copied().chain(in_seconds.map(|_| name));
         for old in deprecated.filter(|_| with_deprecated) {
             let _ = writeln!(page, "# HELP {old} Deprecated: use {}", in_seconds.unwrap_or(name));
             for line in family.lines().filter(|line| !line.starts_with("# HELP ")) {
@@ -67,6 +60,15 @@ fn convert_line(line: &str, name: &str, new: &str) -> String {
 mod tests {
     use super::*;
 
+    metric_table::declare! {
+        const TABLE;
+
+        _A: Histogram = "a_ms" as "a_seconds", "Delay";
+        _B: Counter = "b_ms_total" as "b_seconds_total", "";
+        _C: Gauge = "c_days" as "c_seconds" or "old_days", "";
+        _D: Gauge = "d" or "old_d", "";
+    }
+
     const RECORDED: &str = "\
 # HELP a_ms Delay\n# TYPE a_ms histogram\n\
 a_ms_bucket{le=\"2.5\"} 3\na_ms_bucket{le=\"+Inf\"} 4\na_ms_sum 1500\na_ms_count 4\n\n\
@@ -83,16 +85,8 @@ a_seconds_bucket{le=\"0.0025\"} 3\na_seconds_bucket{le=\"+Inf\"} 4\na_seconds_su
 
     #[test]
     fn durations_are_exported_in_seconds_and_deprecated_names_keep_their_values() {
-        let names = Names {
-            aliases: vec![("old_days", "c_days"), ("old_d", "d")],
-            in_seconds: vec![
-                ("a_ms", "a_seconds"),
-                ("b_ms_total", "b_seconds_total"),
-                ("c_days", "c_seconds"),
-            ],
-        };
-        assert_eq!(render(RECORDED, &names, false), CURRENT);
-        let page = render(RECORDED, &names, true);
+        assert_eq!(render(RECORDED, &[TABLE], false), CURRENT);
+        let page = render(RECORDED, &[TABLE], true);
         let lines = RECORDED.lines().skip(1).chain(CURRENT.lines());
         for line in lines.chain(["# HELP old_days Deprecated: use c_seconds", "old_days -0.5", "old_d 9"]) {
             assert!(page.lines().any(|exported| exported == line), "{line}");

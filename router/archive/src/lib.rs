@@ -26,7 +26,7 @@ mod remote;
 mod sellers;
 mod terms;
 
-pub use self::metrics::report_skipped;
+pub use self::metrics::{TABLE as METRICS, report_skipped};
 pub use outbox::Outbox;
 pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
@@ -45,9 +45,9 @@ use tokio::{
 };
 
 /// Default size of the embedded archive's page cache.
-const EMBEDDED_CACHE_BYTES: usize = 32 << 20;
+pub const EMBEDDED_CACHE_BYTES: usize = 32 << 20;
 /// Default size of the caches in front of a CQL archive.
-const CQL_CACHE_BYTES: usize = 192 << 20;
+pub const CQL_CACHE_BYTES: usize = 192 << 20;
 /// A failure this old is no longer being retried, since a retry would have failed again by now.
 const PROBE_AFTER: Duration = Duration::from_secs(5);
 

@@ -1,41 +1,29 @@
 //! The crate's metrics.
 
 use crate::ports::cards::Chargeback;
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{counter, gauge};
 use std::collections::BTreeMap;
 
-const JOBS: &str = "rushroom_commerce_jobs_total";
-const WEBHOOKS: &str = "rushroom_edge_webhook_deliveries_total";
-const FAILING_PAYMENT_JOBS: &str = "rushroom_commerce_failing_payment_jobs";
-const CHARGEBACKS: &str = "rushroom_commerce_chargebacks_total";
-const PROCESSOR_WEBHOOKS: &str = "rushroom_commerce_processor_webhooks_total";
+metric_table::declare! {
+    pub const TABLE;
+
+    JOBS: Counter = "rushroom_commerce_jobs_total",
+        "Runs of background jobs for orders, payments, webhooks and erasure, by type and outcome: done, failed (will be retried)";
+    WEBHOOKS: Counter = "rushroom_edge_webhook_deliveries_total",
+        "Webhook attempts by outcome: delivered, failed (will be retried), dropped";
+    FAILING_PAYMENT_JOBS: Gauge = "rushroom_commerce_failing_payment_jobs",
+        "Jobs on this node whose last six or more runs failed, by queue: charges, transfers (payouts, refunds, reversals), processor (saved cards, payout accounts)";
+    CHARGEBACKS: Counter = "rushroom_commerce_chargebacks_total",
+        "Chargebacks by the state that they entered: open, won, lost";
+    PROCESSOR_WEBHOOKS: Counter = "rushroom_commerce_processor_webhooks_total",
+        "Webhooks from the card processor by outcome: accepted, rejected (invalid signature or body), failed (the processor will retry)";
+}
 
 /// The queues whose jobs call the payment provider.
 const PAYMENT_QUEUES: [&str; 3] = ["charges", "transfers", "processor"];
 
-/// Registers the descriptions with the installed recorder.
-pub fn describe() {
-    describe_counter!(
-        JOBS,
-        "Runs of background jobs for orders, payments, webhooks and erasure, by type and outcome: done, failed (will be retried)"
-    );
-    describe_counter!(
-        WEBHOOKS,
-        "Webhook attempts by outcome: delivered, failed (will be retried), dropped"
-    );
-    describe_gauge!(
-        FAILING_PAYMENT_JOBS,
-        "Jobs on this node whose last six or more runs failed, by queue: charges, transfers (payouts, refunds, reversals), processor (saved cards, payout accounts)"
-    );
-    describe_counter!(
-        CHARGEBACKS,
-        "Chargebacks by the state that they entered: open, won, lost"
-    );
-    describe_counter!(
-        PROCESSOR_WEBHOOKS,
-        "Webhooks from the card processor by outcome: accepted, rejected (invalid signature or body), failed (the processor will retry)"
-    );
-    // Start at zero, so that an alert on a counter's increase catches the first increment.
+/// Exports series at zero, so that an alert on a counter's increase catches the first increment.
+pub fn initialize() {
     for state in ["open", "won", "lost"] {
         counter!(CHARGEBACKS, "state" => state).increment(0);
     }

@@ -1,0 +1,61 @@
+//! The table in which a crate declares its metrics, one row each.
+//!
+//! `node` reads every crate's table to serve `/metrics`, and `.ci/metrics_doc.py` parses the rows for the reference.
+
+/// A Prometheus metric type.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MetricKind {
+    /// A total that only grows.
+    Counter,
+    /// A current value.
+    Gauge,
+    /// A distribution of samples.
+    Histogram,
+}
+
+/// One row of a table.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Metric {
+    /// The name under which samples are recorded.
+    pub name: &'static str,
+    /// The metric's type.
+    pub kind: MetricKind,
+    /// For a metric that is recorded in milliseconds or days, the name under which `/metrics` exports it in seconds.
+    pub in_seconds: Option<&'static str>,
+    /// Deprecated names, under which `/metrics` also exports the recorded values.
+    pub aliases: &'static [&'static str],
+    /// The `HELP` text.
+    pub help: &'static str,
+    /// A histogram's bucket bounds, if those that `node` chooses by the name's unit do not fit.
+    pub buckets: Option<&'static [f64]>,
+}
+
+/// Declares the table, and for each row a private constant with the name to record under. The parts in brackets are
+/// optional:
+///
+/// ```text
+/// pub const TABLE;
+///
+/// CONSTANT: Kind = "name" [as "name in seconds"] [or "deprecated alias"]..., "help" [, buckets = BOUNDS];
+/// ```
+#[macro_export]
+macro_rules! declare {
+    (@optional) => { None };
+    (@optional $value:expr) => { Some($value) };
+    ($visibility:vis const $table:ident; $(
+        $constant:ident: $kind:ident = $name:literal $(as $in_seconds:literal)? $(or $alias:literal)*,
+        $help:literal $(, buckets = $buckets:expr)?;
+    )*) => {
+        $(const $constant: &str = $name;)*
+
+        /// This crate's metrics.
+        $visibility const $table: &[$crate::Metric] = &[$($crate::Metric {
+            name: $name,
+            kind: $crate::MetricKind::$kind,
+            in_seconds: $crate::declare!(@optional $($in_seconds)?),
+            aliases: &[$($alias),*],
+            help: $help,
+            buckets: $crate::declare!(@optional $($buckets)?),
+        },)*];
+    };
+}
