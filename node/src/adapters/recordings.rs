@@ -47,7 +47,7 @@ impl RecordingAdapter {
     /// Opens the store if this node records, or if `media.record_to` is set.
     pub(crate) fn open(config: &Config, peers: Arc<PeerPool>, backup: Option<Arc<Mirror>>) -> Result<RecordingAdapter> {
         let location = config.recordings_location().context("node.dir")?;
-        let store = location.map(|(url, _)| RecordingStorage::open(&url, config.media_record_free_bytes));
+        let store = location.map(|location| RecordingStorage::open(&location.url, config.media_record_free_bytes));
         let store = store.transpose().context("opening media.record_to")?;
         Ok(RecordingAdapter {
             store: store.map(|store| Arc::new(store.with_backup(backup))),

@@ -20,7 +20,7 @@ pub(super) struct OptionalServices {
     /// The outbox for chat and audit records on their way to the archive.
     pub(super) outbox: Outbox,
     /// The store for item media.
-    pub(super) item_media: Option<goods::MediaStore>,
+    pub(super) item_media: Option<media_store::MediaStore>,
     /// The payment provider.
     pub(super) payments: Arc<dyn Payments>,
     /// The payment provider if it is Stripe, whose secrets can be reloaded.
@@ -55,12 +55,12 @@ impl OptionalServices {
             (url, _) => Archive::cql_with_cache(url, config.archive_cql_cache_bytes as usize),
         };
         let archive = archive.context("opening the archive (archive.url)")?;
-        let notes = config.node_dir.join("notes");
-        let outbox = Outbox::start(archive.clone(), &notes, config.archive_backlog as usize);
+        let outbox_dir = config.node_dir.join("notes");
+        let outbox = Outbox::start(archive.clone(), &outbox_dir, config.archive_backlog as usize);
         Ok(OptionalServices {
             item_media: open_item_media(config, media_backup)?,
             redis,
-            outbox: outbox.with_context(|| notes.display().to_string())?,
+            outbox: outbox.with_context(|| outbox_dir.display().to_string())?,
             archive,
             payments,
             stripe,
@@ -68,11 +68,11 @@ impl OptionalServices {
     }
 }
 
-fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>) -> Result<Option<goods::MediaStore>> {
-    let Some((url, is_shared)) = config.item_media_location().context("node.dir")? else {
+fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>) -> Result<Option<media_store::MediaStore>> {
+    let Some(items) = config.item_media_location().context("node.dir")? else {
         return Ok(None);
     };
-    let store = location::open_item_media(&url, is_shared, config.items_free_bytes);
+    let store = location::open_item_media(&items.url, items.is_shared, config.items_free_bytes);
     let mut store = store.context("opening items.store")?;
     if let Some(backup) = backup {
         store = store.with_backup(backup);

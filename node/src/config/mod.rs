@@ -60,6 +60,20 @@ impl std::fmt::Display for ConfigError {
     }
 }
 
+/// Where a node stores item media or recordings.
+pub(crate) struct StoreLocation {
+    pub(crate) url: String,
+    /// Whether all nodes use this store.
+    pub(crate) is_shared: bool,
+}
+
+impl StoreLocation {
+    fn shared(url: &str) -> StoreLocation {
+        let url = url.to_owned();
+        StoreLocation { url, is_shared: true }
+    }
+}
+
 /// Parses and validates the configuration. Later sources override earlier ones.
 pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<ConfigError>> {
     let mut errors: Vec<ConfigError> = sources.iter().flat_map(|s| s.errors()).collect();
@@ -84,7 +98,7 @@ impl Config {
 
     /// Whether a file, a variable or a flag sets `key`.
     pub(crate) fn is_set(&self, key: &str) -> bool {
-        self.origin(key) != "default"
+        self.origins.contains_key(key)
     }
 
     /// Loads the node's certificates for mutual TLS, if it has any.
@@ -111,31 +125,28 @@ impl Config {
         is_persistent.then(|| self.node_dir.join("tls").join(name))
     }
 
-    /// The URL of this node's store of item media, and whether all nodes share it. A stateless node has no store of its
-    /// own, because the files would be lost with it.
-    pub(crate) fn item_media_location(&self) -> std::io::Result<Option<(String, bool)>> {
+    /// This node's store of item media. A stateless node has none of its own, because the files would be lost with it.
+    pub(crate) fn item_media_location(&self) -> std::io::Result<Option<StoreLocation>> {
         let roles = self.node_roles;
         Ok(match self.items_store.as_str() {
-            "" if roles.shard => Some((self.own_location("items")?, false)),
-            url if !url.is_empty() && (roles.shard || roles.edge) => Some((url.to_owned(), true)),
+            "" if roles.shard => Some(self.own_location("items")?),
+            url if !url.is_empty() && (roles.shard || roles.edge) => Some(StoreLocation::shared(url)),
             _ => None,
         })
     }
 
-    /// The URL of this node's store of recordings, and whether all nodes share it.
-    pub(crate) fn recordings_location(&self) -> std::io::Result<Option<(String, bool)>> {
+    /// This node's store of recordings.
+    pub(crate) fn recordings_location(&self) -> std::io::Result<Option<StoreLocation>> {
         Ok(match self.media_record_to.as_str() {
-            "" if self.media_record => Some((self.own_location("recordings")?, false)),
+            "" if self.media_record => Some(self.own_location("recordings")?),
             "" => None,
-            url => Some((url.to_owned(), true)),
+            url => Some(StoreLocation::shared(url)),
         })
     }
 
-    fn own_location(&self, name: &str) -> std::io::Result<String> {
-        Ok(format!(
-            "file://{}",
-            std::path::absolute(self.node_dir.join(name))?.display()
-        ))
+    fn own_location(&self, name: &str) -> std::io::Result<StoreLocation> {
+        let url = format!("file://{}", std::path::absolute(self.node_dir.join(name))?.display());
+        Ok(StoreLocation { url, is_shared: false })
     }
 
     /// Whether the Stripe key is a test key or a live one. `None` if it is neither.
@@ -527,17 +538,19 @@ mod tests {
     #[test]
     fn the_default_file_parses_to_the_defaults() {
         let file = TomlFile::parse("default", &default_file());
+        let reference = reference_table();
         assert_eq!(read(&[&file]).err().map(|e| format!("{e:?}")), None);
         for key in KEYS {
             let text = file.get(key.name).map(|setting| setting.text);
             if key.is_adaptive() {
                 let (_, name) = key.name.split_once('.').unwrap();
                 assert_eq!(text, None, "{} is pinned", key.name);
-                assert!(default_file().contains(&format!("\n# {name} = {}\n", key.default)));
+                assert!(default_file().contains(&format!("\n# {name} = {}\n", key.default_text())));
             } else {
-                assert_eq!(text.unwrap(), key.default, "{}", key.name);
+                assert_eq!(text.unwrap(), key.default_text(), "{}", key.name);
             }
-            assert!(reference_table().contains(key.name));
+            assert!(reference.contains(key.name));
+            assert_eq!(key.is_adaptive(), key.help().contains("Unless set, "), "{}", key.name);
         }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) fn settings_file(settings: &BTreeMap<String, String>) -> String {
                 TomlType::String | TomlType::Other => quote(text),
             };
             let (section, field) = name.split_once('.').unwrap_or_default();
-            let lines = format!("# {}\n{field} = {value}\n", key.description);
+            let lines = format!("# {}\n{field} = {value}\n", key.help());
             match sections.iter_mut().find(|(known, _)| *known == section) {
                 Some((_, body)) => body.push_str(&lines),
                 None => sections.push((section, lines)),
@@ -60,12 +60,12 @@ pub(crate) fn default_file() -> String {
             format!(" [{}]", key.unit)
         };
         let value = match key.toml_type {
-            TomlType::Integer | TomlType::Boolean => key.default.to_string(),
-            TomlType::StringArray => format!("{:?}", key.default.lines().collect::<Vec<_>>()),
-            TomlType::String | TomlType::Other => format!("\"{}\"", key.default),
+            TomlType::Integer | TomlType::Boolean => key.default_text(),
+            TomlType::StringArray => format!("{:?}", key.default_text().lines().collect::<Vec<_>>()),
+            TomlType::String | TomlType::Other => format!("\"{}\"", key.default_text()),
         };
         let comment = if key.is_adaptive() { "# " } else { "" };
-        let _ = write!(out, "# {}{unit}\n{comment}{name} = {value}\n", key.description);
+        let _ = write!(out, "# {}{unit}\n{comment}{name} = {value}\n", key.help());
     }
     out
 }
@@ -92,8 +92,8 @@ pub(crate) fn reference_table() -> String {
             "| `{}` | `{variable}` | {}{unit} | `{}` | {}{file}{aliases} |",
             key.name,
             key.type_name,
-            key.default.replace('\n', ","),
-            key.description
+            key.default_text().replace('\n', ","),
+            key.help()
         );
     }
     out

@@ -5,9 +5,10 @@
 //!
 //! A sensitive key such as `cluster.secret` can also be set by `cluster.secret_file`, which names a file with the value.
 
+use super::keys::Key;
 use super::source::{Setting, variable};
 use super::value::Value;
-use super::{ConfigError, KEYS, Source};
+use super::{ConfigError, Source};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
@@ -16,8 +17,15 @@ use std::path::PathBuf;
 /// Maximum size of a file with a secret.
 const SECRET_FILE_MAX: usize = 64 << 10;
 
-/// The origin of each key's value: file and line, variable, flag or default.
+/// The origin of each key that is set: file and line, variable or flag.
 pub(super) type Origins = BTreeMap<&'static str, String>;
+
+/// How a source sets a key.
+enum Chosen {
+    Value(Setting),
+    /// The path of a file with the value.
+    File(Setting),
+}
 
 /// Looks up keys, and collects their origins, errors and deprecation warnings.
 pub(super) struct Resolver<'a> {
@@ -40,43 +48,41 @@ impl<'a> Resolver<'a> {
     }
 
     /// An invalid value is reported and replaced by the default, so that the other keys can still be validated.
-    pub(super) fn resolve<T: Value>(&mut self, name: &'static str, aliases: &[&str], default: &str) -> Option<T> {
-        let file_key = KEYS.iter().find(|key| key.name == name).and_then(|key| key.file_key());
+    pub(super) fn resolve<T: Value>(&mut self, key: &Key) -> Option<T> {
+        let (name, file_key) = (key.name, key.file_key());
         let mut last = None;
         for source in self.sources {
-            let direct = self.lookup::<T>(*source, name, aliases);
-            let file = file_key.as_deref().and_then(|key| source.get(key));
+            let direct = self.lookup::<T>(*source, name, key.aliases);
+            let file = file_key.as_deref().and_then(|file_key| source.get(file_key));
             last = self.choose(name, direct, file).or(last);
         }
-        let Some((setting, is_file)) = last else {
-            self.origins.insert(name, "default".into());
-            return T::parse(default).ok();
+        let Some(chosen) = last else {
+            return T::parse(&key.default_text()).ok();
         };
-        self.origins.insert(name, setting.origin.clone());
-        let value = if is_file {
-            self.read_file(&setting, name == "cluster.secrets_old")
-        } else {
-            setting.read()
+        let (value, origin) = match chosen {
+            Chosen::Value(setting) => (setting.read::<T>(), setting.origin),
+            Chosen::File(setting) => (self.read_file(&setting, name == "cluster.secrets_old"), setting.origin),
         };
+        self.origins.insert(name, origin.clone());
         match value {
             Ok(value) => Some(value),
             Err(message) => {
-                self.errors.push(ConfigError::new(name, setting.origin, message));
-                T::parse(default).ok()
+                self.errors.push(ConfigError::new(name, origin, message));
+                T::parse(&key.default_text()).ok()
             }
         }
     }
 
-    /// Chooses between one source's value and its `_file` key, and returns whether it is the latter. An empty one yields.
-    fn choose(&mut self, name: &str, direct: Option<Setting>, file: Option<Setting>) -> Option<(Setting, bool)> {
+    /// Chooses between one source's value and its `_file` key. An empty one yields to the other.
+    fn choose(&mut self, name: &str, direct: Option<Setting>, file: Option<Setting>) -> Option<Chosen> {
         let Some(file) = file.filter(|file| file.read::<String>() != Ok(String::new())) else {
-            return direct.map(|direct| (direct, false));
+            return direct.map(Chosen::Value);
         };
         if let Some(direct) = direct.filter(|direct| !direct.text.is_empty()) {
             let message = format!("is also set by {name}_file ({}); remove one of them", file.origin);
             self.errors.push(ConfigError::new(name, direct.origin, message));
         }
-        Some((file, true))
+        Some(Chosen::File(file))
     }
 
     /// Parses the content of the file that `setting` names, without surrounding whitespace.

@@ -119,10 +119,10 @@ fn open_store(config: &Config, collection: Collection) -> Result<Option<NodeStor
             config.backup_recordings,
         ),
     };
-    let Some((url, is_shared)) = location.context("node.dir")? else {
+    let Some(location) = location.context("node.dir")? else {
         return Ok(None);
     };
-    let live = LiveStore::open(&url, collection, is_shared, free_bytes);
+    let live = LiveStore::open(&location.url, collection, location.is_shared, free_bytes);
     let live = live.with_context(|| format!("opening the store of {}", collection.label()))?;
     let is_mirrored = is_included && !config.backup_url.is_empty();
     Ok(Some(NodeStore {
