@@ -24,7 +24,7 @@ impl AacEncoder for SandboxedFfmpeg {
     fn start(&self) -> io::Result<AacPipes> {
         let args = FFMPEG_ARGS.into_iter().flat_map(str::split_whitespace);
         let args: Vec<String> = args.map(str::to_owned).collect();
-        let process = goods::spawn_ffmpeg(&args)?;
+        let process = media_store::spawn_ffmpeg(&args)?;
         Ok(AacPipes {
             input: Box::new(process.input),
             output: Box::new(process.output),
@@ -35,7 +35,7 @@ impl AacEncoder for SandboxedFfmpeg {
 
 /// Returns the encoder if ffmpeg runs in the sandbox. The check needs `scratch`, an existing writable directory.
 pub(crate) async fn detect(scratch: &Path) -> Option<Arc<dyn AacEncoder>> {
-    encoder_after(Box::pin(goods::check_ffmpeg(scratch)).await)
+    encoder_after(Box::pin(media_store::check_ffmpeg(scratch)).await)
 }
 
 fn encoder_after(probe: Result<(), String>) -> Option<Arc<dyn AacEncoder>> {

@@ -80,10 +80,10 @@ impl ChatAdapter {
         epoch: u64,
         auction: &AuctionId,
         actor: &Actor,
-        place: (u64, u64),
+        position: (u64, u64),
     ) -> ModerationResult {
         let settings = self.require_moderator(shard, auction, actor)?;
-        let deleted = self.registry.delete(auction, epoch, place, &actor.id);
+        let deleted = self.registry.delete(auction, epoch, position, &actor.id);
         let deleted = deleted.ok_or(Reason::Stale)?;
         self.outbox
             .push(records::chat_message(auction, &deleted, Some(&actor.id)));
@@ -96,14 +96,14 @@ impl ChatAdapter {
         epoch: u64,
         auction: &AuctionId,
         actor: &Actor,
-        line: &ChatMessage,
+        message: &ChatMessage,
     ) -> ModerationResult {
         let settings = self.require_moderator(shard, auction, actor)?;
-        let line = ChatMessage {
+        let message = ChatMessage {
             at_ms: self.local.wall_ms(),
-            ..line.clone()
+            ..message.clone()
         };
-        let posted = self.registry.post(auction, epoch, line, &SenderRules::default());
+        let posted = self.registry.post(auction, epoch, message, &SenderRules::default());
         let posted = posted.map_err(|refusal| match refusal {
             ChatError::Rate => Reason::Rate,
             ChatError::DupBody => Reason::DupBody,
@@ -116,8 +116,8 @@ impl ChatAdapter {
     /// Queues a message for the archive, in the sender's history first, so that this never lags behind the room's.
     fn archive_message(&self, auction: &AuctionId, posted: &ChatMessage) {
         let own = records::own_chat_message(auction, posted);
-        let notes = own.into_iter().chain([records::chat_message(auction, posted, None)]);
-        notes.for_each(|note| self.outbox.push(note));
+        let entries = own.into_iter().chain([records::chat_message(auction, posted, None)]);
+        entries.for_each(|entry| self.outbox.push(entry));
     }
 
     /// Closes the chats of shards that this node no longer leads.
@@ -138,18 +138,18 @@ impl ChatAdapter {
 
 #[async_trait]
 impl ChatBackend for ChatAdapter {
-    async fn post(&self, shard: ShardId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError> {
+    async fn post(&self, shard: ShardId, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, PortError> {
         let epoch = self.epoch(shard)?;
         self.registry.load_history(auction, epoch).await;
         let settings = self.local.moderation_settings(shard, auction);
         // Reject messages to an unknown auction.
         let settings = settings.map_err(|reason| PortError::Refused(reason.code().into()))?;
         let at_ms = self.local.wall_ms();
-        let mut rules = SenderRules::of(&settings, &line, &self.banned_words, at_ms);
-        rules.muted |= self.local.is_banned(shard, auction, &line.from);
+        let mut rules = SenderRules::of(&settings, &message, &self.banned_words, at_ms);
+        rules.muted |= self.local.is_banned(shard, auction, &message.from);
         let posted = self
             .registry
-            .post(auction, epoch, ChatMessage { at_ms, ..line }, &rules)
+            .post(auction, epoch, ChatMessage { at_ms, ..message }, &rules)
             .map_err(|refusal| PortError::Refused(refusal.to_string()))?;
         self.archive_message(auction, &posted);
         Ok(posted)
@@ -161,8 +161,8 @@ impl ChatBackend for ChatAdapter {
         after: Option<Cursor>,
         limit: usize,
     ) -> Result<Vec<Record>, PortError> {
-        let notes = self.archive.records(list, after, limit).await;
-        notes.map_err(|why| PortError::Refused(why.to_string()))
+        let entries = self.archive.records(list, after, limit).await;
+        entries.map_err(|error| PortError::Refused(error.to_string()))
     }
 
     async fn archived_lists(
@@ -172,31 +172,32 @@ impl ChatBackend for ChatAdapter {
         limit: usize,
     ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         let listed = self.archive.lists(lists, after.as_ref(), limit).await;
-        listed.map_err(|why| PortError::Refused(why.to_string()))
+        listed.map_err(|error| PortError::Refused(error.to_string()))
     }
 
-    async fn moderate(&self, shard: ShardId, order: ChatCommand) -> Result<ModerationResult, PortError> {
+    async fn moderate(&self, shard: ShardId, command: ChatCommand) -> Result<ModerationResult, PortError> {
         let epoch = self.epoch(shard)?;
-        self.registry.load_history(order.auction(), epoch).await;
-        let result = match &order {
-            ChatCommand::Settings(ask) => {
-                let result = self.local.moderation_command(shard, ask.clone()).await?;
+        self.registry.load_history(command.auction(), epoch).await;
+        let result = match &command {
+            ChatCommand::Settings(request) => {
+                let result = self.local.moderation_command(shard, request.clone()).await?;
                 if let Ok(settings) = &result {
-                    self.registry.publish_settings(&ask.auction, epoch, settings.clone());
+                    self.registry
+                        .publish_settings(&request.auction, epoch, settings.clone());
                 }
                 result
             }
             ChatCommand::Delete {
                 auction,
                 actor,
-                position: place,
-            } => self.delete_message(shard, epoch, auction, actor, *place),
+                position,
+            } => self.delete_message(shard, epoch, auction, actor, *position),
             ChatCommand::Announce { auction, actor, line } => self.announce(shard, epoch, auction, actor, line),
         };
         if let Ok(settings) = &result {
             let cluster_version = self.map.borrow().cluster_version();
-            let notes = records::moderation(&order, settings, self.local.wall_ms(), cluster_version);
-            notes.into_iter().for_each(|note| self.outbox.push(note));
+            let entries = records::moderation(&command, settings, self.local.wall_ms(), cluster_version);
+            entries.into_iter().for_each(|entry| self.outbox.push(entry));
         }
         Ok(result)
     }
@@ -250,20 +251,20 @@ impl Chats for ChatAdapter {
         self.peers.get(node)?.archived_lists(lists, after, limit).await
     }
 
-    async fn post(&self, node: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError> {
+    async fn post(&self, node: NodeId, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, PortError> {
         let shard = self.shard(auction);
         if node == self.me {
-            return ChatBackend::post(self, shard, auction, line).await;
+            return ChatBackend::post(self, shard, auction, message).await;
         }
-        self.peers.get(node)?.post_chat(shard, auction, line).await
+        self.peers.get(node)?.post_chat(shard, auction, message).await
     }
 
-    async fn moderate(&self, node: NodeId, order: ChatCommand) -> Result<ModerationResult, PortError> {
-        let shard = self.shard(order.auction());
+    async fn moderate(&self, node: NodeId, command: ChatCommand) -> Result<ModerationResult, PortError> {
+        let shard = self.shard(command.auction());
         if node == self.me {
-            return ChatBackend::moderate(self, shard, order).await;
+            return ChatBackend::moderate(self, shard, command).await;
         }
-        self.peers.get(node)?.moderate(shard, order).await
+        self.peers.get(node)?.moderate(shard, command).await
     }
 
     async fn report_presence(

@@ -210,7 +210,7 @@ impl ShardBackend for HostBackend {
 
     fn clock_readings(&self) -> Vec<ClockReading> {
         let (readings, now) = (self.0.clock_readings().into_iter(), Instant::now());
-        let ours = readings.map(|r| ClockReading {
+        let converted = readings.map(|r| ClockReading {
             shard: r.shard,
             epoch: r.epoch,
             now: r.now,
@@ -219,7 +219,7 @@ impl ShardBackend for HostBackend {
             admission_credit: r.credit,
             edges: self.1.edges(r.shard, now),
         });
-        ours.collect()
+        converted.collect()
     }
 
     fn quiesced(&self) -> Option<watch::Receiver<u64>> {

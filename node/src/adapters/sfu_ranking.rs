@@ -33,6 +33,22 @@ pub(super) struct Observed {
     pub(super) has_stream: bool,
 }
 
+/// An SFU's place in the ranking. Fields are compared in order, and the lowest key is tried first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RankKey {
+    is_draining: bool,
+    /// It has just refused an offer, or may be too old to accept a forwarded one.
+    is_doubtful: bool,
+    is_outside_client_region: bool,
+    is_outside_own_region: bool,
+    is_remote: bool,
+    is_unreported: bool,
+    lacks_stream: bool,
+    /// It would get the stream only because of this session.
+    needs_extra_relay: bool,
+    load_permille: u64,
+}
+
 /// A session that needs an SFU.
 pub(super) struct SessionRequest<'a> {
     pub(super) auction: &'a str,
@@ -51,7 +67,7 @@ impl SessionRequest<'_> {
         }
     }
 
-    /// Whether the SFU reports that it has no room. One that has not reported may have some.
+    /// Whether the SFU reports that it has no free capacity. One that has not reported may have some.
     pub(super) fn is_full(&self, sfu: &Member) -> bool {
         self.load(sfu).capacity > 0 && self.load(sfu).free() == 0
     }
@@ -63,33 +79,37 @@ impl SessionRequest<'_> {
             SessionKind::Publisher => None,
         };
         let own_region = roster.get(self.me).map(|me| me.region.as_str());
-        let observed = roster.sfus().map(|sfu| (sfu, observe(sfu)));
-        let mut sfus: Vec<_> = observed
-            .filter(|(sfu, seen)| sfu.id == self.me || !(seen.is_down || sfu.draining))
+        let all = roster.sfus().map(|sfu| (sfu, observe(sfu)));
+        let mut sfus: Vec<_> = all
+            .filter(|(sfu, observed)| sfu.id == self.me || !(observed.is_down || sfu.draining))
             .collect();
         sfus.sort_by_cached_key(|(sfu, _)| Reverse(sfu::relay_weight(self.auction, sfu.id.0)));
         // A region's first node in this order is its root in the relay tree, and gets the stream in any case.
         let mut rooted: Vec<&str> = origin.iter().map(|origin| origin.region.as_str()).collect();
         let mut ranked = Vec::new();
-        for (sfu, seen) in sfus {
+        for (sfu, observed) in sfus {
             let (region, load, is_remote) = (sfu.region.as_str(), self.load(sfu), sfu.id != self.me);
             let is_root = !rooted.contains(&region);
             rooted.extend(is_root.then_some(region));
             if is_remote && self.is_full(sfu) {
                 continue;
             }
-            let has_stream = seen.has_stream || origin.is_some_and(|origin| origin.id == sfu.id);
+            let has_stream = observed.has_stream || origin.is_some_and(|origin| origin.id == sfu.id);
             let is_viewer = self.kind != SessionKind::Publisher;
             // A node that has just started has not reported yet. That must not send its region's clients elsewhere.
             let is_unreported = load.capacity == 0;
             let may_be_too_old = is_unreported && self.cluster_version < FORWARDED_OFFERS_SINCE;
-            let is_doubtful = is_remote && (seen.has_refused || may_be_too_old);
-            let key = (
-                (sfu.draining, is_doubtful),
-                (self.region != Some(region), own_region != Some(region), is_remote),
-                (is_unreported, !has_stream, !(has_stream || is_root && is_viewer)),
-                load.used.saturating_mul(1_000) / load.capacity.max(1),
-            );
+            let key = RankKey {
+                is_draining: sfu.draining,
+                is_doubtful: is_remote && (observed.has_refused || may_be_too_old),
+                is_outside_client_region: self.region != Some(region),
+                is_outside_own_region: own_region != Some(region),
+                is_remote,
+                is_unreported,
+                lacks_stream: !has_stream,
+                needs_extra_relay: !(has_stream || is_root && is_viewer),
+                load_permille: load.used.saturating_mul(1_000) / load.capacity.max(1),
+            };
             ranked.push((key, sfu.id));
         }
         // The sort is stable, so all edges break ties alike.
@@ -138,8 +158,8 @@ mod tests {
         roster.members.get_mut(&NodeId(node)).unwrap()
     }
 
-    fn rank(roster: &Roster, kind: SessionKind, region: Option<&str>, seen: &[(u64, Observed)]) -> Vec<u64> {
-        rank_at(FORWARDED_OFFERS_SINCE, roster, kind, region, seen)
+    fn rank(roster: &Roster, kind: SessionKind, region: Option<&str>, observed: &[(u64, Observed)]) -> Vec<u64> {
+        rank_at(FORWARDED_OFFERS_SINCE, roster, kind, region, observed)
     }
 
     fn rank_at(
@@ -147,7 +167,7 @@ mod tests {
         roster: &Roster,
         kind: SessionKind,
         region: Option<&str>,
-        seen: &[(u64, Observed)],
+        observed: &[(u64, Observed)],
     ) -> Vec<u64> {
         let request = SessionRequest {
             auction: "lamp",
@@ -156,7 +176,12 @@ mod tests {
             me: NodeId(1),
             cluster_version,
         };
-        let observe = |sfu: &Member| seen.iter().find(|(node, _)| *node == sfu.id.0).map(|(_, seen)| *seen);
+        let observe = |sfu: &Member| {
+            observed
+                .iter()
+                .find(|(node, _)| *node == sfu.id.0)
+                .map(|(_, observed)| *observed)
+        };
         let ranked = request.rank(roster, |sfu| observe(sfu).unwrap_or_default());
         ranked.iter().map(|node| node.0).collect()
     }
@@ -199,9 +224,9 @@ mod tests {
         entry(&mut roster, 4).viewers = Load::default();
         let (mut refused, mut down) = (Observed::default(), Observed::default());
         (refused.has_refused, down.is_down) = (true, true);
-        let seen = [(2, refused), (5, down)];
-        assert_eq!(rank(&roster, VIEWER, None, &seen), [4, 6, 2]);
-        let beside_old_nodes = rank_at(FORWARDED_OFFERS_SINCE - 1, &roster, VIEWER, None, &seen);
+        let observed = [(2, refused), (5, down)];
+        assert_eq!(rank(&roster, VIEWER, None, &observed), [4, 6, 2]);
+        let beside_old_nodes = rank_at(FORWARDED_OFFERS_SINCE - 1, &roster, VIEWER, None, &observed);
         assert_eq!(beside_old_nodes, [6, 2, 4]);
     }
 

@@ -84,7 +84,7 @@ impl Streams for StreamAdapter {
     async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError> {
         let choice = match choice {
             LayerLimit::Best => LayerPreference::Best,
-            LayerLimit::MaxHeight(rows) => LayerPreference::MaxHeight(rows),
+            LayerLimit::MaxHeight(height) => LayerPreference::MaxHeight(height),
             LayerLimit::Layer(name) => LayerPreference::Layer(name),
         };
         self.media.set_layer_preference(session, choice).map_err(port_error)

@@ -79,11 +79,11 @@ pub(super) fn host_options(
 /// The number of SFU workers, which send to viewers. The default leaves half the cores for media ingest (handshakes,
 /// kernel receive, publishers, trunks) and for bids, whose clock must not wait behind video. A node
 /// that handles no bids uses all its cores.
-fn media_send_threads(wanted: u32, cores: usize, roles: Roles) -> usize {
-    match wanted {
+fn media_send_threads(configured: u32, cores: usize, roles: Roles) -> usize {
+    match configured {
         0 if roles.shard || roles.edge => (cores / 2).clamp(1, 64),
         0 => cores.clamp(1, 64),
-        wanted => wanted as usize,
+        configured => configured as usize,
     }
 }
 
@@ -293,12 +293,12 @@ mod tests {
         let offered = |settings: &str| -> Vec<String> {
             let config = read(&[&TomlFile::parse("file", settings)]).unwrap();
             let row = |one: ProviderOptions| {
-                let asked = match one.protocol {
+                let endpoints = match one.protocol {
                     LoginProtocol::Oidc { issuer, scope, .. } => format!("{issuer} for {scope}"),
                     LoginProtocol::Naver { login, api } => format!("{login} and {api}"),
                 };
                 format!(
-                    "{}, {}, {}, {}: {asked}",
+                    "{}, {}, {}, {}: {endpoints}",
                     one.id, one.label, one.client_id, one.secret.0
                 )
             };
@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn default_send_threads_use_half_the_cores() {
-        for (wanted, cores, expect) in [
+        for (configured, cores, expect) in [
             (0, 1, 1),
             (0, 2, 1),
             (0, 3, 1),
@@ -379,9 +379,9 @@ mod tests {
             (5, 2, 5),
         ] {
             assert_eq!(
-                media_send_threads(wanted, cores, Roles::ALL),
+                media_send_threads(configured, cores, Roles::ALL),
                 expect,
-                "{wanted} of {cores} cores"
+                "{configured} of {cores} cores"
             );
         }
         let only_sfu = Roles {
