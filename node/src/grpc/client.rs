@@ -152,16 +152,16 @@ impl PeerClient {
         &self,
         shard: ShardId,
         auction: &AuctionId,
-        fresh: Freshness,
+        freshness: Freshness,
     ) -> Result<AuctionView, PortError> {
-        let fresh = Some(match fresh {
-            Freshness::Linearizable => pb::read_request::Fresh::Linear(true),
-            Freshness::AtLeast(seq) => pb::read_request::Fresh::AtLeast(seq),
+        let freshness = Some(match freshness {
+            Freshness::Linearizable => pb::read_request::Freshness::Linearizable(true),
+            Freshness::AtLeast(seq) => pb::read_request::Freshness::AtLeast(seq),
         });
         let request = self.request(pb::ReadRequest {
             shard: shard.0,
             auction: auction.into(),
-            fresh,
+            freshness,
         });
         let reply = self.shards().read(request).await.map_err(|s| self.port_error(&s))?;
         convert::decode_view(reply.into_inner().view).map_err(|e| self.malformed(e))
@@ -267,7 +267,7 @@ impl PeerClient {
         };
         let request = self.request(pb::AccountRequest {
             shard: shard.0,
-            ask: Some(command.to_proto()),
+            command: Some(command.to_proto()),
         });
         let reply = self.shards().person(request).await.map_err(|s| self.port_error(&s))?;
         convert::decode_account_result(reply.into_inner()).map_err(|e| self.malformed(e))
@@ -333,7 +333,7 @@ impl PeerClient {
         let request = self.request(pb::OrderCommandRequest {
             shard: shard.0,
             auction: auction.into(),
-            ask: command.map(|command| command.to_proto()),
+            command: command.map(|command| command.to_proto()),
         });
         let reply = self.shards().deal(request).await.map_err(|s| self.port_error(&s))?;
         convert::decode_order_result(reply.into_inner()).map_err(|e| self.malformed(e))
@@ -349,7 +349,7 @@ impl PeerClient {
         let request = self.request(pb::ItemMediaRequest {
             shard: shard.0,
             auction: auction.into(),
-            ask: command.map(|command| command.to_proto()),
+            command: command.map(|command| command.to_proto()),
         });
         let reply = self.shards().goods(request).await.map_err(|s| self.port_error(&s))?;
         convert::decode_media_result(reply.into_inner()).map_err(|e| self.malformed(e))
@@ -403,7 +403,7 @@ impl PeerClient {
     pub(crate) async fn moderate(&self, shard: ShardId, order: ChatCommand) -> Result<ModerationResult, PortError> {
         let request = self.request(pb::ModerationRequest {
             shard: shard.0,
-            order: Some(convert::encode_moderation(&order)),
+            action: Some(convert::encode_moderation(&order)),
         });
         let reply = ChatsClient::new(self.clocked.clone()).order(request).await;
         let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
@@ -494,7 +494,7 @@ impl PeerClient {
 
     /// Fetches the peer's own view of the cluster.
     pub(crate) async fn overview(&self) -> Result<OverviewReply, PortError> {
-        let request = self.request(OverviewRequest { own: true });
+        let request = self.request(OverviewRequest { local_only: true });
         let reply = AdminClient::new(self.channel.clone()).overview(request).await;
         Ok(reply.map_err(|s| self.port_error(&s))?.into_inner())
     }

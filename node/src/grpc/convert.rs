@@ -32,10 +32,10 @@ pub(super) fn encode_reply(correlation: u64, reply: &Reply) -> pb::ReplyFrame {
         Reply::Busy { retry_after_ms } => Pb::Busy(pb::Busy {
             retry_after_ms: *retry_after_ms,
         }),
-        Reply::DiskFull { retry_after_ms } => Pb::NoRoom(pb::DiskFull {
+        Reply::DiskFull { retry_after_ms } => Pb::DiskFull(pb::DiskFull {
             retry_after_ms: *retry_after_ms,
         }),
-        Reply::NotExecuted => Pb::NotJudged(pb::NotExecuted {}),
+        Reply::NotExecuted => Pb::NotExecuted(pb::NotExecuted {}),
         Reply::Unknown => Pb::Unknown(pb::Unknown {}),
     };
     pb::ReplyFrame {
@@ -63,29 +63,29 @@ pub(super) fn decode_reply(frame: pb::ReplyFrame) -> Reply {
         Some(Pb::Busy(b)) => Reply::Busy {
             retry_after_ms: b.retry_after_ms,
         },
-        Some(Pb::NoRoom(n)) => Reply::DiskFull {
+        Some(Pb::DiskFull(n)) => Reply::DiskFull {
             retry_after_ms: n.retry_after_ms,
         },
-        Some(Pb::NotJudged(_)) => Reply::NotExecuted,
+        Some(Pb::NotExecuted(_)) => Reply::NotExecuted,
         Some(Pb::Unknown(_)) | None => Reply::Unknown,
     }
 }
 
 /// Encodes the result of an account command.
 pub(super) fn encode_account_result(result: &AccountResult) -> pb::AccountReply {
-    use pb::account_reply::Told as Pb;
+    use pb::account_reply::Result as Pb;
     let result = match result {
-        Ok(person) => Pb::Person(person.to_proto()),
+        Ok(account) => Pb::Account(account.to_proto()),
         Err(refusal) => Pb::Refusal(*refusal as u32),
     };
-    pb::AccountReply { told: Some(result) }
+    pb::AccountReply { result: Some(result) }
 }
 
 /// Decodes the result of an account command.
 pub(super) fn decode_account_result(reply: pb::AccountReply) -> Result<AccountResult, DecodeError> {
-    use pb::account_reply::Told as Pb;
-    match reply.told.ok_or(DecodeError::Missing("told"))? {
-        Pb::Person(person) => Ok(Ok(Arc::new(Account::from_proto(person)?))),
+    use pb::account_reply::Result as Pb;
+    match reply.result.ok_or(DecodeError::Missing("result"))? {
+        Pb::Account(account) => Ok(Ok(Arc::new(Account::from_proto(account)?))),
         Pb::Refusal(number) => {
             let refusal = AccountError::ALL.into_iter().find(|refusal| *refusal as u32 == number);
             refusal.map(Err).ok_or(DecodeError::Invalid("refusal"))
@@ -169,11 +169,11 @@ pub(super) fn encode_reading(reading: &ClockReading) -> pb::ClockReading {
     pb::ClockReading {
         shard: reading.shard.0,
         term: reading.epoch.term,
-        turn: reading.epoch.sub_epoch,
+        sub_epoch: reading.epoch.sub_epoch,
         now: reading.now.0,
-        top: reading.last_applied.0,
+        last_applied: reading.last_applied.0,
         timers: reading.has_timers,
-        drains: reading.admission_credit,
+        admission_credit: reading.admission_credit,
         edges: reading.edges,
     }
 }
@@ -184,31 +184,31 @@ pub(super) fn decode_reading(frame: &pb::ClockReading) -> ClockReading {
         shard: ShardId(frame.shard),
         epoch: LeaderEpoch {
             term: frame.term,
-            sub_epoch: frame.turn,
+            sub_epoch: frame.sub_epoch,
         },
         now: ShardTime(frame.now),
-        last_applied: ShardTime(frame.top),
+        last_applied: ShardTime(frame.last_applied),
         has_timers: frame.timers,
-        admission_credit: frame.drains,
+        admission_credit: frame.admission_credit,
         edges: frame.edges,
     }
 }
 
 /// Encodes a chat moderation command.
-pub(super) fn encode_moderation(order: &ChatCommand) -> pb::moderation_request::Order {
-    use pb::moderation_request::{Announce, Order as Pb, TakeBack};
-    match order {
-        ChatCommand::Settings(command) => Pb::House(command.to_proto()),
+pub(super) fn encode_moderation(command: &ChatCommand) -> pb::moderation_request::Action {
+    use pb::moderation_request::{Action as Pb, Announce, Delete};
+    match command {
+        ChatCommand::Settings(command) => Pb::Settings(command.to_proto()),
         ChatCommand::Delete {
             auction,
             actor,
-            position: place,
-        } => Pb::TakeBack(TakeBack {
+            position,
+        } => Pb::Delete(Delete {
             auction: auction.into(),
             actor: (&actor.id).into(),
             rights: u32::from(actor.rights.0),
-            chat_epoch: place.0,
-            cseq: place.1,
+            chat_epoch: position.0,
+            cseq: position.1,
         }),
         ChatCommand::Announce { auction, actor, line } => Pb::Announce(Announce {
             auction: auction.into(),
@@ -220,12 +220,11 @@ pub(super) fn encode_moderation(order: &ChatCommand) -> pb::moderation_request::
 }
 
 /// Decodes a chat moderation command.
-pub(super) fn decode_moderation(order: Option<pb::moderation_request::Order>) -> Result<ChatCommand, DecodeError> {
-    use pb::moderation_request::Order as Pb;
-    let order = order.ok_or(DecodeError::Missing("order"))?;
-    Ok(match order {
-        Pb::House(command) => ChatCommand::Settings(moderation::ModerationCommand::from_proto(command)?),
-        Pb::TakeBack(delete) => ChatCommand::Delete {
+pub(super) fn decode_moderation(action: Option<pb::moderation_request::Action>) -> Result<ChatCommand, DecodeError> {
+    use pb::moderation_request::Action as Pb;
+    Ok(match action.ok_or(DecodeError::Missing("action"))? {
+        Pb::Settings(command) => ChatCommand::Settings(moderation::ModerationCommand::from_proto(command)?),
+        Pb::Delete(delete) => ChatCommand::Delete {
             auction: Id::parse(&delete.auction).ok_or(DecodeError::Invalid("auction"))?,
             actor: decode_actor(&delete.actor, delete.rights)?,
             position: (delete.chat_epoch, delete.cseq),
@@ -243,18 +242,18 @@ pub(super) fn encode_moderation_result(auction: &AuctionId, result: &ModerationR
     match result {
         Ok(settings) => pb::ModerationReply {
             refusal: 0,
-            house: Some((auction.clone(), (**settings).clone()).to_proto()),
+            settings: Some((auction.clone(), (**settings).clone()).to_proto()),
         },
         Err(reason) => pb::ModerationReply {
             refusal: u32::from(reason.number()),
-            house: None,
+            settings: None,
         },
     }
 }
 
 /// Decodes a room's moderation settings, or the reason for a rejection.
 pub(super) fn decode_moderation_result(reply: pb::ModerationReply) -> Result<ModerationResult, DecodeError> {
-    if let Some(settings) = reply.house {
+    if let Some(settings) = reply.settings {
         return Ok(Ok(Arc::new(<(AuctionId, ChatModeration)>::from_proto(settings)?.1)));
     }
     decode_reason(reply.refusal).map(Err)
@@ -263,13 +262,13 @@ pub(super) fn decode_moderation_result(reply: pb::ModerationReply) -> Result<Mod
 /// Encodes an auction's item media, or the reason for a rejection.
 pub(super) fn encode_media_result(result: &item_media::MediaResult) -> pb::ItemMediaReply {
     match result {
-        Ok(goods) => pb::ItemMediaReply {
+        Ok(items) => pb::ItemMediaReply {
             refusal: 0,
-            goods: goods.iter().map(|item| item.to_proto()).collect(),
+            items: items.iter().map(|item| item.to_proto()).collect(),
         },
         Err(reason) => pb::ItemMediaReply {
             refusal: u32::from(reason.number()),
-            goods: Vec::new(),
+            items: Vec::new(),
         },
     }
 }
@@ -279,40 +278,40 @@ pub(super) fn decode_media_result(reply: pb::ItemMediaReply) -> Result<item_medi
     if reply.refusal != 0 {
         return decode_reason(reply.refusal).map(Err);
     }
-    let goods = reply.goods.into_iter().map(item_media::ItemMedia::from_proto);
-    Ok(Ok(Arc::new(goods.collect::<Result<_, _>>()?)))
+    let items = reply.items.into_iter().map(item_media::ItemMedia::from_proto);
+    Ok(Ok(Arc::new(items.collect::<Result<_, _>>()?)))
 }
 
 /// Encodes a query for media processing jobs.
 pub(super) fn encode_job_query(query: &JobFilter, limit: usize) -> pb::JobsRequest {
-    use pb::jobs_request::{Place, Sought as Pb};
+    use pb::jobs_request::{Cursor, Filter as Pb};
     let query = match query {
         JobFilter::Claimable => None,
-        JobFilter::ClaimableOn(node) => Some(Pb::FreeAt(*node)),
+        JobFilter::ClaimableOn(node) => Some(Pb::ClaimableOn(*node)),
         JobFilter::UnfinishedAfter(after) => {
-            let place = |(since_ms, id): &(u64, Id)| Place {
+            let cursor = |(since_ms, id): &(u64, Id)| Cursor {
                 since_ms: *since_ms,
                 id: id.into(),
             };
-            Some(Pb::Behind(after.as_ref().map(place).unwrap_or_default()))
+            Some(Pb::UnfinishedAfter(after.as_ref().map(cursor).unwrap_or_default()))
         }
     };
     pb::JobsRequest {
-        sought: query,
+        filter: query,
         limit: u32::try_from(limit).unwrap_or(u32::MAX),
     }
 }
 
 /// Decodes a query for media processing jobs.
 pub(super) fn decode_job_query(request: pb::JobsRequest) -> Result<JobFilter, DecodeError> {
-    use pb::jobs_request::Sought as Pb;
-    Ok(match request.sought {
+    use pb::jobs_request::Filter as Pb;
+    Ok(match request.filter {
         None => JobFilter::Claimable,
-        Some(Pb::FreeAt(node)) => JobFilter::ClaimableOn(node),
-        Some(Pb::Behind(place)) if place.id.is_empty() => JobFilter::UnfinishedAfter(None),
-        Some(Pb::Behind(place)) => {
-            let id = Id::parse(&place.id).ok_or(DecodeError::Invalid("behind.id"))?;
-            JobFilter::UnfinishedAfter(Some((place.since_ms, id)))
+        Some(Pb::ClaimableOn(node)) => JobFilter::ClaimableOn(node),
+        Some(Pb::UnfinishedAfter(cursor)) if cursor.id.is_empty() => JobFilter::UnfinishedAfter(None),
+        Some(Pb::UnfinishedAfter(cursor)) => {
+            let id = Id::parse(&cursor.id).ok_or(DecodeError::Invalid("unfinished_after.id"))?;
+            JobFilter::UnfinishedAfter(Some((cursor.since_ms, id)))
         }
     })
 }
@@ -322,7 +321,7 @@ pub(super) fn encode_jobs(jobs: &[MediaJob]) -> pb::JobsReply {
     let job = |job: &MediaJob| pb::jobs_reply::Job {
         auction: (&job.auction).into(),
         seller: (&job.seller).into(),
-        good: Some(job.media.to_proto()),
+        media: Some(job.media.to_proto()),
     };
     pb::JobsReply {
         jobs: jobs.iter().map(job).collect(),
@@ -335,7 +334,7 @@ pub(super) fn decode_jobs(reply: pb::JobsReply) -> Result<Vec<MediaJob>, DecodeE
         Ok(MediaJob {
             auction: Id::parse(&job.auction).ok_or(DecodeError::Invalid("job.auction"))?,
             seller: Id::parse(&job.seller).ok_or(DecodeError::Invalid("job.seller"))?,
-            media: item_media::ItemMedia::from_proto(job.good.ok_or(DecodeError::Missing("job.good"))?)?,
+            media: item_media::ItemMedia::from_proto(job.media.ok_or(DecodeError::Missing("job.media"))?)?,
         })
     };
     reply.jobs.into_iter().map(job).collect()
@@ -379,10 +378,10 @@ pub(super) fn encode_presence_report(shard: ShardId, auction: &Id, report: &Pres
     pb::ReactRequest {
         shard: shard.0,
         auction: auction.into(),
-        felt: Some(encode_reactions(report.reactions)),
+        reactions: Some(encode_reactions(report.reactions)),
         edge: report.edge.0,
         viewers: report.viewers,
-        came: report.unique_viewers.bytes().to_vec().into(),
+        unique_viewers: report.unique_viewers.bytes().to_vec().into(),
     }
 }
 
@@ -390,9 +389,9 @@ pub(super) fn encode_presence_report(shard: ShardId, auction: &Id, report: &Pres
 pub(super) fn decode_presence_report(request: &pb::ReactRequest) -> PresenceReport {
     PresenceReport {
         edge: placement::NodeId(request.edge),
-        reactions: request.felt.as_ref().map(decode_reactions).unwrap_or_default(),
+        reactions: request.reactions.as_ref().map(decode_reactions).unwrap_or_default(),
         viewers: request.viewers,
-        unique_viewers: HyperLogLog::from(&*request.came),
+        unique_viewers: HyperLogLog::from(&*request.unique_viewers),
     }
 }
 
@@ -400,7 +399,7 @@ pub(super) fn decode_presence_report(request: &pb::ReactRequest) -> PresenceRepo
 pub(super) fn encode_presence(others: &RemotePresence) -> pb::ReactReply {
     pb::ReactReply {
         viewers: others.viewers,
-        came: others.unique_viewers.bytes().to_vec().into(),
+        unique_viewers: others.unique_viewers.bytes().to_vec().into(),
     }
 }
 
@@ -408,7 +407,7 @@ pub(super) fn encode_presence(others: &RemotePresence) -> pb::ReactReply {
 pub(super) fn decode_presence(reply: &pb::ReactReply) -> RemotePresence {
     RemotePresence {
         viewers: reply.viewers,
-        unique_viewers: HyperLogLog::from(&*reply.came),
+        unique_viewers: HyperLogLog::from(&*reply.unique_viewers),
     }
 }
 
@@ -421,7 +420,7 @@ pub(super) fn encode_records(records: Vec<Record>) -> pb::RecordsReply {
         body: record.body,
     };
     pb::RecordsReply {
-        notes: records.into_iter().map(record).collect(),
+        records: records.into_iter().map(record).collect(),
     }
 }
 
@@ -434,7 +433,7 @@ pub(super) fn decode_records(list: &str, reply: pb::RecordsReply) -> Vec<Record>
         order: record.order,
         body: record.body,
     };
-    reply.notes.into_iter().map(record).collect()
+    reply.records.into_iter().map(record).collect()
 }
 
 /// Encodes pages of archived auction lists.
@@ -442,7 +441,7 @@ pub(super) fn encode_list_pages(pages: Vec<Vec<ListEntry>>) -> pb::ArchiveListsR
     let row = |entry: ListEntry| pb::archive_lists_reply::Row {
         at_ms: entry.at_ms,
         auction: String::from(&*entry.auction),
-        told: String::from(&*entry.search_fields),
+        search_fields: String::from(&*entry.search_fields),
     };
     let list = |rows: Vec<ListEntry>| pb::archive_lists_reply::List {
         rows: rows.into_iter().map(row).collect(),
@@ -457,7 +456,7 @@ pub(super) fn decode_list_pages(reply: pb::ArchiveListsReply) -> Vec<Vec<ListEnt
     let entry = |row: pb::archive_lists_reply::Row| ListEntry {
         at_ms: row.at_ms,
         auction: row.auction.into(),
-        search_fields: row.told.into(),
+        search_fields: row.search_fields.into(),
     };
     let list = |list: pb::archive_lists_reply::List| list.rows.into_iter().map(entry).collect();
     reply.lists.into_iter().map(list).collect()
@@ -465,16 +464,16 @@ pub(super) fn decode_list_pages(reply: pb::ArchiveListsReply) -> Vec<Vec<ListEnt
 
 /// Encodes a chat message.
 pub(super) fn encode_chat_message(line: ChatMessage) -> pb::ChatMessage {
-    use pb::chat_message::Act;
-    let gone_epoch = match line.event {
+    use pb::chat_message::Event as Pb;
+    let deleted_epoch = match line.event {
         Some(ChatEvent::Deleted((epoch, _))) => epoch,
         _ => 0,
     };
-    let act = line.event.map(|act| match act {
-        ChatEvent::Deleted((_, cseq)) => Act::Gone(cseq),
+    let event = line.event.map(|event| match event {
+        ChatEvent::Deleted((_, cseq)) => Pb::Deleted(cseq),
         // The auction id is a placeholder, because the subscriber knows which room it follows.
-        ChatEvent::Settings(settings) => Act::House((settings.seller.clone(), (*settings).clone()).to_proto()),
-        ChatEvent::Reactions(reactions) => Act::Felt(encode_reactions(reactions)),
+        ChatEvent::Settings(settings) => Pb::Settings((settings.seller.clone(), (*settings).clone()).to_proto()),
+        ChatEvent::Reactions(reactions) => Pb::Reactions(encode_reactions(reactions)),
     });
     pb::ChatMessage {
         chat_epoch: line.chat_epoch,
@@ -483,30 +482,30 @@ pub(super) fn encode_chat_message(line: ChatMessage) -> pb::ChatMessage {
         name: line.name,
         id: String::from(&line.id),
         text: line.text,
-        act,
-        loud: line.is_announcement,
-        gone_epoch,
+        event,
+        is_announcement: line.is_announcement,
+        deleted_epoch,
         at_ms: line.at_ms,
     }
 }
 
 /// Decodes a chat message.
 pub(super) fn decode_chat_message(frame: pb::ChatMessage) -> Result<ChatMessage, DecodeError> {
-    use pb::chat_message::Act;
-    let act = match frame.act {
+    use pb::chat_message::Event as Pb;
+    let event = match frame.event {
         None => None,
-        Some(Act::Gone(cseq)) => {
-            let epoch = if frame.gone_epoch == 0 {
+        Some(Pb::Deleted(cseq)) => {
+            let epoch = if frame.deleted_epoch == 0 {
                 frame.chat_epoch
             } else {
-                frame.gone_epoch
+                frame.deleted_epoch
             };
             Some(ChatEvent::Deleted((epoch, cseq)))
         }
-        Some(Act::House(settings)) => Some(ChatEvent::Settings(Arc::new(
+        Some(Pb::Settings(settings)) => Some(ChatEvent::Settings(Arc::new(
             <(AuctionId, ChatModeration)>::from_proto(settings)?.1,
         ))),
-        Some(Act::Felt(reactions)) => Some(ChatEvent::Reactions(decode_reactions(&reactions))),
+        Some(Pb::Reactions(reactions)) => Some(ChatEvent::Reactions(decode_reactions(&reactions))),
     };
     Ok(ChatMessage {
         chat_epoch: frame.chat_epoch,
@@ -515,8 +514,8 @@ pub(super) fn decode_chat_message(frame: pb::ChatMessage) -> Result<ChatMessage,
         name: frame.name,
         id: Id::parse(&frame.id).ok_or(DecodeError::Invalid("line.id"))?,
         text: frame.text,
-        event: act,
-        is_announcement: frame.loud,
+        event,
+        is_announcement: frame.is_announcement,
         at_ms: frame.at_ms,
     })
 }

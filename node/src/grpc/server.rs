@@ -110,8 +110,8 @@ impl Shards for ShardsService {
 
     async fn read(&self, request: Request<pb::ReadRequest>) -> Result<Response<pb::ReadReply>, Status> {
         let request = request.into_inner();
-        let fresh = match request.fresh {
-            Some(pb::read_request::Fresh::AtLeast(seq)) => Freshness::AtLeast(seq),
+        let fresh = match request.freshness {
+            Some(pb::read_request::Freshness::AtLeast(seq)) => Freshness::AtLeast(seq),
             _ => Freshness::Linearizable,
         };
         let auction = parse_auction_id(&request.auction)?;
@@ -191,7 +191,7 @@ impl Shards for ShardsService {
     async fn person(&self, request: Request<pb::AccountRequest>) -> Result<Response<pb::AccountReply>, Status> {
         let request = request.into_inner();
         let command = request
-            .ask
+            .command
             .ok_or_else(|| Status::invalid_argument("the request has no command"))?;
         let command =
             account::AccountCommand::from_proto(command).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
@@ -207,7 +207,7 @@ impl Shards for ShardsService {
     async fn deal(&self, request: Request<pb::OrderCommandRequest>) -> Result<Response<pb::OrderCommandReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;
-        let command = request.ask.map(order::OrderCommand::from_proto).transpose();
+        let command = request.command.map(order::OrderCommand::from_proto).transpose();
         let command = command.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let result = self
             .local
@@ -244,7 +244,7 @@ impl Shards for ShardsService {
     async fn goods(&self, request: Request<pb::ItemMediaRequest>) -> Result<Response<pb::ItemMediaReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;
-        let command = request.ask.map(item_media::MediaCommand::from_proto).transpose();
+        let command = request.command.map(item_media::MediaCommand::from_proto).transpose();
         let command = command.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let result = self
             .local
@@ -290,7 +290,7 @@ impl Chats for ChatsService {
 
     async fn order(&self, request: Request<pb::ModerationRequest>) -> Result<Response<pb::ModerationReply>, Status> {
         let request = request.into_inner();
-        let order = convert::decode_moderation(request.order).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let order = convert::decode_moderation(request.action).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let auction = order.auction().clone();
         let result = self
             .0
@@ -332,12 +332,12 @@ impl Chats for ChatsService {
             limit,
         } = request.into_inner();
         let after = Some((after_ms, after_id)).filter(|(_, id)| !id.is_empty());
-        let notes = self
+        let records = self
             .0
             .archived_records(&list, after, limit as usize)
             .await
             .map_err(to_status)?;
-        Ok(Response::new(convert::encode_records(notes)))
+        Ok(Response::new(convert::encode_records(records)))
     }
 
     async fn listed(

@@ -152,7 +152,7 @@ impl ShardBackend for ScriptedBackend {
     }
     /// Returns `limit` jobs that each echo the query.
     fn jobs(&self, query: &JobFilter, limit: usize) -> Vec<MediaJob> {
-        let good = |n: usize| ItemMedia {
+        let media = |n: usize| ItemMedia {
             id: id(&format!("g{n}")),
             kind: MediaKind::Video,
             name: "film.mp4".into(),
@@ -166,15 +166,15 @@ impl ShardBackend for ScriptedBackend {
         let job = |n| MediaJob {
             auction: id("lot"),
             seller: id("sue"),
-            media: good(n),
+            media: media(n),
         };
         (0..limit).map(job).collect()
     }
     fn clock_readings(&self) -> Vec<ClockReading> {
-        let office = LeaderEpoch { term: 4, sub_epoch: 1 };
+        let epoch = LeaderEpoch { term: 4, sub_epoch: 1 };
         vec![ClockReading {
             shard: ShardId(1),
-            epoch: office,
+            epoch,
             now: ShardTime(7_000 + self.began.elapsed().as_millis() as u64),
             last_applied: ShardTime(6_990),
             has_timers: true,

@@ -103,7 +103,7 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
     let request = pb::ChangeRequest {
         change: Some(change),
         who: format!("node {}", me.0),
-        newest: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+        max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
         ..pb::ChangeRequest::default()
     };
     let reply = AdminClient::new(channel).change(request).await;

@@ -132,7 +132,7 @@ impl ClusterTime {
             wall_us: clocks.wall,
             echo_us: echo.map_or(0, |echo| echo.mono),
             held_us: echo.map(|echo| echo.held_us),
-            echo_life: echo.map_or(0, |echo| echo.incarnation),
+            echo_incarnation: echo.map_or(0, |echo| echo.incarnation),
             timestamp_us: self.hybrid.latest(),
         }
     }
@@ -146,7 +146,7 @@ impl ClusterTime {
             wall: sample.wall_us,
         };
         let echo = sample.held_us.map(|held_us| SampleEcho {
-            incarnation: sample.echo_life,
+            incarnation: sample.echo_incarnation,
             mono: sample.echo_us,
             held_us,
         });
@@ -343,7 +343,7 @@ mod tests {
                     wall_us: wall,
                     echo_us: echo,
                     held_us: Some(0),
-                    echo_life: cluster_time.incarnation(),
+                    echo_incarnation: cluster_time.incarnation(),
                     timestamp_us: 0,
                 };
                 cluster_time.record_sample(NodeId(node), 1, Some(sample));

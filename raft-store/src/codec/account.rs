@@ -16,16 +16,16 @@ pub(super) fn rights(bits: u32) -> Result<Rights, DecodeError> {
 fn relations(bits: u32) -> Result<Relations, DecodeError> {
     u8::try_from(bits)
         .map(Relations)
-        .map_err(|_| DecodeError::Invalid("ties"))
+        .map_err(|_| DecodeError::Invalid("relations"))
 }
 
 impl ProtoCodec for AccountCommand {
     type Proto = pb::AccountCommand;
 
     fn to_proto(&self) -> pb::AccountCommand {
-        use pb::account_command::{self as command, Wish as Pb};
+        use pb::account_command::{self as command, Op as Pb};
         let op = match self.op.clone() {
-            AccountOp::Read => Pb::Look(command::Look {}),
+            AccountOp::Read => Pb::Read(command::Read {}),
             AccountOp::SignIn {
                 issuer,
                 subject,
@@ -39,25 +39,25 @@ impl ProtoCodec for AccountCommand {
                 name,
                 session: (&session).into(),
                 device,
-                lasts_ms: idle_timeout_ms,
+                idle_timeout_ms,
             }),
             AccountOp::Refresh {
                 session,
                 generation,
                 idle_timeout_ms,
-            } => Pb::Turn(command::Turn {
+            } => Pb::Refresh(command::Refresh {
                 session: (&session).into(),
-                turn: generation,
-                lasts_ms: idle_timeout_ms,
+                generation,
+                idle_timeout_ms,
             }),
             AccountOp::SignOut { session } => Pb::SignOut(command::SignOut {
                 session: session.as_ref().map(Into::into),
             }),
             AccountOp::Rename { name } => Pb::Rename(name),
-            AccountOp::SetRights { rights } => Pb::Grant(u32::from(rights.0)),
-            AccountOp::Ban { reason } => Pb::Block(command::Block { reason }),
+            AccountOp::SetRights { rights } => Pb::SetRights(u32::from(rights.0)),
+            AccountOp::Ban { reason } => Pb::Ban(command::Ban { reason }),
             AccountOp::Erase => Pb::Erase(command::Erase {}),
-            AccountOp::Relate { auction, add, drop } => Pb::Note(command::Note {
+            AccountOp::Relate { auction, add, drop } => Pb::Relate(command::Relate {
                 auction: (&auction).into(),
                 add: u32::from(add.0),
                 drop: u32::from(drop.0),
@@ -69,37 +69,37 @@ impl ProtoCodec for AccountCommand {
             }),
         };
         pb::AccountCommand {
-            person: (&self.account).into(),
+            account: (&self.account).into(),
             now_ms: self.now_ms,
-            wish: Some(op),
+            op: Some(op),
         }
     }
 
     fn from_proto(proto: pb::AccountCommand) -> Result<AccountCommand, DecodeError> {
-        use pb::account_command::Wish as Pb;
-        let op = match required(proto.wish, "wish")? {
-            Pb::Look(_) => AccountOp::Read,
+        use pb::account_command::Op as Pb;
+        let op = match required(proto.op, "op")? {
+            Pb::Read(_) => AccountOp::Read,
             Pb::SignIn(command) => AccountOp::SignIn {
                 issuer: command.issuer,
                 subject: command.subject,
                 name: command.name,
                 session: parse_id(&command.session, "session")?,
                 device: command.device,
-                idle_timeout_ms: command.lasts_ms,
+                idle_timeout_ms: command.idle_timeout_ms,
             },
-            Pb::Turn(command) => AccountOp::Refresh {
+            Pb::Refresh(command) => AccountOp::Refresh {
                 session: parse_id(&command.session, "session")?,
-                generation: command.turn,
-                idle_timeout_ms: command.lasts_ms,
+                generation: command.generation,
+                idle_timeout_ms: command.idle_timeout_ms,
             },
             Pb::SignOut(command) => AccountOp::SignOut {
                 session: super::optional_id(command.session, "session")?,
             },
             Pb::Rename(name) => AccountOp::Rename { name },
-            Pb::Grant(bits) => AccountOp::SetRights { rights: rights(bits)? },
-            Pb::Block(command) => AccountOp::Ban { reason: command.reason },
+            Pb::SetRights(bits) => AccountOp::SetRights { rights: rights(bits)? },
+            Pb::Ban(command) => AccountOp::Ban { reason: command.reason },
             Pb::Erase(_) => AccountOp::Erase,
-            Pb::Note(command) => AccountOp::Relate {
+            Pb::Relate(command) => AccountOp::Relate {
                 auction: parse_id(&command.auction, "auction")?,
                 add: relations(command.add)?,
                 drop: relations(command.drop)?,
@@ -111,7 +111,7 @@ impl ProtoCodec for AccountCommand {
             },
         };
         Ok(AccountCommand {
-            account: parse_id(&proto.person, "person")?,
+            account: parse_id(&proto.account, "account")?,
             now_ms: proto.now_ms,
             op,
         })
@@ -132,7 +132,7 @@ impl ProtoCodec for PushSubscription {
             endpoint,
             key,
             auth,
-            ours: vapid_key,
+            vapid_key,
         }
     }
 
@@ -141,7 +141,7 @@ impl ProtoCodec for PushSubscription {
             endpoint,
             key,
             auth,
-            ours: vapid_key,
+            vapid_key,
         } = proto;
         Ok(PushSubscription {
             endpoint,
@@ -168,24 +168,24 @@ impl ProtoCodec for LinkOp {
                 subject,
                 since_ms: 0,
             }),
-            LinkOp::Remove { identity } => Pb::Drop((&identity).into()),
+            LinkOp::Remove { identity } => Pb::Remove((&identity).into()),
             LinkOp::SignIn {
                 by,
                 session,
                 device,
                 idle_timeout_ms,
-            } => Pb::Enter(command::Enter {
+            } => Pb::SignIn(command::SignIn {
                 by: (&by).into(),
                 session: (&session).into(),
                 device,
-                lasts_ms: idle_timeout_ms,
+                idle_timeout_ms,
             }),
-            LinkOp::SetAlias { to, from } => Pb::Lead(command::Lead {
+            LinkOp::SetAlias { to, from } => Pb::SetAlias(command::SetAlias {
                 to: to.as_ref().map(Into::into),
                 from: from.as_ref().map(Into::into),
             }),
             LinkOp::SetHandle { handle } => Pb::Handle(command::Handle {
-                place: handle.as_ref().map(Into::into),
+                record: handle.as_ref().map(Into::into),
             }),
         };
         pb::AccountLinkCommand { link: Some(link) }
@@ -199,21 +199,21 @@ impl ProtoCodec for LinkOp {
                 issuer: link.issuer,
                 subject: link.subject,
             },
-            Pb::Drop(identity) => LinkOp::Remove {
+            Pb::Remove(identity) => LinkOp::Remove {
                 identity: parse_id(&identity, "identity")?,
             },
-            Pb::Enter(command) => LinkOp::SignIn {
+            Pb::SignIn(command) => LinkOp::SignIn {
                 by: parse_id(&command.by, "by")?,
                 session: parse_id(&command.session, "session")?,
                 device: command.device,
-                idle_timeout_ms: command.lasts_ms,
+                idle_timeout_ms: command.idle_timeout_ms,
             },
-            Pb::Lead(command) => LinkOp::SetAlias {
+            Pb::SetAlias(command) => LinkOp::SetAlias {
                 to: super::optional_id(command.to, "to")?,
                 from: super::optional_id(command.from, "from")?,
             },
             Pb::Handle(command) => LinkOp::SetHandle {
-                handle: super::optional_id(command.place, "place")?,
+                handle: super::optional_id(command.record, "record")?,
             },
         })
     }
@@ -225,16 +225,16 @@ impl ProtoCodec for Account {
     fn to_proto(&self) -> pb::Account {
         let session = |(id, session): (&auction::Id, &Session)| pb::AccountSession {
             id: id.into(),
-            turn: session.generation,
-            turned_ms: session.refreshed_ms,
+            generation: session.generation,
+            refreshed_ms: session.refreshed_ms,
             since_ms: session.created_ms,
-            ends_ms: session.expires_ms,
+            expires_ms: session.expires_ms,
             device: session.device.clone(),
             push: session.push.as_ref().map(ProtoCodec::to_proto),
         };
         let lot = |(auction, lot): (&auction::Id, &AuctionRef)| pb::AccountAuction {
             auction: auction.into(),
-            ties: u32::from(lot.relations.0),
+            relations: u32::from(lot.relations.0),
             since_ms: lot.since_ms,
         };
         let link = |(identity, linked): (&auction::Id, &LinkedIdentity)| pb::AccountLink {
@@ -250,10 +250,10 @@ impl ProtoCodec for Account {
             name: self.name.clone(),
             since_ms: self.created_ms,
             rights: u32::from(self.rights.0),
-            blocked: self.ban_reason.clone(),
+            ban_reason: self.ban_reason.clone(),
             sessions: self.sessions.iter().map(session).collect(),
-            lots: self.auctions.iter().map(lot).collect(),
-            leads: self.alias_of.as_ref().map(Into::into),
+            auctions: self.auctions.iter().map(lot).collect(),
+            alias_of: self.alias_of.as_ref().map(Into::into),
             linked: self.linked.iter().map(link).collect(),
             handle: self.handle.as_ref().map(Into::into),
         }
@@ -262,10 +262,10 @@ impl ProtoCodec for Account {
     fn from_proto(proto: pb::Account) -> Result<Account, DecodeError> {
         let session = |session: pb::AccountSession| {
             let known = Session {
-                generation: session.turn,
-                refreshed_ms: session.turned_ms,
+                generation: session.generation,
+                refreshed_ms: session.refreshed_ms,
                 created_ms: session.since_ms,
-                expires_ms: session.ends_ms,
+                expires_ms: session.expires_ms,
                 device: session.device,
                 push: session.push.map(PushSubscription::from_proto).transpose()?,
             };
@@ -273,7 +273,7 @@ impl ProtoCodec for Account {
         };
         let lot = |lot: pb::AccountAuction| {
             let known = AuctionRef {
-                relations: relations(lot.ties)?,
+                relations: relations(lot.relations)?,
                 since_ms: lot.since_ms,
             };
             Ok((parse_id(&lot.auction, "auction")?, known))
@@ -287,20 +287,24 @@ impl ProtoCodec for Account {
             Ok((parse_id(&link.identity, "identity")?, known))
         };
         Ok(Account {
-            id: parse_id(&proto.id, "person")?,
+            id: parse_id(&proto.id, "account")?,
             issuer: proto.issuer,
             subject: proto.subject,
             name: proto.name,
             created_ms: proto.since_ms,
             rights: rights(proto.rights)?,
-            ban_reason: proto.blocked,
+            ban_reason: proto.ban_reason,
             sessions: proto
                 .sessions
                 .into_iter()
                 .map(session)
                 .collect::<Result<_, DecodeError>>()?,
-            auctions: proto.lots.into_iter().map(lot).collect::<Result<_, DecodeError>>()?,
-            alias_of: super::optional_id(proto.leads, "leads")?,
+            auctions: proto
+                .auctions
+                .into_iter()
+                .map(lot)
+                .collect::<Result<_, DecodeError>>()?,
+            alias_of: super::optional_id(proto.alias_of, "alias_of")?,
             linked: proto.linked.into_iter().map(link).collect::<Result<_, DecodeError>>()?,
             handle: super::optional_id(proto.handle, "handle")?,
         })
@@ -385,7 +389,7 @@ mod tests {
 
     #[test]
     fn commands_and_resulting_state_round_trip() {
-        let mut people = Accounts::default();
+        let mut accounts = Accounts::default();
         for op in operations() {
             let command = AccountCommand {
                 account: Id::parse("m-ann").unwrap(),
@@ -393,8 +397,12 @@ mod tests {
                 op,
             };
             assert_eq!(AccountCommand::from_bytes(command.to_bytes()).unwrap(), command);
-            if let Ok(person) = people.apply(&command) {
-                assert_eq!(Account::from_bytes(person.to_bytes()).unwrap(), *person, "{command:?}");
+            if let Ok(account) = accounts.apply(&command) {
+                assert_eq!(
+                    Account::from_bytes(account.to_bytes()).unwrap(),
+                    *account,
+                    "{command:?}"
+                );
             }
         }
     }

@@ -83,10 +83,10 @@ pub(super) fn action_to_proto(action: &Action) -> Pb {
             stream: stream.into(),
         }),
         Action::StreamDown { stream } => Pb::StreamDown(pb::StreamDown { stream: stream.into() }),
-        Action::RequestApproval => Pb::AskIn(pb::Empty {}),
-        Action::SetApproval { bidder, status } => Pb::Stand(pb::SetApproval {
-            who: bidder.into(),
-            standing: status.as_ref().map(approval_to_proto),
+        Action::RequestApproval => Pb::RequestApproval(pb::Empty {}),
+        Action::SetApproval { bidder, status } => Pb::SetApproval(pb::SetApproval {
+            bidder: bidder.into(),
+            status: status.as_ref().map(approval_to_proto),
         }),
         Action::Delete { version } => Pb::Delete(pb::Delete { version: *version }),
         Action::PreBid { maximum, salt, version } => Pb::PreBid(pb::PlacePreBid {
@@ -128,10 +128,10 @@ fn action_from_proto(action: Pb) -> Result<Action, DecodeError> {
         Pb::StreamDown(down) => Action::StreamDown {
             stream: parse_id(&down.stream, "stream_down.stream")?,
         },
-        Pb::AskIn(_) => Action::RequestApproval,
-        Pb::Stand(stand) => Action::SetApproval {
-            bidder: parse_id(&stand.who, "stand.who")?,
-            status: stand.standing.map(approval_from_proto).transpose()?,
+        Pb::RequestApproval(_) => Action::RequestApproval,
+        Pb::SetApproval(approval) => Action::SetApproval {
+            bidder: parse_id(&approval.bidder, "set_approval.bidder")?,
+            status: approval.status.map(approval_from_proto).transpose()?,
         },
         Pb::Delete(delete) => Action::Delete {
             version: delete.version,
@@ -164,21 +164,21 @@ fn salt_from_proto(bytes: &Bytes) -> Result<[u8; 32], DecodeError> {
 }
 
 fn approval_to_proto(status: &ApprovalStatus) -> pb::ApprovalStatus {
-    use pb::approval_status::Is;
-    let is = match *status {
-        ApprovalStatus::Requested => Is::Asked(pb::Empty {}),
-        ApprovalStatus::Approved { up_to } => Is::Admitted(up_to),
-        ApprovalStatus::Banned { staff } => Is::Barred(staff),
+    use pb::approval_status::Kind;
+    let kind = match *status {
+        ApprovalStatus::Requested => Kind::Requested(pb::Empty {}),
+        ApprovalStatus::Approved { up_to } => Kind::Approved(up_to),
+        ApprovalStatus::Banned { staff } => Kind::Banned(staff),
     };
-    pb::ApprovalStatus { is: Some(is) }
+    pb::ApprovalStatus { kind: Some(kind) }
 }
 
 fn approval_from_proto(status: pb::ApprovalStatus) -> Result<ApprovalStatus, DecodeError> {
-    use pb::approval_status::Is;
-    Ok(match required(status.is, "standing")? {
-        Is::Asked(_) => ApprovalStatus::Requested,
-        Is::Admitted(up_to) => ApprovalStatus::Approved { up_to },
-        Is::Barred(staff) => ApprovalStatus::Banned { staff },
+    use pb::approval_status::Kind;
+    Ok(match required(status.kind, "status")? {
+        Kind::Requested(_) => ApprovalStatus::Requested,
+        Kind::Approved(up_to) => ApprovalStatus::Approved { up_to },
+        Kind::Banned(staff) => ApprovalStatus::Banned { staff },
     })
 }
 
@@ -187,14 +187,14 @@ impl ProtoCodec for (Id, ApprovalStatus) {
 
     fn to_proto(&self) -> pb::Bidder {
         pb::Bidder {
-            who: (&self.0).into(),
-            standing: Some(approval_to_proto(&self.1)),
+            id: (&self.0).into(),
+            status: Some(approval_to_proto(&self.1)),
         }
     }
 
     fn from_proto(proto: pb::Bidder) -> Result<(Id, ApprovalStatus), DecodeError> {
-        let status = required(proto.standing, "bidder.standing")?;
-        Ok((parse_id(&proto.who, "bidder.who")?, approval_from_proto(status)?))
+        let status = required(proto.status, "bidder.status")?;
+        Ok((parse_id(&proto.id, "bidder.id")?, approval_from_proto(status)?))
     }
 }
 
@@ -247,7 +247,7 @@ impl ProtoCodec for Definition {
             title: self.title.clone(),
             description: self.description.clone(),
             terms: Some(self.terms.to_proto()),
-            again_of: self.relist_of.as_ref().map(Into::into),
+            relist_of: self.relist_of.as_ref().map(Into::into),
         }
     }
 
@@ -257,7 +257,7 @@ impl ProtoCodec for Definition {
             title: proto.title,
             description: proto.description,
             terms: Terms::from_proto(required(proto.terms, "definition.terms")?)?,
-            relist_of: optional_id(proto.again_of, "definition.again_of")?,
+            relist_of: optional_id(proto.relist_of, "definition.relist_of")?,
         })
     }
 }

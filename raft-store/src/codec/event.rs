@@ -12,7 +12,7 @@ impl ProtoCodec for Event {
         pb::Event {
             auction: (&self.auction).into(),
             seq: self.seq,
-            ct: self.shard_time.0,
+            shard_time: self.shard_time.0,
             ends_at: self.ends_at.0,
             actor: self.actor.as_ref().map(Into::into),
             id: self.id.as_ref().map(Into::into),
@@ -28,7 +28,7 @@ impl ProtoCodec for Event {
         Ok(Event {
             auction: parse_id(&proto.auction, "event.auction")?,
             seq: proto.seq,
-            shard_time: ShardTime(proto.ct),
+            shard_time: ShardTime(proto.shard_time),
             ends_at: ShardTime(proto.ends_at),
             actor: optional_id(proto.actor, "event.actor")?,
             id: optional_id(proto.id, "event.id")?,
@@ -45,8 +45,8 @@ fn kind_to_proto(kind: &EventKind) -> Pb {
     match kind {
         EventKind::Open(opening) => Pb::Open(pb::OpenPayload {
             seller: (&opening.seller).into(),
-            terms: hash_bytes(&opening.terms_digest),
-            seal: opening.reserve_commitment.as_ref().map(hash_bytes),
+            terms_digest: hash_bytes(&opening.terms_digest),
+            reserve_commitment: opening.reserve_commitment.as_ref().map(hash_bytes),
         }),
         EventKind::Bid {
             amount,
@@ -57,18 +57,18 @@ fn kind_to_proto(kind: &EventKind) -> Pb {
             amount: *amount,
             cut_ms: *cut_ms,
             extended_ms: *extended_ms,
-            seal: commitment.as_deref().map(hash_bytes),
+            commitment: commitment.as_deref().map(hash_bytes),
         }),
         EventKind::Raise { commitment } => Pb::Raise(pb::Raise {
-            seal: commitment.as_deref().map(hash_bytes),
+            commitment: commitment.as_deref().map(hash_bytes),
         }),
         EventKind::Pause { left_ms, until } => Pb::Pause(pb::Paused {
             left_ms: *left_ms,
             until: until.map(|stamp| stamp.0),
         }),
-        EventKind::Resume { duration_ms } => Pb::Resume(pb::Duration { dms: *duration_ms }),
-        EventKind::Extend { duration_ms } => Pb::Extend(pb::Duration { dms: *duration_ms }),
-        EventKind::ClockStall { duration_ms } => Pb::Held(pb::Duration { dms: *duration_ms }),
+        EventKind::Resume { duration_ms } => Pb::Resume(pb::Duration { ms: *duration_ms }),
+        EventKind::Extend { duration_ms } => Pb::Extend(pb::Duration { ms: *duration_ms }),
+        EventKind::ClockStall { duration_ms } => Pb::ClockStall(pb::Duration { ms: *duration_ms }),
         EventKind::Close { outcome } => Pb::Close(pb::Close {
             outcome: outcome_to_proto(*outcome) as i32,
         }),
@@ -83,25 +83,25 @@ fn kind_from_proto(kind: Pb) -> Result<EventKind, DecodeError> {
     Ok(match kind {
         Pb::Open(opening) => EventKind::Open(Box::new(OpenPayload {
             seller: parse_id(&opening.seller, "open.seller")?,
-            terms_digest: parse_hash(&opening.terms)?,
-            reserve_commitment: opening.seal.as_deref().map(parse_hash).transpose()?,
+            terms_digest: parse_hash(&opening.terms_digest)?,
+            reserve_commitment: opening.reserve_commitment.as_deref().map(parse_hash).transpose()?,
         })),
         Pb::Bid(bid) => EventKind::Bid {
             amount: bid.amount,
             cut_ms: bid.cut_ms,
             extended_ms: bid.extended_ms,
-            commitment: commitment_from_proto(bid.seal)?,
+            commitment: commitment_from_proto(bid.commitment)?,
         },
         Pb::Raise(raise) => EventKind::Raise {
-            commitment: commitment_from_proto(raise.seal)?,
+            commitment: commitment_from_proto(raise.commitment)?,
         },
         Pb::Pause(pause) => EventKind::Pause {
             left_ms: pause.left_ms,
             until: pause.until.map(ShardTime),
         },
-        Pb::Resume(d) => EventKind::Resume { duration_ms: d.dms },
-        Pb::Extend(d) => EventKind::Extend { duration_ms: d.dms },
-        Pb::Held(d) => EventKind::ClockStall { duration_ms: d.dms },
+        Pb::Resume(d) => EventKind::Resume { duration_ms: d.ms },
+        Pb::Extend(d) => EventKind::Extend { duration_ms: d.ms },
+        Pb::ClockStall(d) => EventKind::ClockStall { duration_ms: d.ms },
         Pb::Close(close) => EventKind::Close {
             outcome: outcome_from_proto(close.outcome)?,
         },
@@ -183,13 +183,13 @@ impl ProtoCodec for Verdict {
             reason: reason_to_proto(self.outcome.err()),
             seq: self.seq,
             price: self.price,
-            least: self.min_next_bid,
+            min_next_bid: self.min_next_bid,
             leader: self.leader.as_ref().map(Into::into),
             phase: Some(self.phase.to_proto()),
-            ct: self.shard_time.0,
+            shard_time: self.shard_time.0,
             ends_at: self.ends_at.map(|stamp| stamp.0),
             hash: hash_bytes(&self.hash),
-            dup: self.duplicate,
+            duplicate: self.duplicate,
         }
     }
 
@@ -198,13 +198,13 @@ impl ProtoCodec for Verdict {
             outcome: reason_from_proto(proto.reason)?.map_or(Ok(()), Err),
             seq: proto.seq,
             price: proto.price,
-            min_next_bid: proto.least,
+            min_next_bid: proto.min_next_bid,
             leader: optional_id(proto.leader, "verdict.leader")?,
             phase: Phase::from_proto(required(proto.phase, "verdict.phase")?)?,
-            shard_time: ShardTime(proto.ct),
+            shard_time: ShardTime(proto.shard_time),
             ends_at: proto.ends_at.map(ShardTime),
             hash: parse_hash(&proto.hash)?,
-            duplicate: proto.dup,
+            duplicate: proto.duplicate,
         })
     }
 }

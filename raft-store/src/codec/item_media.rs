@@ -15,12 +15,12 @@ impl ProtoCodec for MediaCommand {
     type Proto = pb::MediaCommand;
 
     fn to_proto(&self) -> pb::MediaCommand {
-        use pb::media_command::{Add, Arrange, Fail, Step as Pb, Work};
-        let work = |id: Id, node, lease_ms, progress_ppm| Work {
+        use pb::media_command::{Action as Pb, Add, JobResult, JobUpdate, Reorder};
+        let update = |id: Id, node, lease_ms, progress_ppm| JobUpdate {
             id: (&id).into(),
             node,
-            for_ms: lease_ms,
-            done_ppm: progress_ppm,
+            lease_ms,
+            progress_ppm,
         };
         let action = match self.action.clone() {
             MediaAction::Add {
@@ -34,39 +34,39 @@ impl ProtoCodec for MediaCommand {
                 kind: kind as u32,
                 name,
                 node,
-                for_ms: lease_ms,
+                lease_ms,
             }),
-            MediaAction::Delete { id } => Pb::Drop((&id).into()),
-            MediaAction::Retry { id } => Pb::Again((&id).into()),
-            MediaAction::Reorder { ids } => Pb::Arrange(Arrange {
+            MediaAction::Delete { id } => Pb::Delete((&id).into()),
+            MediaAction::Retry { id } => Pb::Retry((&id).into()),
+            MediaAction::Reorder { ids } => Pb::Reorder(Reorder {
                 ids: ids.iter().map(Into::into).collect(),
             }),
-            MediaAction::Claim { id, node, lease_ms } => Pb::Take(work(id, node, lease_ms, 0)),
+            MediaAction::Claim { id, node, lease_ms } => Pb::Claim(update(id, node, lease_ms, 0)),
             MediaAction::RenewLease {
                 id,
                 node,
                 lease_ms,
                 progress_ppm,
-            } => Pb::Go(work(id, node, lease_ms, progress_ppm)),
-            MediaAction::Postpone { id, node } => Pb::PutOff(work(id, node, 0, 0)),
-            MediaAction::MarkLost { id, node } => Pb::MarkLost(work(id, node, 0, 0)),
-            MediaAction::MarkFound { id, node } => Pb::MarkFound(work(id, node, 0, 0)),
-            MediaAction::Complete { id, node, detail } => Pb::Ready(Fail {
+            } => Pb::RenewLease(update(id, node, lease_ms, progress_ppm)),
+            MediaAction::Postpone { id, node } => Pb::Postpone(update(id, node, 0, 0)),
+            MediaAction::MarkLost { id, node } => Pb::MarkLost(update(id, node, 0, 0)),
+            MediaAction::MarkFound { id, node } => Pb::MarkFound(update(id, node, 0, 0)),
+            MediaAction::Complete { id, node, detail } => Pb::Complete(JobResult {
                 id: (&id).into(),
                 node,
-                said: detail,
-                for_good: false,
+                detail,
+                permanent: false,
             }),
             MediaAction::Fail {
                 id,
                 node,
                 error,
                 permanent,
-            } => Pb::Fail(Fail {
+            } => Pb::Fail(JobResult {
                 id: (&id).into(),
                 node,
-                said: error,
-                for_good: permanent,
+                detail: error,
+                permanent,
             }),
         };
         pb::MediaCommand {
@@ -74,59 +74,59 @@ impl ProtoCodec for MediaCommand {
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
             now_ms: self.now_ms,
-            step: Some(action),
+            action: Some(action),
         }
     }
 
     fn from_proto(proto: pb::MediaCommand) -> Result<MediaCommand, DecodeError> {
-        use pb::media_command::Step as Pb;
-        let of = |text: &str| parse_id(text, "good");
-        let action = match required(proto.step, "step")? {
+        use pb::media_command::Action as Pb;
+        let of = |text: &str| parse_id(text, "id");
+        let action = match required(proto.action, "action")? {
             Pb::Add(add) => MediaAction::Add {
                 id: of(&add.id)?,
                 kind: kind(add.kind)?,
                 name: add.name,
                 node: add.node,
-                lease_ms: add.for_ms,
+                lease_ms: add.lease_ms,
             },
-            Pb::Drop(id) => MediaAction::Delete { id: of(&id)? },
-            Pb::Again(id) => MediaAction::Retry { id: of(&id)? },
-            Pb::Arrange(order) => MediaAction::Reorder {
+            Pb::Delete(id) => MediaAction::Delete { id: of(&id)? },
+            Pb::Retry(id) => MediaAction::Retry { id: of(&id)? },
+            Pb::Reorder(order) => MediaAction::Reorder {
                 ids: order.ids.iter().map(|id| of(id)).collect::<Result<_, _>>()?,
             },
-            Pb::Take(work) => MediaAction::Claim {
-                id: of(&work.id)?,
-                node: work.node,
-                lease_ms: work.for_ms,
+            Pb::Claim(update) => MediaAction::Claim {
+                id: of(&update.id)?,
+                node: update.node,
+                lease_ms: update.lease_ms,
             },
-            Pb::Go(work) => MediaAction::RenewLease {
-                id: of(&work.id)?,
-                node: work.node,
-                lease_ms: work.for_ms,
-                progress_ppm: work.done_ppm,
+            Pb::RenewLease(update) => MediaAction::RenewLease {
+                id: of(&update.id)?,
+                node: update.node,
+                lease_ms: update.lease_ms,
+                progress_ppm: update.progress_ppm,
             },
-            Pb::PutOff(work) => MediaAction::Postpone {
-                id: of(&work.id)?,
-                node: work.node,
+            Pb::Postpone(update) => MediaAction::Postpone {
+                id: of(&update.id)?,
+                node: update.node,
             },
-            Pb::MarkLost(work) => MediaAction::MarkLost {
-                id: of(&work.id)?,
-                node: work.node,
+            Pb::MarkLost(update) => MediaAction::MarkLost {
+                id: of(&update.id)?,
+                node: update.node,
             },
-            Pb::MarkFound(work) => MediaAction::MarkFound {
-                id: of(&work.id)?,
-                node: work.node,
+            Pb::MarkFound(update) => MediaAction::MarkFound {
+                id: of(&update.id)?,
+                node: update.node,
             },
-            Pb::Ready(end) => MediaAction::Complete {
-                id: of(&end.id)?,
-                node: end.node,
-                detail: end.said,
+            Pb::Complete(result) => MediaAction::Complete {
+                id: of(&result.id)?,
+                node: result.node,
+                detail: result.detail,
             },
-            Pb::Fail(end) => MediaAction::Fail {
-                id: of(&end.id)?,
-                node: end.node,
-                error: end.said,
-                permanent: end.for_good,
+            Pb::Fail(result) => MediaAction::Fail {
+                id: of(&result.id)?,
+                node: result.node,
+                error: result.detail,
+                permanent: result.permanent,
             },
         };
         Ok(MediaCommand {
@@ -146,27 +146,27 @@ impl ProtoCodec for ItemMedia {
             id: (&self.id).into(),
             kind: self.kind as u32,
             name: self.name.clone(),
-            stage: self.status as u32,
+            status: self.status as u32,
             node: self.node,
             until_ms: self.until_ms,
-            tries: self.attempts,
-            done_ppm: self.progress_ppm,
-            said: self.detail.clone(),
+            attempts: self.attempts,
+            progress_ppm: self.progress_ppm,
+            detail: self.detail.clone(),
         }
     }
 
     fn from_proto(proto: pb::ItemMedia) -> Result<ItemMedia, DecodeError> {
-        let stage = JobStatus::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
+        let status = JobStatus::ALL.into_iter().find(|status| *status as u32 == proto.status);
         Ok(ItemMedia {
-            id: parse_id(&proto.id, "good")?,
+            id: parse_id(&proto.id, "id")?,
             kind: kind(proto.kind)?,
             name: proto.name,
-            status: stage.ok_or(DecodeError::Invalid("stage"))?,
+            status: status.ok_or(DecodeError::Invalid("status"))?,
             node: proto.node,
             until_ms: proto.until_ms,
-            attempts: proto.tries,
-            progress_ppm: proto.done_ppm,
-            detail: proto.said,
+            attempts: proto.attempts,
+            progress_ppm: proto.progress_ppm,
+            detail: proto.detail,
         })
     }
 }
@@ -179,14 +179,14 @@ impl ProtoCodec for (AuctionId, Gallery) {
         pb::Gallery {
             auction: auction.into(),
             seller: (&gallery.seller).into(),
-            goods: gallery.items.iter().map(ProtoCodec::to_proto).collect(),
+            items: gallery.items.iter().map(ProtoCodec::to_proto).collect(),
         }
     }
 
     fn from_proto(proto: pb::Gallery) -> Result<(AuctionId, Gallery), DecodeError> {
         let gallery = Gallery {
             seller: parse_id(&proto.seller, "seller")?,
-            items: Arc::new(super::decode_all(proto.goods)?),
+            items: Arc::new(super::decode_all(proto.items)?),
         };
         Ok((parse_id(&proto.auction, "auction")?, gallery))
     }
@@ -207,7 +207,7 @@ mod tests {
             MediaAction::Add {
                 id: of(),
                 kind: MediaKind::Video,
-                name: "film.mp4".into(),
+                name: "video.mp4".into(),
                 node,
                 lease_ms,
             },

@@ -93,8 +93,8 @@ impl ProtoCodec for ClusterMap {
             shards: self.shards,
             nodes: self.nodes.values().map(ProtoCodec::to_proto).collect(),
             placement: placement.collect(),
-            replica_ids: self.last_replica_id,
-            steering: Some(self.rebalance.to_proto()),
+            last_replica_id: self.last_replica_id,
+            rebalance: Some(self.rebalance.to_proto()),
             cluster_id: self.cluster_id,
             region_policy: self.region_policy.as_ref().map(ProtoCodec::to_proto),
             market_shards: market_shards.collect(),
@@ -123,9 +123,9 @@ impl ProtoCodec for ClusterMap {
             shards: proto.shards,
             nodes: nodes.collect::<Result<_, _>>()?,
             placement: placement.collect(),
-            last_replica_id: proto.replica_ids,
+            last_replica_id: proto.last_replica_id,
             rebalance: proto
-                .steering
+                .rebalance
                 .map(RebalanceState::from_proto)
                 .transpose()?
                 .unwrap_or_default(),
@@ -146,7 +146,7 @@ impl ProtoCodec for MetaCommand {
         };
         let command = match self {
             MetaCommand::StoreMap { expected, map } => Pb::StoreMap(store(expected, map)),
-            MetaCommand::UpdateMap { expected, map } => Pb::Steer(store(expected, map)),
+            MetaCommand::UpdateMap { expected, map } => Pb::UpdateMap(store(expected, map)),
         };
         pb::MetaCommand { command: Some(command) }
     }
@@ -161,7 +161,7 @@ impl ProtoCodec for MetaCommand {
                 let (expected, map) = read(store)?;
                 MetaCommand::StoreMap { expected, map }
             }
-            Pb::Steer(store) => {
+            Pb::UpdateMap(store) => {
                 let (expected, map) = read(store)?;
                 MetaCommand::UpdateMap { expected, map }
             }

@@ -184,10 +184,10 @@ impl ProtoCodec for Payload {
             Payload::Entry { entry, traces } => pb::payload::Kind::Entry(entry_to_proto(entry, traces)),
             Payload::Meta(command) => pb::payload::Kind::Meta(command.to_proto()),
             Payload::Rules(version) => pb::payload::Kind::Rules(pb::Rules { version: *version }),
-            Payload::Account(command) => pb::payload::Kind::Person(command.to_proto()),
-            Payload::Moderation(command) => pb::payload::Kind::House(command.to_proto()),
+            Payload::Account(command) => pb::payload::Kind::Account(command.to_proto()),
+            Payload::Moderation(command) => pb::payload::Kind::Moderation(command.to_proto()),
             Payload::Order(command) => pb::payload::Kind::Order(command.to_proto()),
-            Payload::ItemMedia(command) => pb::payload::Kind::Goods(command.to_proto()),
+            Payload::ItemMedia(command) => pb::payload::Kind::ItemMedia(command.to_proto()),
             Payload::Records(commit) => pb::payload::Kind::Records(commit.to_proto()),
         };
         pb::Payload {
@@ -211,10 +211,10 @@ impl ProtoCodec for Payload {
             }
             pb::payload::Kind::Meta(command) => Payload::Meta(MetaCommand::from_proto(command)?),
             pb::payload::Kind::Rules(new) => Payload::Rules(check_rules(new.version)?),
-            pb::payload::Kind::Person(command) => Payload::Account(ProtoCodec::from_proto(command)?),
-            pb::payload::Kind::House(command) => Payload::Moderation(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::Account(command) => Payload::Account(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::Moderation(command) => Payload::Moderation(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::Order(command) => Payload::Order(ProtoCodec::from_proto(command)?),
-            pb::payload::Kind::Goods(command) => Payload::ItemMedia(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::ItemMedia(command) => Payload::ItemMedia(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::Records(commit) => Payload::Records(ProtoCodec::from_proto(commit)?),
         })
     }
@@ -265,10 +265,10 @@ fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Ent
 /// An entry without its commands.
 fn entry_header_to_proto(entry: &ShardEntry) -> pb::Entry {
     pb::Entry {
-        office: Some(epoch_to_proto(entry.epoch)),
-        n: entry.seq,
+        epoch: Some(epoch_to_proto(entry.epoch)),
+        seq: entry.seq,
         at: entry.at.0,
-        behind: entry
+        backlog: entry
             .backlog
             .iter()
             .map(|(a, s)| pb::Backlog {
@@ -276,7 +276,7 @@ fn entry_header_to_proto(entry: &ShardEntry) -> pb::Entry {
                 stamp: s.0,
             })
             .collect(),
-        holds: entry.stalls.iter().map(stall_to_proto).collect(),
+        stalls: entry.stalls.iter().map(stall_to_proto).collect(),
         commands: Vec::new(),
         wall: entry
             .wall
@@ -297,16 +297,16 @@ fn entry_from_proto(proto: pb::Entry) -> Result<(ShardEntry, Vec<(u32, TraceCont
             command,
         });
     }
-    let behind = proto
-        .behind
+    let backlog = proto
+        .backlog
         .iter()
-        .map(|b| Ok((parse_id(&b.auction, "behind.auction")?, ShardTime(b.stamp))));
+        .map(|b| Ok((parse_id(&b.auction, "backlog.auction")?, ShardTime(b.stamp))));
     let entry = ShardEntry {
-        epoch: epoch_from_proto(required(proto.office, "entry.office")?),
-        seq: proto.n,
+        epoch: epoch_from_proto(required(proto.epoch, "entry.epoch")?),
+        seq: proto.seq,
         at: ShardTime(proto.at),
-        backlog: behind.collect::<Result<_, DecodeError>>()?,
-        stalls: proto.holds.iter().map(stall_from_proto).collect(),
+        backlog: backlog.collect::<Result<_, DecodeError>>()?,
+        stalls: proto.stalls.iter().map(stall_from_proto).collect(),
         commands,
         wall: proto
             .wall
@@ -318,14 +318,14 @@ fn entry_from_proto(proto: pb::Entry) -> Result<(ShardEntry, Vec<(u32, TraceCont
 fn epoch_to_proto(epoch: LeaderEpoch) -> pb::LeaderEpoch {
     pb::LeaderEpoch {
         term: epoch.term,
-        turn: epoch.sub_epoch,
+        sub_epoch: epoch.sub_epoch,
     }
 }
 
 fn epoch_from_proto(epoch: pb::LeaderEpoch) -> LeaderEpoch {
     LeaderEpoch {
         term: epoch.term,
-        sub_epoch: epoch.turn,
+        sub_epoch: epoch.sub_epoch,
     }
 }
 

@@ -9,45 +9,45 @@ impl ProtoCodec for ModerationCommand {
     type Proto = pb::ModerationCommand;
 
     fn to_proto(&self) -> pb::ModerationCommand {
-        use pb::moderation_command::{self as command, Order as Pb};
+        use pb::moderation_command::{self as command, Action as Pb};
         let action = match self.action.clone() {
-            ModerationAction::SlowMode { interval_s } => Pb::SlowS(interval_s),
-            ModerationAction::Mute { user, duration_ms } => Pb::Quiet(command::Quiet {
-                who: (&user).into(),
-                for_ms: duration_ms,
+            ModerationAction::SlowMode { interval_s } => Pb::SlowModeS(interval_s),
+            ModerationAction::Mute { user, duration_ms } => Pb::Mute(command::Mute {
+                user: (&user).into(),
+                duration_ms,
             }),
-            ModerationAction::SetModerator { user, enabled } => Pb::Host(command::Host {
-                who: (&user).into(),
-                is: enabled,
+            ModerationAction::SetModerator { user, enabled } => Pb::SetModerator(command::SetModerator {
+                user: (&user).into(),
+                enabled,
             }),
             ModerationAction::Pin { text } => Pb::Pin(text),
-            ModerationAction::BanWord { word, enabled } => Pb::Word(command::Word { word, is: enabled }),
+            ModerationAction::BanWord { word, enabled } => Pb::BanWord(command::BanWord { word, enabled }),
         };
         pb::ModerationCommand {
             auction: (&self.auction).into(),
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
             now_ms: self.now_ms,
-            order: Some(action),
+            action: Some(action),
         }
     }
 
     fn from_proto(proto: pb::ModerationCommand) -> Result<ModerationCommand, DecodeError> {
-        use pb::moderation_command::Order as Pb;
-        let action = match required(proto.order, "order")? {
-            Pb::SlowS(interval_s) => ModerationAction::SlowMode { interval_s },
-            Pb::Quiet(command) => ModerationAction::Mute {
-                user: parse_id(&command.who, "who")?,
-                duration_ms: command.for_ms,
+        use pb::moderation_command::Action as Pb;
+        let action = match required(proto.action, "action")? {
+            Pb::SlowModeS(interval_s) => ModerationAction::SlowMode { interval_s },
+            Pb::Mute(command) => ModerationAction::Mute {
+                user: parse_id(&command.user, "user")?,
+                duration_ms: command.duration_ms,
             },
-            Pb::Host(command) => ModerationAction::SetModerator {
-                user: parse_id(&command.who, "who")?,
-                enabled: command.is,
+            Pb::SetModerator(command) => ModerationAction::SetModerator {
+                user: parse_id(&command.user, "user")?,
+                enabled: command.enabled,
             },
             Pb::Pin(text) => ModerationAction::Pin { text },
-            Pb::Word(command) => ModerationAction::BanWord {
+            Pb::BanWord(command) => ModerationAction::BanWord {
                 word: command.word,
-                enabled: command.is,
+                enabled: command.enabled,
             },
         };
         Ok(ModerationCommand {
@@ -63,37 +63,37 @@ impl ProtoCodec for (AuctionId, ChatModeration) {
     type Proto = pb::ChatModeration;
 
     fn to_proto(&self) -> pb::ChatModeration {
-        let (auction, house) = self;
-        let quiet = |(user, until): (&Id, &u64)| pb::chat_moderation::Quiet {
-            who: user.into(),
+        let (auction, settings) = self;
+        let mute = |(user, until): (&Id, &u64)| pb::chat_moderation::Mute {
+            user: user.into(),
             until_ms: *until,
         };
         pb::ChatModeration {
             auction: auction.into(),
-            seller: (&house.seller).into(),
-            slow_s: house.slow_mode_s,
-            quiet: house.muted.iter().map(quiet).collect(),
-            hosts: house.moderators.iter().map(Into::into).collect(),
-            pinned: house.pinned.clone(),
-            words: house.banned_words.iter().cloned().collect(),
+            seller: (&settings.seller).into(),
+            slow_mode_s: settings.slow_mode_s,
+            muted: settings.muted.iter().map(mute).collect(),
+            moderators: settings.moderators.iter().map(Into::into).collect(),
+            pinned: settings.pinned.clone(),
+            banned_words: settings.banned_words.iter().cloned().collect(),
         }
     }
 
     fn from_proto(proto: pb::ChatModeration) -> Result<(AuctionId, ChatModeration), DecodeError> {
-        let quiet = |one: pb::chat_moderation::Quiet| Ok((parse_id(&one.who, "who")?, one.until_ms));
-        let house = ChatModeration {
+        let mute = |one: pb::chat_moderation::Mute| Ok((parse_id(&one.user, "user")?, one.until_ms));
+        let settings = ChatModeration {
             seller: parse_id(&proto.seller, "seller")?,
-            slow_mode_s: proto.slow_s,
-            muted: proto.quiet.into_iter().map(quiet).collect::<Result<_, DecodeError>>()?,
+            slow_mode_s: proto.slow_mode_s,
+            muted: proto.muted.into_iter().map(mute).collect::<Result<_, DecodeError>>()?,
             moderators: proto
-                .hosts
+                .moderators
                 .iter()
-                .map(|user| parse_id(user, "host"))
+                .map(|user| parse_id(user, "moderator"))
                 .collect::<Result<_, _>>()?,
             pinned: proto.pinned,
-            banned_words: proto.words.into_iter().collect(),
+            banned_words: proto.banned_words.into_iter().collect(),
         };
-        Ok((parse_id(&proto.auction, "auction")?, house))
+        Ok((parse_id(&proto.auction, "auction")?, settings))
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn commands_and_resulting_state_round_trip() {
         let id = |text: &str| Id::parse(text).unwrap();
-        let (mut houses, seller) = (ChatModerations::default(), id("sel"));
+        let (mut rooms, seller) = (ChatModerations::default(), id("sel"));
         for action in [
             ModerationAction::SlowMode { interval_s: 7 },
             ModerationAction::Mute {
@@ -136,12 +136,12 @@ mod tests {
                 action,
             };
             assert_eq!(ModerationCommand::from_bytes(command.to_bytes()).unwrap(), command);
-            houses.apply(&command, |_| Some(&seller)).unwrap();
+            rooms.apply(&command, |_| Some(&seller)).unwrap();
         }
-        let said = (id("lot"), (*houses.get(&id("lot"), &seller)).clone());
+        let state = (id("lot"), (*rooms.get(&id("lot"), &seller)).clone());
         assert_eq!(
-            <(AuctionId, ChatModeration)>::from_bytes(said.to_bytes()).unwrap(),
-            said
+            <(AuctionId, ChatModeration)>::from_bytes(state.to_bytes()).unwrap(),
+            state
         );
     }
 }

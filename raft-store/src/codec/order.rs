@@ -9,14 +9,14 @@ impl ProtoCodec for OrderCommand {
     type Proto = pb::OrderCommand;
 
     fn to_proto(&self) -> pb::OrderCommand {
-        use pb::order_command::{Pay, Step as Pb};
+        use pb::order_command::{Action as Pb, Pay};
         let action = match self.action.clone() {
             OrderAction::Pay { offer, hold } => Pb::Pay(Pay { offer, hold }),
             OrderAction::Decline => Pb::Decline(pb::Empty {}),
             OrderAction::SetDeadline { for_ms } => Pb::DueMs(for_ms),
             OrderAction::OfferToNext => Pb::Offer(pb::Empty {}),
             OrderAction::Settle => Pb::Settle(pb::Empty {}),
-            OrderAction::Refund => Pb::Release(pb::Empty {}),
+            OrderAction::Refund => Pb::Refund(pb::Empty {}),
             OrderAction::EndOffer => Pb::End(pb::Empty {}),
             OrderAction::Clear { offer } => Pb::Clear(offer),
         };
@@ -25,13 +25,13 @@ impl ProtoCodec for OrderCommand {
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
             now_ms: self.now_ms,
-            step: Some(action),
+            action: Some(action),
         }
     }
 
     fn from_proto(proto: pb::OrderCommand) -> Result<OrderCommand, DecodeError> {
-        use pb::order_command::Step as Pb;
-        let action = match required(proto.step, "step")? {
+        use pb::order_command::Action as Pb;
+        let action = match required(proto.action, "action")? {
             Pb::Pay(pay) => OrderAction::Pay {
                 offer: pay.offer,
                 hold: pay.hold,
@@ -40,7 +40,7 @@ impl ProtoCodec for OrderCommand {
             Pb::DueMs(for_ms) => OrderAction::SetDeadline { for_ms },
             Pb::Offer(_) => OrderAction::OfferToNext,
             Pb::Settle(_) => OrderAction::Settle,
-            Pb::Release(_) => OrderAction::Refund,
+            Pb::Refund(_) => OrderAction::Refund,
             Pb::End(_) => OrderAction::EndOffer,
             Pb::Clear(offer) => OrderAction::Clear { offer },
         };
@@ -58,41 +58,47 @@ impl ProtoCodec for (AuctionId, Order) {
 
     fn to_proto(&self) -> pb::Order {
         let (auction, order) = self;
-        let next = |(user, amount): &(Id, Money)| pb::order::Next {
-            who: user.into(),
+        let runner_up = |(user, amount): &(Id, Money)| pb::order::RunnerUp {
+            bidder: user.into(),
             amount: *amount,
         };
         pb::Order {
             auction: auction.into(),
             seller: (&order.seller).into(),
-            to: (&order.buyer).into(),
+            buyer: (&order.buyer).into(),
             amount: order.amount,
             currency: order.currency.as_str().into(),
-            stage: order.status as u32,
+            status: order.status as u32,
             offer: order.offer,
             due_ms: order.due_ms,
             hold: order.hold.clone(),
             uncleared: order.uncleared,
             changed_ms: order.changed_ms,
-            next: order.runners_up.iter().map(next).collect(),
+            runners_up: order.runners_up.iter().map(runner_up).collect(),
         }
     }
 
     fn from_proto(proto: pb::Order) -> Result<(AuctionId, Order), DecodeError> {
-        let stage = OrderStatus::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
-        let next = |one: pb::order::Next| Ok((parse_id(&one.who, "who")?, one.amount));
+        let status = OrderStatus::ALL
+            .into_iter()
+            .find(|status| *status as u32 == proto.status);
+        let runner_up = |one: pb::order::RunnerUp| Ok((parse_id(&one.bidder, "bidder")?, one.amount));
         let order = Order {
             seller: parse_id(&proto.seller, "seller")?,
-            buyer: parse_id(&proto.to, "to")?,
+            buyer: parse_id(&proto.buyer, "buyer")?,
             amount: proto.amount,
             currency: Currency::parse(&proto.currency).ok_or(DecodeError::Invalid("currency"))?,
-            status: stage.ok_or(DecodeError::Invalid("stage"))?,
+            status: status.ok_or(DecodeError::Invalid("status"))?,
             offer: proto.offer,
             due_ms: proto.due_ms,
             hold: proto.hold,
             uncleared: proto.uncleared,
             changed_ms: proto.changed_ms,
-            runners_up: proto.next.into_iter().map(next).collect::<Result<_, DecodeError>>()?,
+            runners_up: proto
+                .runners_up
+                .into_iter()
+                .map(runner_up)
+                .collect::<Result<_, DecodeError>>()?,
         };
         Ok((parse_id(&proto.auction, "auction")?, order))
     }
@@ -144,8 +150,8 @@ mod tests {
             };
             assert_eq!(OrderCommand::from_bytes(command.to_bytes()).unwrap(), command);
             if let Ok(order) = orders.apply(&command, |_| Some(sale.clone())) {
-                let said = (id("lot"), (*order).clone());
-                assert_eq!(<(AuctionId, Order)>::from_bytes(said.to_bytes()).unwrap(), said);
+                let state = (id("lot"), (*order).clone());
+                assert_eq!(<(AuctionId, Order)>::from_bytes(state.to_bytes()).unwrap(), state);
             }
         }
         assert_eq!(orders.get(&id("lot")).unwrap().status, OrderStatus::Lapsed);

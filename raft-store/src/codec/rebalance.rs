@@ -8,7 +8,7 @@ use placement::{
     AuditEntry, Constraint, FinishedMove, MoveStep, NodeId, NodeState, Override, RebalanceState, RecoveryFence,
     RecoverySource, ReplicaId, ReplicaMove, ShardId,
 };
-use proto::log::v1::{self as pb, r#override::Wish as PbWish};
+use proto::log::v1::{self as pb, r#override::Constraint as PbConstraint};
 
 fn replica_to_proto(end: (NodeId, ReplicaId)) -> pb::Replica {
     pb::Replica {
@@ -21,22 +21,22 @@ fn replica_from_proto(proto: pb::Replica) -> (NodeId, ReplicaId) {
     (NodeId(proto.node), ReplicaId(proto.replica))
 }
 
-fn node_state_to_proto(state: NodeState) -> pb::Standing {
+fn node_state_to_proto(state: NodeState) -> pb::NodeState {
     match state {
-        NodeState::Active => pb::Standing::Active,
-        NodeState::Draining => pb::Standing::Draining,
-        NodeState::Lost => pb::Standing::Lost,
-        NodeState::Decommissioned => pb::Standing::Decommissioned,
+        NodeState::Active => pb::NodeState::Active,
+        NodeState::Draining => pb::NodeState::Draining,
+        NodeState::Lost => pb::NodeState::Lost,
+        NodeState::Decommissioned => pb::NodeState::Decommissioned,
     }
 }
 
 fn node_state_from_proto(number: i32) -> Result<NodeState, DecodeError> {
-    Ok(match pb::Standing::try_from(number) {
-        Ok(pb::Standing::Active) => NodeState::Active,
-        Ok(pb::Standing::Draining) => NodeState::Draining,
-        Ok(pb::Standing::Lost) => NodeState::Lost,
-        Ok(pb::Standing::Decommissioned) => NodeState::Decommissioned,
-        Err(_) => return Err(DecodeError::Invalid("standing")),
+    Ok(match pb::NodeState::try_from(number) {
+        Ok(pb::NodeState::Active) => NodeState::Active,
+        Ok(pb::NodeState::Draining) => NodeState::Draining,
+        Ok(pb::NodeState::Lost) => NodeState::Lost,
+        Ok(pb::NodeState::Decommissioned) => NodeState::Decommissioned,
+        Err(_) => return Err(DecodeError::Invalid("state")),
     })
 }
 
@@ -45,8 +45,8 @@ fn step_to_proto(step: MoveStep) -> pb::MoveStep {
         MoveStep::Planned => pb::MoveStep::Planned,
         MoveStep::Learner => pb::MoveStep::Learner,
         MoveStep::CaughtUp => pb::MoveStep::CaughtUp,
-        MoveStep::Promoted => pb::MoveStep::Joint,
-        MoveStep::LeadershipTransferred => pb::MoveStep::HandedOver,
+        MoveStep::Promoted => pb::MoveStep::Promoted,
+        MoveStep::LeadershipTransferred => pb::MoveStep::LeadershipTransferred,
         MoveStep::Removed => pb::MoveStep::Removed,
     }
 }
@@ -56,8 +56,8 @@ fn step_from_proto(number: i32) -> Result<MoveStep, DecodeError> {
         Ok(pb::MoveStep::Planned) => MoveStep::Planned,
         Ok(pb::MoveStep::Learner) => MoveStep::Learner,
         Ok(pb::MoveStep::CaughtUp) => MoveStep::CaughtUp,
-        Ok(pb::MoveStep::Joint) => MoveStep::Promoted,
-        Ok(pb::MoveStep::HandedOver) => MoveStep::LeadershipTransferred,
+        Ok(pb::MoveStep::Promoted) => MoveStep::Promoted,
+        Ok(pb::MoveStep::LeadershipTransferred) => MoveStep::LeadershipTransferred,
         Ok(pb::MoveStep::Removed) => MoveStep::Removed,
         Ok(pb::MoveStep::Unspecified) | Err(_) => return Err(DecodeError::Invalid("move.step")),
     })
@@ -70,11 +70,11 @@ fn move_to_proto(shard: ShardId, one: &ReplicaMove, finished_ms: u64) -> pb::Mov
         from: one.from.map(replica_to_proto),
         to: one.to.map(replica_to_proto),
         step: step_to_proto(one.step).into(),
-        back: one.rolling_back,
+        rolling_back: one.rolling_back,
         forced: one.forced.clone(),
         reason: one.reason.clone(),
-        began_ms: one.started_ms,
-        ended_ms: finished_ms,
+        started_ms: one.started_ms,
+        finished_ms,
     }
 }
 
@@ -84,10 +84,10 @@ fn move_from_proto(proto: pb::Move) -> Result<(ShardId, ReplicaMove), DecodeErro
         from: proto.from.map(replica_from_proto),
         to: proto.to.map(replica_from_proto),
         step: step_from_proto(proto.step)?,
-        rolling_back: proto.back,
+        rolling_back: proto.rolling_back,
         forced: proto.forced,
         reason: proto.reason,
-        started_ms: proto.began_ms,
+        started_ms: proto.started_ms,
     };
     Ok((ShardId(proto.shard), one))
 }
@@ -97,23 +97,23 @@ impl ProtoCodec for Override {
 
     fn to_proto(&self) -> pb::Override {
         let constraint = match self.constraint {
-            Constraint::Pin(node) => PbWish::Pin(node.0),
-            Constraint::Exclude(node) => PbWish::Exclude(node.0),
-            Constraint::PreferLeader(node) => PbWish::PreferLeader(node.0),
+            Constraint::Pin(node) => PbConstraint::Pin(node.0),
+            Constraint::Exclude(node) => PbConstraint::Exclude(node.0),
+            Constraint::PreferLeader(node) => PbConstraint::PreferLeader(node.0),
         };
         pb::Override {
             shard: self.shard.0,
-            wish: Some(constraint),
+            constraint: Some(constraint),
             owner: self.owner.clone(),
             until_ms: self.until_ms,
         }
     }
 
     fn from_proto(proto: pb::Override) -> Result<Override, DecodeError> {
-        let constraint = match required(proto.wish, "override.wish")? {
-            PbWish::Pin(node) => Constraint::Pin(NodeId(node)),
-            PbWish::Exclude(node) => Constraint::Exclude(NodeId(node)),
-            PbWish::PreferLeader(node) => Constraint::PreferLeader(NodeId(node)),
+        let constraint = match required(proto.constraint, "override.constraint")? {
+            PbConstraint::Pin(node) => Constraint::Pin(NodeId(node)),
+            PbConstraint::Exclude(node) => Constraint::Exclude(NodeId(node)),
+            PbConstraint::PreferLeader(node) => Constraint::PreferLeader(NodeId(node)),
         };
         Ok(Override {
             shard: ShardId(proto.shard),
@@ -127,9 +127,9 @@ impl ProtoCodec for Override {
 fn audit_entry_to_proto(audit_entry: &AuditEntry) -> pb::AuditEntry {
     pb::AuditEntry {
         at_ms: audit_entry.at_ms,
-        who: audit_entry.actor.clone(),
-        what: audit_entry.description.clone(),
-        why: audit_entry.force_reason.clone(),
+        actor: audit_entry.actor.clone(),
+        description: audit_entry.description.clone(),
+        force_reason: audit_entry.force_reason.clone(),
         version: audit_entry.version,
     }
 }
@@ -137,25 +137,25 @@ fn audit_entry_to_proto(audit_entry: &AuditEntry) -> pb::AuditEntry {
 fn audit_entry_from_proto(proto: pb::AuditEntry) -> AuditEntry {
     AuditEntry {
         at_ms: proto.at_ms,
-        actor: proto.who,
-        description: proto.what,
-        force_reason: proto.why,
+        actor: proto.actor,
+        description: proto.description,
+        force_reason: proto.force_reason,
         version: proto.version,
     }
 }
 
-pub(crate) fn source_to_proto(origin: RecoverySource) -> pb::Origin {
-    match origin {
-        RecoverySource::Backup => pb::Origin::Backup,
-        RecoverySource::Survivor => pb::Origin::Survivor,
+pub(crate) fn source_to_proto(source: RecoverySource) -> pb::RecoverySource {
+    match source {
+        RecoverySource::Backup => pb::RecoverySource::Backup,
+        RecoverySource::Survivor => pb::RecoverySource::Survivor,
     }
 }
 
 pub(crate) fn source_from_proto(number: i32) -> Result<RecoverySource, DecodeError> {
-    match pb::Origin::try_from(number) {
-        Ok(pb::Origin::Backup) => Ok(RecoverySource::Backup),
-        Ok(pb::Origin::Survivor) => Ok(RecoverySource::Survivor),
-        Ok(pb::Origin::Unspecified) | Err(_) => Err(DecodeError::Invalid("origin")),
+    match pb::RecoverySource::try_from(number) {
+        Ok(pb::RecoverySource::Backup) => Ok(RecoverySource::Backup),
+        Ok(pb::RecoverySource::Survivor) => Ok(RecoverySource::Survivor),
+        Ok(pb::RecoverySource::Unspecified) | Err(_) => Err(DecodeError::Invalid("source")),
     }
 }
 
@@ -163,19 +163,19 @@ fn fence_to_proto(shard: ShardId, fence: &RecoveryFence) -> pb::RecoveryFence {
     pb::RecoveryFence {
         shard: shard.0,
         replica: Some(replica_to_proto((fence.node, fence.replica))),
-        from: source_to_proto(fence.source).into(),
-        why: fence.reason.clone(),
+        source: source_to_proto(fence.source).into(),
+        reason: fence.reason.clone(),
         since_ms: fence.since_ms,
     }
 }
 
 fn fence_from_proto(proto: pb::RecoveryFence) -> Result<(ShardId, RecoveryFence), DecodeError> {
-    let (node, replica) = replica_from_proto(required(proto.replica, "seal.replica")?);
+    let (node, replica) = replica_from_proto(required(proto.replica, "fence.replica")?);
     let fence = RecoveryFence {
         node,
         replica,
-        source: source_from_proto(proto.from)?,
-        reason: proto.why,
+        source: source_from_proto(proto.source)?,
+        reason: proto.reason,
         since_ms: proto.since_ms,
     };
     Ok((ShardId(proto.shard), fence))
@@ -185,23 +185,23 @@ impl ProtoCodec for RebalanceState {
     type Proto = pb::RebalanceState;
 
     fn to_proto(&self) -> pb::RebalanceState {
-        let standings = self.node_states.iter().map(|(node, state)| pb::NodeStateEntry {
+        let node_states = self.node_states.iter().map(|(node, state)| pb::NodeStateEntry {
             node: node.0,
-            standing: node_state_to_proto(*state).into(),
+            state: node_state_to_proto(*state).into(),
         });
-        let goal = self.target.iter().map(|(shard, nodes)| pb::TargetPlacement {
+        let target = self.target.iter().map(|(shard, nodes)| pb::TargetPlacement {
             shard: shard.0,
             nodes: nodes.iter().map(|node| node.0).collect(),
         });
         pb::RebalanceState {
             version: self.version,
-            standings: standings.collect(),
-            watchers: self
+            node_states: node_states.collect(),
+            meta_learners: self
                 .meta_learners
                 .iter()
                 .map(|(node, replica)| replica_to_proto((*node, *replica)))
                 .collect(),
-            goal: goal.collect(),
+            target: target.collect(),
             reason: self.reason.clone(),
             forced: self.forced.clone(),
             moves: self
@@ -209,17 +209,17 @@ impl ProtoCodec for RebalanceState {
                 .iter()
                 .map(|(shard, one)| move_to_proto(*shard, one, 0))
                 .collect(),
-            move_ids: self.last_move_id,
-            ended: self
+            last_move_id: self.last_move_id,
+            finished: self
                 .finished
                 .iter()
-                .map(|ended| move_to_proto(ended.shard, &ended.state, ended.finished_ms))
+                .map(|finished| move_to_proto(finished.shard, &finished.state, finished.finished_ms))
                 .collect(),
             overrides: self.overrides.iter().map(ProtoCodec::to_proto).collect(),
             paused: self.paused,
-            said: self.audit_log.iter().map(audit_entry_to_proto).collect(),
+            audit_log: self.audit_log.iter().map(audit_entry_to_proto).collect(),
             cluster_version: self.cluster_version,
-            sealed: self
+            fenced: self
                 .fenced
                 .iter()
                 .map(|(shard, fence)| fence_to_proto(*shard, fence))
@@ -228,16 +228,16 @@ impl ProtoCodec for RebalanceState {
     }
 
     fn from_proto(proto: pb::RebalanceState) -> Result<RebalanceState, DecodeError> {
-        let standings = proto
-            .standings
+        let node_states = proto
+            .node_states
             .iter()
-            .map(|s| Ok((NodeId(s.node), node_state_from_proto(s.standing)?)));
-        let goal = proto.goal.iter().map(|goal| {
-            let nodes = goal.nodes.iter().map(|node| NodeId(*node)).collect();
-            (ShardId(goal.shard), nodes)
+            .map(|s| Ok((NodeId(s.node), node_state_from_proto(s.state)?)));
+        let target = proto.target.iter().map(|target| {
+            let nodes = target.nodes.iter().map(|node| NodeId(*node)).collect();
+            (ShardId(target.shard), nodes)
         });
-        let ended = proto.ended.into_iter().map(|one| {
-            let finished_ms = one.ended_ms;
+        let finished = proto.finished.into_iter().map(|one| {
+            let finished_ms = one.finished_ms;
             let (shard, state) = move_from_proto(one)?;
             Ok(FinishedMove {
                 shard,
@@ -248,24 +248,24 @@ impl ProtoCodec for RebalanceState {
         check_version("the cluster", proto.cluster_version, MAX_CLUSTER_VERSION)?;
         Ok(RebalanceState {
             version: proto.version,
-            node_states: standings.collect::<Result<_, DecodeError>>()?,
-            meta_learners: proto.watchers.into_iter().map(replica_from_proto).collect(),
-            target: goal.collect(),
+            node_states: node_states.collect::<Result<_, DecodeError>>()?,
+            meta_learners: proto.meta_learners.into_iter().map(replica_from_proto).collect(),
+            target: target.collect(),
             reason: proto.reason,
             forced: proto.forced,
             moves: proto.moves.into_iter().map(move_from_proto).collect::<Result<_, _>>()?,
-            last_move_id: proto.move_ids,
-            finished: ended.collect::<Result<_, DecodeError>>()?,
+            last_move_id: proto.last_move_id,
+            finished: finished.collect::<Result<_, DecodeError>>()?,
             overrides: proto
                 .overrides
                 .into_iter()
                 .map(Override::from_proto)
                 .collect::<Result<_, _>>()?,
             paused: proto.paused,
-            audit_log: proto.said.into_iter().map(audit_entry_from_proto).collect(),
+            audit_log: proto.audit_log.into_iter().map(audit_entry_from_proto).collect(),
             cluster_version: proto.cluster_version,
             fenced: proto
-                .sealed
+                .fenced
                 .into_iter()
                 .map(fence_from_proto)
                 .collect::<Result<_, _>>()?,

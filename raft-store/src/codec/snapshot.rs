@@ -18,12 +18,12 @@ impl ProtoCodec for ShardSnapshot {
 
     fn to_proto(&self) -> pb::ShardSnapshot {
         pb::ShardSnapshot {
-            office: Some(epoch_to_proto(self.epoch)),
-            n: self.entry_seq,
-            top: self.time.0,
+            epoch: Some(epoch_to_proto(self.epoch)),
+            entry_seq: self.entry_seq,
+            time: self.time.0,
             clamped: self.clamped,
-            holds: self.stalls.iter().map(stall_to_proto).collect(),
-            hold_first: self.first_stall,
+            stalls: self.stalls.iter().map(stall_to_proto).collect(),
+            first_stall: self.first_stall,
             auctions: self.auctions.iter().map(ProtoCodec::to_proto).collect(),
             rules: rules_to_proto(self.rules),
             cold: self.cold.count,
@@ -38,12 +38,12 @@ impl ProtoCodec for ShardSnapshot {
 
     fn from_proto(proto: pb::ShardSnapshot) -> Result<ShardSnapshot, DecodeError> {
         Ok(ShardSnapshot {
-            epoch: epoch_from_proto(required(proto.office, "parts.office")?),
-            entry_seq: proto.n,
-            time: ShardTime(proto.top),
+            epoch: epoch_from_proto(required(proto.epoch, "shard.epoch")?),
+            entry_seq: proto.entry_seq,
+            time: ShardTime(proto.time),
             clamped: proto.clamped,
-            stalls: proto.holds.iter().map(stall_from_proto).collect(),
-            first_stall: proto.hold_first,
+            stalls: proto.stalls.iter().map(stall_from_proto).collect(),
+            first_stall: proto.first_stall,
             auctions: proto
                 .auctions
                 .into_iter()
@@ -60,7 +60,7 @@ pub(crate) fn decode_cold_summary(count: u64, sum: &[u8]) -> Result<ColdSummary,
     if count == 0 {
         return Ok(ColdSummary::default());
     }
-    let sum = sum.try_into().map_err(|_| DecodeError::Invalid("parts.cold_sum"))?;
+    let sum = sum.try_into().map_err(|_| DecodeError::Invalid("shard.cold_sum"))?;
     Ok(ColdSummary {
         count,
         sum: DigestSum(sum),
@@ -90,20 +90,20 @@ impl ProtoCodec for AuctionSnapshot {
             live_at: self.live_at.0,
             ends_at: self.ends_at.map(|stamp| stamp.0),
             paused_at: self.paused_at.map(|stamp| stamp.0),
-            until: self.pause_ends_at.map(|stamp| stamp.0),
+            pause_ends_at: self.pause_ends_at.map(|stamp| stamp.0),
             paused_by_stream: self.paused_by_stream,
             stream: stream_to_proto(self.stream.as_ref()),
-            stream_gone: self.stream_lost,
-            behind: self.watermark.map(|stamp| stamp.0),
-            hold_next: self.next_stall,
+            stream_lost: self.stream_lost,
+            watermark: self.watermark.map(|stamp| stamp.0),
+            next_stall: self.next_stall,
             events: self.events.iter().map(|event| event.to_proto()).collect(),
-            once: self.idempotency.iter().map(ProtoCodec::to_proto).collect(),
+            idempotency: self.idempotency.iter().map(ProtoCodec::to_proto).collect(),
             rules: rules_to_proto(self.rules),
-            settled: self.finalized,
+            finalized: self.finalized,
             frozen: self.frozen,
             cancel_reason: self.cancel_reason.as_deref().map(String::from),
             bidders: self.bidders.iter().map(ProtoCodec::to_proto).collect(),
-            maxima: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
+            proxy_bids: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
             pre_bids: self.pre_bids.iter().map(ProtoCodec::to_proto).collect(),
         }
     }
@@ -127,24 +127,24 @@ impl ProtoCodec for AuctionSnapshot {
             live_at: ShardTime(proto.live_at),
             ends_at: proto.ends_at.map(ShardTime),
             paused_at: proto.paused_at.map(ShardTime),
-            pause_ends_at: proto.until.map(ShardTime),
+            pause_ends_at: proto.pause_ends_at.map(ShardTime),
             paused_by_stream: proto.paused_by_stream,
             stream: stream_from_proto(proto.stream)?,
-            stream_lost: proto.stream_gone,
-            watermark: proto.behind.map(ShardTime),
-            next_stall: proto.hold_next,
+            stream_lost: proto.stream_lost,
+            watermark: proto.watermark.map(ShardTime),
+            next_stall: proto.next_stall,
             events: events.collect::<Result<_, _>>()?,
             idempotency: proto
-                .once
+                .idempotency
                 .into_iter()
                 .map(ProtoCodec::from_proto)
                 .collect::<Result<_, _>>()?,
             rules: check_rules(proto.rules)?,
-            finalized: proto.settled,
+            finalized: proto.finalized,
             frozen: proto.frozen,
             cancel_reason: proto.cancel_reason.map(Into::into),
             bidders: super::decode_all(proto.bidders)?,
-            proxy_bids: super::decode_all(proto.maxima)?,
+            proxy_bids: super::decode_all(proto.proxy_bids)?,
             pre_bids: super::decode_all(proto.pre_bids)?,
         })
     }
@@ -158,26 +158,26 @@ impl ProtoCodec for IdempotencyRecord {
             actor: (&self.actor).into(),
             id: (&self.id).into(),
             body: self.body,
-            refused: reason_to_proto(self.rejection),
+            rejection: reason_to_proto(self.rejection),
             seq: self.seq,
-            ct: self.shard_time.0,
+            shard_time: self.shard_time.0,
             price: self.price,
-            least: self.min_next_bid,
+            min_next_bid: self.min_next_bid,
             phase: Some(self.phase.to_proto()),
         }
     }
 
     fn from_proto(proto: pb::IdempotencyRecord) -> Result<IdempotencyRecord, DecodeError> {
         Ok(IdempotencyRecord {
-            actor: parse_id(&proto.actor, "once.actor")?,
-            id: parse_id(&proto.id, "once.id")?,
+            actor: parse_id(&proto.actor, "idempotency.actor")?,
+            id: parse_id(&proto.id, "idempotency.id")?,
             body: proto.body,
-            rejection: reason_from_proto(proto.refused)?,
+            rejection: reason_from_proto(proto.rejection)?,
             seq: proto.seq,
-            shard_time: ShardTime(proto.ct),
+            shard_time: ShardTime(proto.shard_time),
             price: proto.price,
-            min_next_bid: proto.least,
-            phase: Phase::from_proto(required(proto.phase, "once.phase")?)?,
+            min_next_bid: proto.min_next_bid,
+            phase: Phase::from_proto(required(proto.phase, "idempotency.phase")?)?,
         })
     }
 }

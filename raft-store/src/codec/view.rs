@@ -15,17 +15,17 @@ impl ProtoCodec for AuctionView {
             phase: Some(self.phase.to_proto()),
             seq: self.seq,
             price: self.price,
-            least: self.min_next_bid,
+            min_next_bid: self.min_next_bid,
             leader: self.leader.as_ref().map(Into::into),
             bids: self.bids,
             reserve_met: self.reserve_met,
             ends_at: self.ends_at.map(|stamp| stamp.0),
             left_ms: self.left_ms,
             start_wall_ms: self.start_wall_ms,
-            ct: self.shard_time.0,
+            shard_time: self.shard_time.0,
             hash: hash_bytes(&self.hash),
             stream: stream_to_proto(self.stream.as_ref()),
-            cuts: self
+            history_gaps: self
                 .truncations
                 .iter()
                 .map(|&(epoch, seq)| pb::ViewHistoryGap { epoch, seq })
@@ -34,7 +34,7 @@ impl ProtoCodec for AuctionView {
             frozen: self.frozen,
             cancel_reason: self.cancel_reason.as_deref().map(String::from),
             bidders: self.bidders.iter().map(ProtoCodec::to_proto).collect(),
-            maxima: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
+            proxy_bids: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
         }
     }
 
@@ -46,22 +46,22 @@ impl ProtoCodec for AuctionView {
             phase: Phase::from_proto(required(proto.phase, "view.phase")?)?,
             seq: proto.seq,
             price: proto.price,
-            min_next_bid: proto.least,
+            min_next_bid: proto.min_next_bid,
             leader: optional_id(proto.leader, "view.leader")?,
             bids: proto.bids,
             reserve_met: proto.reserve_met,
             ends_at: proto.ends_at.map(ShardTime),
             left_ms: proto.left_ms,
             start_wall_ms: proto.start_wall_ms,
-            shard_time: ShardTime(proto.ct),
+            shard_time: ShardTime(proto.shard_time),
             hash: parse_hash(&proto.hash)?,
             stream: stream_from_proto(proto.stream)?,
-            truncations: proto.cuts.iter().map(|cut| (cut.epoch, cut.seq)).collect(),
+            truncations: proto.history_gaps.iter().map(|gap| (gap.epoch, gap.seq)).collect(),
             rules: proto.rules.max(1),
             frozen: proto.frozen,
             cancel_reason: proto.cancel_reason.map(Into::into),
             bidders: super::decode_all(proto.bidders)?,
-            proxy_bids: super::decode_all(proto.maxima)?,
+            proxy_bids: super::decode_all(proto.proxy_bids)?,
         })
     }
 }

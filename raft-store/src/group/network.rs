@@ -224,12 +224,12 @@ impl ReplicaClient {
             .map_err(|_| CallError::Timeout(stall_timeout))?
             .map_err(status_error)?
             .into_inner();
-        let have = progress.have;
-        if have > 0 {
+        let received = progress.received;
+        if received > 0 {
             metrics::snapshot_resumed();
             tracing::info!(
                 group = self.group,
-                have,
+                received,
                 of = stored.size,
                 "resuming a snapshot transfer"
             );
@@ -270,7 +270,7 @@ impl ReplicaClient {
                 .await;
             sent.map_err(|_| CallError::Unreachable("the peer stopped receiving the snapshot".into()))
         };
-        let (size, mut at) = (head.size, progress.have);
+        let (size, mut at) = (head.size, progress.received);
         send_chunk(Part::Head(head)).await?;
         for number in progress.cold..stored.cold.count {
             let store = self.cold.clone();
@@ -305,7 +305,7 @@ impl ReplicaClient {
                 data,
             };
             at += data_chunk.data.len() as u64;
-            send_chunk(Part::Piece(data_chunk)).await?;
+            send_chunk(Part::State(data_chunk)).await?;
         }
         Ok(())
     }
@@ -367,15 +367,15 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             in_flight: VecDeque::new(),
             delayed: DelayedCommit::default(),
         };
-        let answers = stream::unfold(Some(pipeline), |pipeline| async move {
+        let responses = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let answer = pipeline.next().await?;
             // After an error or a conflict, openraft starts a new session.
             let continues = matches!(answer, Ok(Ok(_)));
             Some((answer, continues.then_some(pipeline)))
         });
-        let answers: BoxStream<'s, _> = answers.boxed();
-        Box::pin(async move { Ok(answers) })
+        let responses: BoxStream<'s, _> = responses.boxed();
+        Box::pin(async move { Ok(responses) })
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, _option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {

@@ -181,11 +181,11 @@ impl NodeLiveness {
     fn heartbeat(&self) -> pb::NodeHeartbeat {
         pb::NodeHeartbeat {
             node: self.me.0,
-            life: self.cluster_time.incarnation(),
+            incarnation: self.cluster_time.incarnation(),
             leaving: self.is_leaving(),
             cluster_version: self.cluster_version.current(),
-            newest: cluster_version::MAX_CLUSTER_VERSION,
-            unfit: !self.is_healthy(),
+            max_cluster_version: cluster_version::MAX_CLUSTER_VERSION,
+            unhealthy: !self.is_healthy(),
             next_ms: self.next_ms.load(Ordering::Relaxed),
             ..pb::NodeHeartbeat::default()
         }
@@ -195,10 +195,10 @@ impl NodeLiveness {
     fn broadcast(&self, mut out: Outbox) {
         for node in self.peers.nodes() {
             if node != self.me {
-                let (quiesce_requests, marks) = out.remove(&node).unwrap_or_default();
+                let (quiesce_requests, digests) = out.remove(&node).unwrap_or_default();
                 let heartbeat = pb::NodeHeartbeat {
-                    asks: quiesce_requests,
-                    marks,
+                    quiesce_requests,
+                    digests,
                     ..self.heartbeat()
                 };
                 self.send(node, heartbeat);
@@ -264,18 +264,21 @@ impl NodeLiveness {
         let node = NodeId(heartbeat.node);
         if !self
             .cluster_version
-            .accepts_peer(node, heartbeat.cluster_version, heartbeat.newest)
+            .accepts_peer(node, heartbeat.cluster_version, heartbeat.max_cluster_version)
         {
             return;
         }
         // Do this first, because any delay counts as round-trip time.
-        if let Some(sample_ms) = self.cluster_time.record_sample(node, heartbeat.life, heartbeat.clock) {
+        if let Some(sample_ms) = self
+            .cluster_time
+            .record_sample(node, heartbeat.incarnation, heartbeat.clock)
+        {
             self.record_round_trip(node, sample_ms);
         }
         let status = HeartbeatStatus {
-            incarnation: heartbeat.life,
+            incarnation: heartbeat.incarnation,
             leaving: heartbeat.leaving,
-            unhealthy: heartbeat.unfit,
+            unhealthy: heartbeat.unhealthy,
             next_interval_ms: heartbeat.next_ms.into(),
         };
         let extension_ms = self.raft.lease_ms(self.peers.round_trips.allowance_ms(node)) - self.options.lease_ms;
@@ -298,24 +301,24 @@ impl NodeLiveness {
                 self.wake_group(&group, "asked");
             }
         }
-        for mark in &heartbeat.marks {
-            if let Ok(group) = self.groups.find(mark.group, mark.to) {
-                group.compare_digest(mark.index, &mark.digest);
+        for digest in &heartbeat.digests {
+            if let Ok(group) = self.groups.find(digest.group, digest.to) {
+                group.compare_digest(digest.index, &digest.digest);
             }
         }
-        if !heartbeat.answers.is_empty() {
-            self.quiesce_responses.lock().extend(heartbeat.answers);
+        if !heartbeat.quiesce_responses.is_empty() {
+            self.quiesce_responses.lock().extend(heartbeat.quiesce_responses);
         }
-        if !heartbeat.asks.is_empty() {
-            let answers = heartbeat
-                .asks
+        if !heartbeat.quiesce_requests.is_empty() {
+            let quiesce_responses = heartbeat
+                .quiesce_requests
                 .into_iter()
                 .map(|request| self.handle_quiesce_request(node, request))
                 .collect();
             self.send(
                 node,
                 pb::NodeHeartbeat {
-                    answers,
+                    quiesce_responses,
                     ..self.heartbeat()
                 },
             );
@@ -336,8 +339,8 @@ impl NodeLiveness {
         });
         pb::QuiesceResponse {
             group: request.group,
-            ask: request.ask,
-            rests: quiesced,
+            request_id: request.request_id,
+            quiesced,
         }
     }
 

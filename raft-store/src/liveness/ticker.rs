@@ -378,7 +378,7 @@ impl Ticker {
                 to: replica,
                 vote: Some(raft_proto::vote_to(&vote)),
                 last: last.as_ref().map(raft_proto::log_id_to),
-                ask: now,
+                request_id: now,
                 digest: digest.to_vec().into(),
             };
             self.out.entry(node).or_default().0.push(quiesce_request);
@@ -478,7 +478,9 @@ impl Ticker {
         let responses = std::mem::take(&mut *self.liveness.quiesce_responses.lock());
         for response in responses {
             if let Some(tracked) = self.replicas.get_mut(&ShardId(response.group)) {
-                tracked.timer.record_quiesce_response(response.ask, response.rests);
+                tracked
+                    .timer
+                    .record_quiesce_response(response.request_id, response.quiesced);
             }
         }
     }

@@ -24,9 +24,7 @@ use crate::{
 use futures_util::future::{BoxFuture, join_all};
 use openraft::vote::RaftLeaderId;
 use placement::{ClusterMap, GroupOp, NodeId, ObservedGroup, ReplicaId, ShardId};
-use proto::cluster::v1::{
-    self as pb, group_op_request::Work as PbWork, moves_client::MovesClient, moves_server::Moves,
-};
+use proto::cluster::v1::{self as pb, group_op_request::Op as PbOp, moves_client::MovesClient, moves_server::Moves};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 
@@ -70,7 +68,7 @@ pub(crate) trait MoveHandler: Send + Sync + 'static {
     fn execute(
         &self,
         shard: ShardId,
-        work: GroupOp,
+        op: GroupOp,
         expected_membership: Option<LogId>,
     ) -> BoxFuture<'static, Result<(), String>>;
     fn store_map(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), StoreMapError>>;
@@ -118,14 +116,14 @@ impl MoveClient {
         &self,
         node: NodeId,
         shard: ShardId,
-        work: GroupOp,
+        op: GroupOp,
         expected_membership: Option<LogId>,
     ) -> Result<(), String> {
         if node == self.me {
-            return self.handler.execute(shard, work, expected_membership).await;
+            return self.handler.execute(shard, op, expected_membership).await;
         }
         let mut client = self.client(node).map_err(|error| error.to_string())?;
-        let response = client.r#do(Request::new(work_to(shard, work, expected_membership)));
+        let response = client.r#do(Request::new(op_to_proto(shard, op, expected_membership)));
         let response = tokio::time::timeout(COMMIT_TIMEOUT, response).await;
         let response = response
             .map_err(|_| "the request timed out")?
@@ -186,8 +184,8 @@ impl Moves for MovesService {
 
     async fn r#do(&self, request: Request<pb::GroupOpRequest>) -> Result<Response<pb::GroupOpReply>, Status> {
         let bad = |bad: DecodeError| Status::invalid_argument(bad.to_string());
-        let (shard, work, expected_membership) = work_from(request.into_inner()).map_err(bad)?;
-        let done = self.handler.execute(shard, work, expected_membership).await;
+        let (shard, op, expected_membership) = op_from_proto(request.into_inner()).map_err(bad)?;
+        let done = self.handler.execute(shard, op, expected_membership).await;
         Ok(Response::new(pb::GroupOpReply {
             refused: done.err().unwrap_or_default(),
         }))
@@ -276,10 +274,10 @@ fn report_to(report: &NodeReport) -> pb::ObserveReply {
         backup_store: report.backup.store,
         backup_positions: positions.map(|(shard, position)| position.to_proto(*shard)).collect(),
         version: report.map_version,
-        seats: open.collect(),
+        open: open.collect(),
         closed: closed.collect(),
         led: led.collect(),
-        newest: report.max_cluster_version,
+        max_cluster_version: report.max_cluster_version,
         build: report.build.clone(),
     }
 }
@@ -318,12 +316,12 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
         },
         map_version: proto.version,
         replicas: proto
-            .seats
+            .open
             .iter()
             .map(|entry| (ShardId(entry.shard), ReplicaId(entry.replica)))
             .collect(),
         tails: proto
-            .seats
+            .open
             .iter()
             .map(|entry| (ShardId(entry.shard), (entry.term, entry.last)))
             .collect(),
@@ -338,47 +336,47 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
             })
             .collect(),
         led: led.collect(),
-        max_cluster_version: proto.newest.max(1),
+        max_cluster_version: proto.max_cluster_version.max(1),
         build: proto.build,
     })
 }
 
-fn work_to(shard: ShardId, work: GroupOp, expected_membership: Option<LogId>) -> pb::GroupOpRequest {
-    let work = match work {
-        GroupOp::AddLearner(replica, node) => PbWork::AddLearner(pb::AddLearner {
+fn op_to_proto(shard: ShardId, op: GroupOp, expected_membership: Option<LogId>) -> pb::GroupOpRequest {
+    let op = match op {
+        GroupOp::AddLearner(replica, node) => PbOp::AddLearner(pb::AddLearner {
             replica: replica.0,
             node: node.0,
         }),
-        GroupOp::Promote(replica) => PbWork::Promote(replica.0),
+        GroupOp::Promote(replica) => PbOp::Promote(replica.0),
         GroupOp::Remove {
             replica,
             keep_as_learner,
-        } => PbWork::Remove(pb::Remove {
+        } => PbOp::Remove(pb::Remove {
             replica: replica.0,
             keep: keep_as_learner,
         }),
-        GroupOp::TransferLeadership(node) => PbWork::HandOver(pb::TransferLeader {
+        GroupOp::TransferLeadership(node) => PbOp::TransferLeader(pb::TransferLeader {
             node: node.map(|node| node.0),
         }),
-        GroupOp::LeaveJoint => PbWork::Settle(pb::LeaveJoint {}),
+        GroupOp::LeaveJoint => PbOp::LeaveJoint(pb::LeaveJoint {}),
     };
     pb::GroupOpRequest {
         shard: shard.0,
         membership: members_to(expected_membership),
-        work: Some(work),
+        op: Some(op),
     }
 }
 
-fn work_from(proto: pb::GroupOpRequest) -> Result<(ShardId, GroupOp, Option<LogId>), DecodeError> {
-    let work = match proto.work.ok_or(DecodeError::Missing("do.work"))? {
-        PbWork::AddLearner(add) => GroupOp::AddLearner(ReplicaId(add.replica), NodeId(add.node)),
-        PbWork::Promote(replica) => GroupOp::Promote(ReplicaId(replica)),
-        PbWork::Remove(remove) => GroupOp::Remove {
+fn op_from_proto(proto: pb::GroupOpRequest) -> Result<(ShardId, GroupOp, Option<LogId>), DecodeError> {
+    let op = match proto.op.ok_or(DecodeError::Missing("op"))? {
+        PbOp::AddLearner(add) => GroupOp::AddLearner(ReplicaId(add.replica), NodeId(add.node)),
+        PbOp::Promote(replica) => GroupOp::Promote(ReplicaId(replica)),
+        PbOp::Remove(remove) => GroupOp::Remove {
             replica: ReplicaId(remove.replica),
             keep_as_learner: remove.keep,
         },
-        PbWork::HandOver(to) => GroupOp::TransferLeadership(to.node.map(NodeId)),
-        PbWork::Settle(_) => GroupOp::LeaveJoint,
+        PbOp::TransferLeader(to) => GroupOp::TransferLeadership(to.node.map(NodeId)),
+        PbOp::LeaveJoint(_) => GroupOp::LeaveJoint,
     };
-    Ok((ShardId(proto.shard), work, members_from(proto.membership)))
+    Ok((ShardId(proto.shard), op, members_from(proto.membership)))
 }

@@ -99,7 +99,7 @@ pub(super) async fn received(
     let (group, incoming) = open(groups, peer, head).await?;
     groups.snapshot_transfers.begin(head.group);
     Ok(pb::SnapshotProgress {
-        have: incoming.received(),
+        received: incoming.received(),
         cold: group.replica.cold.count(),
     })
 }
@@ -166,7 +166,7 @@ pub(super) async fn install(
         }
         group.quiescence.wake();
         let data_chunk = match chunk.part {
-            Some(Part::Piece(data_chunk)) => data_chunk,
+            Some(Part::State(data_chunk)) => data_chunk,
             Some(Part::Cold(data_chunk)) => {
                 crate::metrics::snapshot_received(data_chunk.data.len());
                 receive_cold_chunk(&group, &mut partial, data_chunk).await?;

@@ -160,10 +160,10 @@ impl StateSnapshot {
             } else {
                 self.feed_epoch
             },
-            cuts: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
+            history_gaps: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
             lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
-            people: self.accounts.iter().map(|account| account.to_proto()).collect(),
-            houses: self
+            accounts: self.accounts.iter().map(|account| account.to_proto()).collect(),
+            moderation: self
                 .moderation
                 .iter()
                 .map(|(auction, settings)| (auction.clone(), settings.clone()).to_proto())
@@ -248,7 +248,7 @@ pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<Replica
         applied: proto.applied,
         feed_epoch: proto.feed_epoch.max(FIRST_FEED_EPOCH),
         history_gaps: proto
-            .cuts
+            .history_gaps
             .into_iter()
             .map(HistoryGap::from_proto)
             .collect::<Result<_, _>>()
@@ -260,14 +260,14 @@ pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<Replica
             .map_err(|error| invalid(error.to_string()))?
             .unwrap_or_default(),
         accounts: proto
-            .people
+            .accounts
             .into_iter()
             .map(Account::from_proto)
             .collect::<Result<_, _>>()
             .map(Accounts::from_snapshot)
             .map_err(|error| invalid(error.to_string()))?,
         moderation: proto
-            .houses
+            .moderation
             .into_iter()
             .map(ProtoCodec::from_proto)
             .collect::<Result<_, _>>()

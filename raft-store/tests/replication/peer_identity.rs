@@ -60,7 +60,7 @@ async fn node_may_send_only_for_its_own_replicas() {
     let mut client = client_as(&cluster, 3).await;
     let pulse = NodeHeartbeat {
         node: 2,
-        life: 1,
+        incarnation: 1,
         ..NodeHeartbeat::default()
     };
     let reply = client.pulse(tokio_stream::once(pulse)).await.unwrap_err();

@@ -197,7 +197,7 @@ fn channel(operator: &Tls, host: &Host) -> Result<Channel> {
 
 async fn overview(operator: &Tls, host: &Host) -> Result<ClusterOverview> {
     let mut client = AdminClient::new(channel(operator, host)?).max_decoding_message_size(OVERVIEW_BYTES_MAX);
-    let request = pb::OverviewRequest { own: true };
+    let request = pb::OverviewRequest { local_only: true };
     Ok(decode_overview(client.overview(request).await?.into_inner())?)
 }
 

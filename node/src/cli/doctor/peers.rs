@@ -118,7 +118,7 @@ async fn find_overview(tls: Option<&Tls>, configured: &BTreeMap<String, Peer>) -
 
 async fn fetch_overview(tls: Option<&Tls>, address: &str) -> Result<ClusterOverview> {
     let mut client = AdminClient::new(connect(tls, address).await?).max_decoding_message_size(OVERVIEW_BYTES_MAX);
-    let reply = client.overview(pb::OverviewRequest { own: false }).await?;
+    let reply = client.overview(pb::OverviewRequest { local_only: false }).await?;
     Ok(decode_overview(reply.into_inner())?)
 }
 
@@ -189,7 +189,7 @@ async fn inspect(config: &Config, tls: Option<&Tls>, address: &str, peer: &Peer,
         if elapsed < round_trip {
             round_trip = elapsed;
             let middle_ms = sent_ms + elapsed.as_millis() as u64 / 2;
-            skew_ms = clock.map(|clock| middle_ms as i64 - clock.wall_ms as i64 - clock.wall_off_ms);
+            skew_ms = clock.map(|clock| middle_ms as i64 - clock.wall_ms as i64 - clock.wall_offset_ms);
         }
     }
     let is_slow = config.node_roles.shard && round_trip > Duration::from_millis(distance::ROUND_TRIP_MAX_MS.into());

@@ -50,7 +50,7 @@ fn time_rules() -> impl Strategy<Value = TimeRule> {
 
 prop_compose! {
     fn definitions()(
-        (seller, again_of) in (ids(), option::of(ids())),
+        (seller, relist_of) in (ids(), option::of(ids())),
         title in ".{0,20}",
         description in ".{0,20}",
         currency in "[A-Z]{3}",
@@ -72,7 +72,7 @@ prop_compose! {
             currency, start_price, increments, reserve, duration_ms, time, guests, pause_without_stream, buy_now, approval,
             vetting,
         };
-        Definition { seller, title, description, terms, relist_of: again_of }
+        Definition { seller, title, description, terms, relist_of }
     }
 }
 
@@ -86,7 +86,7 @@ fn approval_statuses() -> impl Strategy<Value = auction::ApprovalStatus> {
 }
 
 fn commitments() -> impl Strategy<Value = Option<Box<[u8; 32]>>> {
-    any::<Option<[u8; 32]>>().prop_map(|seal| seal.map(Box::new))
+    any::<Option<[u8; 32]>>().prop_map(|hash| hash.map(Box::new))
 }
 
 fn actions() -> impl Strategy<Value = Action> {
@@ -137,17 +137,17 @@ fn traces() -> impl Strategy<Value = TraceContext> {
 
 prop_compose! {
     fn payloads()(
-        (term, turn, n, at, wall) in any::<(u64, u32, u64, u64, Option<(u64, u64)>)>(),
-        behind in prop::collection::vec((ids(), stamps()), 0..3),
-        holds in prop::collection::vec((stamps(), any::<u64>()), 0..3),
+        (term, sub_epoch, n, at, wall) in any::<(u64, u32, u64, u64, Option<(u64, u64)>)>(),
+        backlog in prop::collection::vec((ids(), stamps()), 0..3),
+        stalls in prop::collection::vec((stamps(), any::<u64>()), 0..3),
         commands in prop::collection::vec((stamps(), commands(), option::of(traces())), 0..5),
     ) -> Payload {
         let traced = commands.iter().enumerate().filter_map(|(i, (_, _, trace))| Some((i as u32, (*trace)?)));
         let traces = traced.collect();
         let commands = commands.into_iter().map(|(arrived, command, _)| TimedCommand { arrived, command }).collect();
-        let holds = holds.into_iter().map(|(stamp, lost_ms)| ClockStall { at: stamp, lost_ms }).collect();
+        let stalls = stalls.into_iter().map(|(stamp, lost_ms)| ClockStall { at: stamp, lost_ms }).collect();
         let wall = wall.map(|(ms, error_ms)| auction::WallTime { ms, error_ms });
-        let entry = ShardEntry { epoch: LeaderEpoch { term, sub_epoch: turn }, seq: n, at: ShardTime(at), backlog: behind, stalls: holds, commands, wall };
+        let entry = ShardEntry { epoch: LeaderEpoch { term, sub_epoch }, seq: n, at: ShardTime(at), backlog, stalls, commands, wall };
         Payload::Entry { entry: Arc::new(entry), traces }
     }
 }
@@ -161,20 +161,22 @@ fn phases() -> impl Strategy<Value = Phase> {
 
 fn kinds() -> impl Strategy<Value = EventKind> {
     prop_oneof![
-        (ids(), any::<[u8; 32]>(), any::<Option<[u8; 32]>>()).prop_map(|(seller, terms, seal)| EventKind::Open(
-            Box::new(OpenPayload {
+        (ids(), any::<[u8; 32]>(), any::<Option<[u8; 32]>>()).prop_map(|(seller, terms, reserve_commitment)| {
+            EventKind::Open(Box::new(OpenPayload {
                 seller,
                 terms_digest: terms,
-                reserve_commitment: seal
-            })
-        )),
-        (any::<(u64, u64, u64)>(), commitments()).prop_map(|((amount, cut_ms, extended_ms), seal)| EventKind::Bid {
-            amount,
-            cut_ms,
-            extended_ms,
-            commitment: seal
+                reserve_commitment,
+            }))
         }),
-        commitments().prop_map(|seal| EventKind::Raise { commitment: seal }),
+        (any::<(u64, u64, u64)>(), commitments()).prop_map(|((amount, cut_ms, extended_ms), commitment)| {
+            EventKind::Bid {
+                amount,
+                cut_ms,
+                extended_ms,
+                commitment,
+            }
+        }),
+        commitments().prop_map(|commitment| EventKind::Raise { commitment }),
         (any::<u64>(), option::of(stamps())).prop_map(|(left_ms, until)| EventKind::Pause { left_ms, until }),
         any::<u64>().prop_map(|dms| EventKind::Resume { duration_ms: dms }),
         any::<u64>().prop_map(|dms| EventKind::Extend { duration_ms: dms }),
@@ -189,42 +191,42 @@ prop_compose! {
     fn events()(
         auction in ids(),
         (seq, price, at_ms, hash) in any::<(u64, u64, Option<u64>, [u8; 32])>(),
-        (ct, ends_at) in (stamps(), stamps()),
+        (shard_time, ends_at) in (stamps(), stamps()),
         (actor, id, leader) in (option::of(ids()), option::of(ids()), option::of(ids())),
         kind in kinds(),
     ) -> Event {
-        Event { auction, seq, shard_time: ct, ends_at, actor, id, price, leader, kind, at_ms, hash }
+        Event { auction, seq, shard_time, ends_at, actor, id, price, leader, kind, at_ms, hash }
     }
 }
 
 prop_compose! {
     fn verdicts()(
         refused in option::of(select(Reason::ALL)),
-        (seq, price, least, hash, dup) in any::<(u64, u64, u64, [u8; 32], bool)>(),
+        (seq, price, min_next_bid, hash, duplicate) in any::<(u64, u64, u64, [u8; 32], bool)>(),
         (leader, phase) in (option::of(ids()), phases()),
-        (ct, ends_at) in (stamps(), option::of(stamps())),
+        (shard_time, ends_at) in (stamps(), option::of(stamps())),
     ) -> Verdict {
-        Verdict { outcome: refused.map_or(Ok(()), Err), seq, price, min_next_bid: least, leader, phase, shard_time: ct, ends_at, hash, duplicate: dup }
+        Verdict { outcome: refused.map_or(Ok(()), Err), seq, price, min_next_bid, leader, phase, shard_time, ends_at, hash, duplicate }
     }
 }
 
 prop_compose! {
     fn views()(
         (id, definition, phase) in (ids(), definitions(), phases()),
-        (version, seq, price, least, bids) in any::<(u32, u64, u64, u64, u64)>(),
-        (leader, ends_at, ct) in (option::of(ids()), option::of(stamps()), stamps()),
+        (version, seq, price, min_next_bid, bids) in any::<(u32, u64, u64, u64, u64)>(),
+        (leader, ends_at, shard_time) in (option::of(ids()), option::of(stamps()), stamps()),
         (reserve_met, left_ms, start_wall_ms, hash) in any::<(Option<bool>, Option<u64>, Option<u64>, [u8; 32])>(),
         stream in option::of((any::<u64>(), ids())),
-        cuts in prop::collection::vec(any::<(u64, u64)>(), 0..3),
+        truncations in prop::collection::vec(any::<(u64, u64)>(), 0..3),
         (rules, frozen, cancel_reason) in (1..5u32, any::<bool>(), option::of(".{0,8}")),
         bidders in prop::collection::vec((ids(), approval_statuses()), 0..3),
-        maxima in prop::collection::vec(any::<(u64, u64, [u8; 32])>(), 0..3),
+        proxy_bids in prop::collection::vec(any::<(u64, u64, [u8; 32])>(), 0..3),
     ) -> AuctionView {
-        let maxima = maxima.into_iter().map(|(seq, amount, salt)| ProxyBid { seq, amount, salt }).collect();
+        let proxy_bids = proxy_bids.into_iter().map(|(seq, amount, salt)| ProxyBid { seq, amount, salt }).collect();
         let cancel_reason = cancel_reason.map(String::into_boxed_str);
         AuctionView {
-            id, version, definition, phase, seq, price, min_next_bid: least, leader, bids, reserve_met, ends_at, left_ms,
-            start_wall_ms, shard_time: ct, hash, stream, truncations: cuts, rules, frozen, cancel_reason, bidders, proxy_bids: maxima,
+            id, version, definition, phase, seq, price, min_next_bid, leader, bids, reserve_met, ends_at, left_ms,
+            start_wall_ms, shard_time, hash, stream, truncations, rules, frozen, cancel_reason, bidders, proxy_bids,
         }
     }
 }
@@ -270,13 +272,13 @@ prop_compose! {
         moves in prop::collection::btree_map(any::<u32>(), moves(), 0..4),
         ended in prop::collection::vec((any::<u32>(), moves(), any::<u64>()), 0..4),
         overrides in prop::collection::vec((any::<u32>(), 0usize..3, any::<u64>(), ".{0,8}", any::<u64>()), 0..4),
-        said in prop::collection::vec((any::<u64>(), ".{0,8}", ".{0,8}", prop::option::of(".{0,8}")), 0..4),
+        audit_log in prop::collection::vec((any::<u64>(), ".{0,8}", ".{0,8}", prop::option::of(".{0,8}")), 0..4),
         (reason, forced) in (".{0,8}", prop::option::of(".{0,8}")),
     ) -> RebalanceState {
         let all = [NodeState::Active, NodeState::Draining, NodeState::Lost, NodeState::Decommissioned];
-        let wish = |kind: usize, node| [Constraint::Pin(node), Constraint::Exclude(node), Constraint::PreferLeader(node)][kind];
+        let constraint = |kind: usize, node| [Constraint::Pin(node), Constraint::Exclude(node), Constraint::PreferLeader(node)][kind];
         let over = |(shard, kind, node, owner, until_ms)| {
-            Override { shard: ShardId(shard), constraint: wish(kind, NodeId(node)), owner, until_ms }
+            Override { shard: ShardId(shard), constraint: constraint(kind, NodeId(node)), owner, until_ms }
         };
         let nodes = |(shard, nodes): (u32, Vec<u64>)| (ShardId(shard), nodes.into_iter().map(NodeId).collect());
         RebalanceState {
@@ -289,7 +291,7 @@ prop_compose! {
             overrides: overrides.into_iter().map(over).collect(),
             cluster_version: u32::from(paused),
             fenced: std::collections::BTreeMap::new(),
-            audit_log: said.into_iter().map(|(at_ms, who, what, why)| AuditEntry { at_ms, actor: who, description: what, force_reason: why, version }).collect(),
+            audit_log: audit_log.into_iter().map(|(at_ms, who, what, why)| AuditEntry { at_ms, actor: who, description: what, force_reason: why, version }).collect(),
         }
     }
 }
@@ -320,8 +322,8 @@ proptest! {
     }
 
     #[test]
-    fn maps_with_rebalance_state_round_trip(map in maps(), steering in rebalance_states(), expected in any::<u64>()) {
-        let map = Box::new(ClusterMap { rebalance: steering, ..map });
+    fn maps_with_rebalance_state_round_trip(map in maps(), rebalance in rebalance_states(), expected in any::<u64>()) {
+        let map = Box::new(ClusterMap { rebalance, ..map });
         round_trip(&*map);
         let newer = RebalanceState { cluster_version: MAX_CLUSTER_VERSION + 1, ..map.rebalance.clone() };
         let refused = matches!(RebalanceState::from_proto(newer.to_proto()), Err(DecodeError::Newer { .. }));

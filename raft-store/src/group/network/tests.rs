@@ -181,12 +181,12 @@ async fn check(window: usize, appends: u64, sizes: &[usize]) {
     };
     let leader = async {
         let input = stream::iter((1..=appends).map(append));
-        let answers = client
+        let responses = client
             .stream_append(input, RPCOption::new(fake::HANG_TIMEOUT))
             .await
             .unwrap();
         let index = |answer: RpcResult<StreamAppendResult<TypeConfig>>| answer.unwrap().unwrap().unwrap().index;
-        answers.map(index).collect::<Vec<u64>>().await
+        responses.map(index).collect::<Vec<u64>>().await
     };
     let (seen, acked) = tokio::join!(follower, leader);
     assert_eq!(seen, sizes, "{what}");

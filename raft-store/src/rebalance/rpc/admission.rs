@@ -58,7 +58,7 @@ pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, 
         let request = pb::RejoinRequest {
             node: Some(node.to_proto()),
             replaces: identity.into_inner().meta_replica,
-            newest: cluster_version::MAX_CLUSTER_VERSION,
+            max_cluster_version: cluster_version::MAX_CLUSTER_VERSION,
         };
         client.rejoin(request).await
     };
@@ -103,7 +103,9 @@ pub(super) async fn serve_rejoin(
             "[not_yours] a node can only rejoin as itself",
         ));
     }
-    let replica = host.rejoin(node, ReplicaId(request.replaces), request.newest).await?;
+    let replica = host
+        .rejoin(node, ReplicaId(request.replaces), request.max_cluster_version)
+        .await?;
     Ok(pb::RejoinReply {
         meta_replica: replica.0,
     })

@@ -25,7 +25,10 @@ const EVENTS_PER_CHUNK: usize = 256;
 /// Encodes an auction. Returns the record and the length of its header.
 pub(super) fn encode(finalized: &FinalizedAuction) -> (Vec<u8>, u32) {
     let mut auction = finalized.snapshot().to_proto();
-    let (events, ids) = (std::mem::take(&mut auction.events), std::mem::take(&mut auction.once));
+    let (events, ids) = (
+        std::mem::take(&mut auction.events),
+        std::mem::take(&mut auction.idempotency),
+    );
     let mut rest = Vec::new();
     let mut span = |first: u64, bytes: Vec<u8>| {
         rest.extend_from_slice(&bytes);
@@ -158,7 +161,7 @@ pub(super) fn decode(record: &[u8]) -> io::Result<(FinalizedAuction, u32)> {
     }
     let bytes = read(ids)?;
     ids.verify(bytes)?;
-    auction.once = pb::ColdIds::decode(bytes).map_err(corrupt)?.ids;
+    auction.idempotency = pb::ColdIds::decode(bytes).map_err(corrupt)?.ids;
     let parts = AuctionSnapshot::from_proto(auction).map_err(corrupt)?;
     let finalized = FinalizedAuction::from_snapshot(parts).map_err(|error| corrupt(error.0))?;
     Ok((finalized, header))
