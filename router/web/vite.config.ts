@@ -1,5 +1,5 @@
 // The build of the pages: one entry, one chunk per page, everything from our own origin (the edge's content policy
-// forbids inline script and other hosts). `npm run dev` proxies the API to a running node or to dev/mock.mjs.
+// forbids inline script and other hosts). `npm run dev` proxies the API to a running node.
 import { defineConfig } from 'vitest/config';
 
 const backend = process.env.RUSHROOM_URL ?? 'http://127.0.0.1:8787';

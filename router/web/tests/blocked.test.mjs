@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { createWriteStream, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { ARTIFACTS, hasVideo, startCluster } from './lib/cluster.mjs';
+import { ARTIFACTS, startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { received, watchPeers } from './lib/peers.mjs';
@@ -57,7 +57,7 @@ async function comes() {
   return { ...viewer, took };
 }
 
-test('without UDP the picture comes over TCP, and soon', { timeout: 60_000, skip: !hasVideo }, async (t) => {
+test('without UDP the picture comes over TCP, and soon', { timeout: 60_000 }, async (t) => {
   wall(`udp dport ${mediaPort(node())} drop`);
   const viewer = await comes();
   const seen = await received(viewer.page);
@@ -69,7 +69,7 @@ test('without UDP the picture comes over TCP, and soon', { timeout: 60_000, skip
   await viewer.context.close();
 });
 
-test('who loses UDP while watching goes on over TCP', { timeout: 60_000, skip: !hasVideo }, async () => {
+test('who loses UDP while watching goes on over TCP', { timeout: 60_000 }, async () => {
   const viewer = await comes();
   assert.equal((await received(viewer.page)).by, 'udp');
   wall(`udp dport ${mediaPort(node())} drop`, `udp sport ${mediaPort(node())} drop`);
@@ -80,7 +80,7 @@ test('who loses UDP while watching goes on over TCP', { timeout: 60_000, skip: !
   await viewer.context.close();
 });
 
-test('where only a relay can be reached, the node names it and the page takes it', { timeout: 60_000, skip: !hasVideo }, async (t) => {
+test('where only a relay can be reached, the node names it and the page takes it', { timeout: 60_000 }, async (t) => {
   const port = mediaPort(node());
   wall(`udp dport ${port} udp sport != ${TURN.from}-${TURN.to} drop`, `tcp dport ${port} drop`);
   const viewer = await comes();

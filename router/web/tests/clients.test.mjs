@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as b from './lib/browser.mjs';
-import { ARTIFACTS, isMock, startCluster } from './lib/cluster.mjs';
+import { ARTIFACTS, startCluster } from './lib/cluster.mjs';
 import { launchFirefox } from './lib/firefox.mjs';
 
 /** Firefox gathers ICE candidates only on the default route's interface. The test adds one whose peer drops everything. */
@@ -15,7 +15,7 @@ const ADDRESS = '192.0.2.1';
 /** WHIP output needs ffmpeg 8 or later. */
 const FFMPEG = process.env.WHIP_FFMPEG ?? 'ffmpeg';
 const FPS = 10;
-const OPTIONS = { timeout: 180_000, skip: isMock };
+const OPTIONS = { timeout: 180_000 };
 let cluster;
 
 before(async () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { isMock, runs, startCluster } from './lib/cluster.mjs';
+import { runs, startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as ops from './lib/console.mjs';
 import { showLargeCluster } from './lib/large-cluster.mjs';
@@ -31,7 +31,7 @@ async function stop(page, id) {
   await page.waitForSelector('[role=alertdialog]', { state: 'detached' });
 }
 
-const real = { timeout: 300_000, skip: isMock && 'the stand-in has no processes' };
+const real = { timeout: 300_000 };
 const overview = () => cluster.api(node(1), '/api/v1/admin/overview');
 
 /** Opens a shard's panel from the list of shards. */

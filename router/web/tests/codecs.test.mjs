@@ -1,7 +1,7 @@
 // A seller in each codec that Chromium encodes, seen in the other region: nothing on the way decodes, so each has its own traps.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { isWhole } from './lib/picture.mjs';
@@ -15,7 +15,7 @@ afterEach((t) => b.wreckage(t));
 after(async () => { await cluster?.stop(); await chrome?.close(); });
 
 for (const codec of ['VP8', 'H264', 'VP9', 'AV1']) {
-  test(`${codec} is seen as it was sent`, { timeout: 120_000, skip: !hasVideo }, async (t) => {
+  test(`${codec} is seen as it was sent`, { timeout: 120_000 }, async (t) => {
     const seller = await b.person(chrome, { width: 800, height: 600 });
     const viewer = await b.person(chrome);
     // Also after a failure: a page that keeps encoding would starve the next test.

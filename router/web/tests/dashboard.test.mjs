@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock } from './lib/cluster.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
@@ -16,7 +15,7 @@ const { url, member, post, look } = shopOf(stage, 'dashboard');
 const LOT = { currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000 };
 
 test('an operator reads the sales, finds and exports an order, and ends a reported show', {
-  timeout: 120_000, skip: isMock,
+  timeout: 120_000,
 }, async () => {
   const [seller, buyer, operator] = await Promise.all(['sora', 'minji', 'olga'].map((name) => member(name)));
   const show = await post(seller, '/shows', { title: 'Pottery' });

@@ -4,7 +4,7 @@
 // page tells how old its picture was.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { longLine } from './lib/line.mjs';
@@ -25,7 +25,7 @@ let line;
 before(async () => {
   chrome = await b.launch();
   cluster = await startCluster('delay');
-  if (hasVideo) line = await longLine(cluster, act.node(cluster, 3), LINE);
+  line = await longLine(cluster, act.node(cluster, 3), LINE);
 }, { timeout: 90_000 });
 after(async () => {
   await chrome?.close();
@@ -66,7 +66,7 @@ function writeDownFrames() {
   new MutationObserver(look).observe(document.querySelector('.video'), { subtree: true, childList: true, attributes: true, characterData: true });
 }
 
-test('the delay that is shown is the delay since the picture was drawn', { timeout: 240_000, skip: !hasVideo }, async (t) => {
+test('the delay that is shown is the delay since the picture was drawn', { timeout: 240_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   const viewer = await b.person(chrome);
   await seller.page.addInitScript(writeDownDrawings);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock, startEmptyNode } from './lib/cluster.mjs';
+import { startEmptyNode } from './lib/cluster.mjs';
 import { stageWithProvider } from './lib/oidc.mjs';
 import { photo } from './lib/pottery.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
@@ -33,7 +33,7 @@ async function addImages({ page }) {
   await look(page, 'images');
 }
 
-test('a queued lot is found, and its reminder arrives', { timeout: 120_000, skip: isMock }, async () => {
+test('a queued lot is found, and its reminder arrives', { timeout: 120_000 }, async () => {
   const [sora, ann] = [await member('sora'), await member('ann')];
   await addImages(sora);
   const show = await createShow(sora);

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { startService } from './lib/service.mjs';
@@ -31,7 +31,7 @@ after(async () => {
 });
 afterEach((t) => b.wreckage(t));
 
-test('an item has pictures and a film', { timeout: 180_000, skip: isMock }, async () => {
+test('an item has pictures and a film', { timeout: 180_000 }, async () => {
   const seller = await b.person(chrome);
   const auction = await act.create(cluster, seller, { title: 'Celadon vase', seconds: 600 });
   const { page } = seller;
@@ -103,7 +103,7 @@ test('an item has pictures and a film', { timeout: 180_000, skip: isMock }, asyn
   await seller.context.close();
 });
 
-test('a tall detail image scrolls at a readable width', { timeout: 180_000, skip: isMock }, async () => {
+test('a tall detail image scrolls at a readable width', { timeout: 180_000 }, async () => {
   const seller = await b.person(chrome);
   const auction = await act.create(cluster, seller, { title: 'Size chart', seconds: 600 });
   await seller.page.setInputFiles(b.at('add-goods'), make('chart.png', 'testsrc2=s=430x3000', '-frames:v', '1'));
@@ -122,7 +122,7 @@ test('a tall detail image scrolls at a readable width', { timeout: 180_000, skip
   await seller.context.close();
 });
 
-test('a film outlives the node that makes it', { timeout: 180_000, skip: isMock }, async () => {
+test('a film outlives the node that makes it', { timeout: 180_000 }, async () => {
   const seller = await b.person(chrome);
   const auction = await act.create(cluster, seller, { title: 'Tea jar', seconds: 600 });
   const film = make('jar.mp4', 'testsrc2=s=1920x1080:d=10', '-pix_fmt', 'yuv420p', '-preset', 'ultrafast');
@@ -142,7 +142,7 @@ test('a film outlives the node that makes it', { timeout: 180_000, skip: isMock 
   await Promise.all([seller, viewer].map((p) => p.context.close()));
 });
 
-test('pieces of a film go straight into the bucket, and through a node where they may not', { timeout: 180_000, skip: isMock }, async () => {
+test('pieces of a film go straight into the bucket, and through a node where they may not', { timeout: 180_000 }, async () => {
   const s3 = startService('s3');
   const endpoint = s3.says('S3_ENDPOINT');
   const cluster = await startCluster('goods-bucket', {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { watchPeers } from './lib/peers.mjs';
@@ -35,7 +35,7 @@ async function gstreamer(args, pictures) {
   throw new Error('it ended before it had enough');
 }
 
-test('a page shows what GStreamer sends', { timeout: 60_000, skip: !hasVideo }, async () => {
+test('a page shows what GStreamer sends', { timeout: 60_000 }, async () => {
   const [seller, viewer] = [await b.person(chrome), await b.person(chrome)];
   const auction = await act.create(cluster, seller, { title: 'Lamp by GStreamer', seconds: 300 });
   await act.start(seller);
@@ -48,7 +48,7 @@ test('a page shows what GStreamer sends', { timeout: 60_000, skip: !hasVideo }, 
   await Promise.all([seller, viewer].map((p) => p.context.close()));
 });
 
-test('GStreamer decodes what a page sends', { timeout: 60_000, skip: !hasVideo }, async () => {
+test('GStreamer decodes what a page sends', { timeout: 60_000 }, async () => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   await watchPeers(seller, { codec: 'VP8' });
   const auction = await act.create(cluster, seller, { title: 'Lamp for GStreamer', seconds: 300 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import { measureCrowd } from './lib/crowd.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { startGohlslib } from './lib/gohlslib.mjs';
@@ -19,7 +19,7 @@ const ORIGIN_RATIO_MAX = 1.1;
 const NOTICE_TOLERANCE_MS = 1_500;
 /** Serves the room page and Varnish. Sellers publish to node 1, so every file crosses gRPC. */
 const EDGE = 3;
-const OPTIONS = { timeout: 240_000, skip: isMock };
+const OPTIONS = { timeout: 240_000 };
 let cluster;
 let chrome;
 let varnish;
@@ -28,7 +28,6 @@ const edge = () => act.node(cluster, EDGE);
 const playlistOf = (id, base = CDN) => `${base}/hls/${id}/index.m3u8`;
 
 before(async () => {
-  if (isMock) return;
   chrome = await b.launch();
   // With all capacity reserved for bidders, every spectator gets HLS.
   cluster = await startCluster('hls', { RUSHROOM_MEDIA_HLS_BASE_URL: CDN, RUSHROOM_MEDIA_WEBRTC_RESERVE_PERCENT: '100' });

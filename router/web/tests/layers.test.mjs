@@ -2,7 +2,7 @@
 // window shows, and its decoder goes on over every change.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { isWhole } from './lib/picture.mjs';
@@ -42,7 +42,7 @@ const rows = (person, type) => person.page.evaluate(async (wanted) => {
 
 const height = (person, wanted) => person.page.waitForFunction((h) => document.querySelector('[data-testid=video]')?.videoHeight === h, wanted, { timeout: 60_000 });
 
-test('a page gets the size that suits it, and goes on over every change', { timeout: 240_000, skip: !hasVideo }, async (t) => {
+test('a page gets the size that suits it, and goes on over every change', { timeout: 240_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   const viewer = await b.person(chrome, { width: 1280, height: 800 });
   await Promise.all([watched(seller), watched(viewer)]);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, beforeEach, test } from 'node:test';
-import { isMock, runs, startCluster } from './lib/cluster.mjs';
+import { runs, startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 
@@ -119,13 +119,13 @@ const linkedElsewhere = (page, victim) => page.waitForFunction((left) => {
   return link?.dataset.link === 'open' && link.dataset.node !== String(left);
 }, victim);
 
-test('a viewer leaves a node that ends, and misses nothing', { timeout: 180_000, skip: isMock }, (t) =>
+test('a viewer leaves a node that ends, and misses nothing', { timeout: 180_000 }, (t) =>
   stopUnder(t, 3, ({ viewer }, victim) => linkedElsewhere(viewer.page, victim)));
 
-test('a seller leaves a node that ends, and stays on air', { timeout: 180_000, skip: isMock }, (t) =>
+test('a seller leaves a node that ends, and stays on air', { timeout: 180_000 }, (t) =>
   stopUnder(t, 1, ({ seller }, victim) => linkedElsewhere(seller.page, victim)));
 
-test('a seller whose first offer to another node fails stays on air', { timeout: 180_000, skip: isMock }, async (t) => {
+test('a seller whose first offer to another node fails stays on air', { timeout: 180_000 }, async (t) => {
   let failed = 0;
   const failFirstOffer = ({ seller }) => seller.page.route('**/whip/*', (route) => {
     if (route.request().method() !== 'POST' || failed > 0) return route.continue();

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as orders from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
@@ -126,7 +126,7 @@ async function followOrder(seller, buyerPage, lot) {
   await orders.awaitStatus(seller.page, 'delivered');
 }
 
-test('a three-lot show keeps its audience through a leader failure, and an order is delivered', { timeout: 420_000, skip: isMock }, async (t) => {
+test('a three-lot show keeps its audience through a leader failure, and an order is delivered', { timeout: 420_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 1440, height: 900 });
   const mina = await b.person(chrome, { lang: 'ko', width: 390, height: 844 });
   const tom = await b.person(chrome, { width: 1440, height: 900 });

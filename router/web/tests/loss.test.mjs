@@ -1,7 +1,7 @@
 // A page on a bad wire, in a real Chromium: what gets lost comes again in the stream that is for that (RFC 4588), once.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { isWhole } from './lib/picture.mjs';
@@ -30,7 +30,7 @@ const received = (page) => page.evaluate(async () => {
   return null;
 });
 
-test('what a page loses comes again, in a stream of its own', { timeout: 120_000, skip: !hasVideo }, async (t) => {
+test('what a page loses comes again, in a stream of its own', { timeout: 120_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   const viewer = await b.person(chrome);
   await viewer.page.addInitScript(() => {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import * as b from './lib/browser.mjs';
-import { ARTIFACTS, binary, isMock, startEmptyNode } from './lib/cluster.mjs';
+import { ARTIFACTS, binary, startEmptyNode } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import * as orders from './lib/orders.mjs';
@@ -367,7 +367,7 @@ async function readSales(operator) {
 }
 
 test('an empty node becomes a marketplace that ships its first parcels', {
-  timeout: 1_200_000, skip: isMock,
+  timeout: 1_200_000,
 }, async (t) => {
   const operator = await member('olga', DESKTOP);
   const home = await get(operator, '/home');

@@ -2,7 +2,7 @@
 // and comes back in its full size: over one connection, and nobody touches the page.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { narrowLine } from './lib/line.mjs';
@@ -50,7 +50,7 @@ async function rate(viewer, work) {
   return Math.round(((last.bytesReceived - first.bytesReceived) * 8) / (last.timestamp - first.timestamp));
 }
 
-test('over a line that gets narrow the picture is smaller and goes on, until the line is wide again', { timeout: 240_000, skip: !hasVideo }, async (t) => {
+test('over a line that gets narrow the picture is smaller and goes on, until the line is wide again', { timeout: 240_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   const viewer = await b.person(chrome);
   await watchPeers(viewer);

@@ -2,7 +2,7 @@
 // node that leads the auction dies.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 
@@ -21,7 +21,7 @@ async function choose({ page }, text, what) {
   await page.waitForSelector('dialog', { state: 'detached' });
 }
 
-test('who keeps order in the chat is heard, and what they said holds when a node dies', { timeout: 120_000, skip: isMock }, async () => {
+test('who keeps order in the chat is heard, and what they said holds when a node dies', { timeout: 120_000 }, async () => {
   const seller = await b.person(chrome);
   const leader = 2;
   const auction = await act.createLedBy(cluster, seller, leader, { title: 'Writing box', seconds: 600 });

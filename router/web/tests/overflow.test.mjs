@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import * as act from './lib/people.mjs';
 import { HLS_VIDEO, WEBRTC_PLAYING, announcedDelay, hlsAdvances, hlsChimes, watchVideoRequests } from './lib/player.mjs';
@@ -13,14 +13,13 @@ import { mediaPort, setting, wall } from './lib/wall.mjs';
 const CAPACITY = { RUSHROOM_LIMITS_VIEWERS: '2', RUSHROOM_MEDIA_WEBRTC_RESERVE_PERCENT: '50' };
 /** The test source's mean brightness is about 180 of 255, and a black frame's is at most 16. */
 const BRIGHTNESS_MIN = 32;
-const OPTIONS = { timeout: 150_000, skip: isMock };
+const OPTIONS = { timeout: 150_000 };
 let cluster;
 let chrome;
 let seller;
 let auction;
 
 before(async () => {
-  if (isMock) return;
   [chrome, cluster] = await Promise.all([b.launch(), startCluster('overflow', CAPACITY)]);
   seller = await b.person(chrome, { width: 800, height: 600 });
   auction = await act.create(cluster, seller, { title: 'Lantern for a full house', seconds: 600 });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { binary, hasVideo, isMock, startCluster } from './lib/cluster.mjs';
+import { binary, startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 
 let cluster;
@@ -56,7 +56,7 @@ async function seed() {
   await seller.page.goto(`${base()}/studio/${vase.id}`);
   await seller.page.click('[data-source=test]');
   await seller.page.click(b.at('go-live'));
-  if (hasVideo) await seller.page.waitForSelector(`${b.at('air')}[data-air=live]`);
+  await seller.page.waitForSelector(`${b.at('air')}[data-air=live]`);
 }
 
 for (const lang of ['ko', 'en']) {
@@ -75,7 +75,7 @@ for (const lang of ['ko', 'en']) {
 
       await page.click(`a[href="/a/${ids.vase}"]`);
       await page.waitForSelector(`${b.at('room')}[data-phase=live]`);
-      if (hasVideo) await b.awaitCounterAbove(page, 0);
+      await b.awaitCounterAbove(page, 0);
       await look('room-guest');
       await b.signIn(page, 'bidder', lang === 'ko' ? 'Haneul' : 'Jonas');
       await page.waitForSelector(`${b.at('bid-now')}[aria-disabled=false]`);
@@ -136,7 +136,7 @@ for (const lang of ['ko', 'en']) {
   }
 }
 
-test('the history of an auction that is over is taken home, and holds as its page says', { timeout: 60_000, skip: isMock }, async () => {
+test('the history of an auction that is over is taken home, and holds as its page says', { timeout: 60_000 }, async () => {
   const { page, context } = await b.person(chrome);
   await page.goto(`${base()}/a/${ids.book}`);
   await page.click(`${b.at('technical')} summary`);

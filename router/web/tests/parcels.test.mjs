@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock } from './lib/cluster.mjs';
 import { stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS } from './lib/orders.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
@@ -37,7 +36,7 @@ async function pay(seller, buyer, [lot, ...others]) {
 
 const awaitFigure = (page, name, text) => page.waitForSelector(`[data-figure=${name}]:text-is("${text}")`);
 
-test('a seller ships from packing slips and from a file', { timeout: 120_000, skip: isMock }, async () => {
+test('a seller ships from packing slips and from a file', { timeout: 120_000 }, async () => {
   const [seller, ann, bob] = await Promise.all([member('sora', { lang: 'en' }), member('ann'), member('bob')]);
   const { page } = seller;
   const show = await runShow(seller, [ann, ann, bob, bob]);

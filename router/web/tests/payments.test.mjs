@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock } from './lib/cluster.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
@@ -203,7 +202,7 @@ async function books(stripe) {
   return rows.toSorted((x, y) => x.amount - y.amount || x.refunds.length - y.refunds.length);
 }
 
-test('wins are charged to saved cards, and the seller is paid for what is delivered and not disputed', { timeout: 300_000, skip: isMock }, async () => {
+test('wins are charged to saved cards, and the seller is paid for what is delivered and not disputed', { timeout: 300_000 }, async () => {
   const seller = await member('sora', phone('en'));
   const stripe = await onboard(seller);
   const [minji, ben] = await Promise.all([member('minji', phone('ko')), member('ben', phone('en'))]);

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as act from './lib/people.mjs';
 import { photo } from './lib/pottery.mjs';
 import * as studio from './lib/studio.mjs';
 
-const OPTIONS = { timeout: 180_000, skip: isMock };
+const OPTIONS = { timeout: 180_000 };
 
 let cluster;
 let chrome;

@@ -5,7 +5,6 @@ import { createDecipheriv, createECDH, hkdfSync, randomBytes } from 'node:crypto
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { after, test } from 'node:test';
-import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { signInAs, stageWithProvider } from './lib/oidc.mjs';
@@ -52,7 +51,7 @@ function subscribed({ endpoint, p256dh, auth }) {
 }
 
 for (const [lang, words] of [['en', 'You’ve been outbid on “Tea bowl”: ₩{price}'], ['ko', '‘Tea bowl’에 {price}원 상위 입찰이 들어왔어요']]) {
-  test(`who has closed the page hears that they were outbid, ${lang}`, { timeout: 120_000, skip: isMock }, async () => {
+  test(`who has closed the page hears that they were outbid, ${lang}`, { timeout: 120_000 }, async () => {
     const seller = await b.person(stage.chrome);
     const auction = await act.create(stage.cluster, seller, { title: 'Tea bowl', seconds: 600 });
     await act.start(seller);

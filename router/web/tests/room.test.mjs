@@ -4,13 +4,13 @@ import { randomUUID } from 'node:crypto';
 import { after, afterEach, before, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import * as b from './lib/browser.mjs';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import { ADDRESS } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { translate } from './lib/translator.mjs';
 
 const PHONE = { width: 390, height: 844 };
-const OPTIONS = { timeout: 90_000, skip: isMock };
+const OPTIONS = { timeout: 90_000 };
 const SCRIPT_BUDGET_BYTES = 100_000;
 
 let cluster;

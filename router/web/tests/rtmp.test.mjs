@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as b from './lib/browser.mjs';
-import { ARTIFACTS, isMock, runs, startCluster } from './lib/cluster.mjs';
+import { ARTIFACTS, runs, startCluster } from './lib/cluster.mjs';
 
 const GATEWAY = new URL('../../../node/deploy/gateway', import.meta.url).pathname;
 /** The encoders' address for the gateway. It is not loopback, from which the republisher reads. */
@@ -16,7 +16,7 @@ const ADDRESS = '192.0.2.7';
 const [RTMP, SRT] = [`rtmp://${ADDRESS}:1935`, `srt://${ADDRESS}:8890`];
 const FPS = 10;
 const TONE_HZ = 440;
-const OPTIONS = { timeout: 180_000, skip: isMock };
+const OPTIONS = { timeout: 180_000 };
 /** Ids of the nodes that the load balancer's health check would have removed. */
 const unhealthy = new Set();
 let cluster;
@@ -43,7 +43,6 @@ async function until(signal, isDone) {
 }
 
 before(async (t) => {
-  if (isMock) return;
   assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
   cluster = await startCluster('rtmp', { RUSHROOM_MEDIA_RTMP_URL: RTMP, RUSHROOM_MEDIA_SRT_URL: SRT });
   execFileSync('ip', ['address', 'add', `${ADDRESS}/32`, 'dev', 'lo']);

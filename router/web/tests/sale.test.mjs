@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
-import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { signInAs, stageWithProvider } from './lib/oidc.mjs';
@@ -16,7 +15,7 @@ const { press } = b;
 const order = b.at('order');
 
 for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ starts in a few minutes/], ['ko', 390, 844, /Inkstone.+ 곧 시작돼요/]]) {
-  test(`watched, begun, outbid, bought, paid, delivered, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
+  test(`watched, begun, outbid, bought, paid, delivered, ${lang}, ${width} px`, { timeout: 120_000 }, async () => {
     const [seller, bob, ann] = await Promise.all([{}, {}, { lang, width, height }].map((how) => b.person(stage.chrome, how)));
     const auction = await act.create(stage.cluster, seller, { title: `Inkstone ${width}`, seconds: 600, buyNow: '90,000' });
     const at = act.node(stage.cluster, 1);
@@ -96,7 +95,7 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ starts 
   });
 }
 
-test('a time is set, the clock runs out, and the item is paid but never delivered', { timeout: 240_000, skip: isMock }, async () => {
+test('a time is set, the clock runs out, and the item is paid but never delivered', { timeout: 240_000 }, async () => {
   const [seller, ann] = [await b.person(stage.chrome), await b.person(stage.chrome)];
   const auction = await act.create(stage.cluster, seller, { title: 'Incense burner', seconds: 30, preset: 'soft' });
   await act.startAt(seller, new Date(Math.ceil(Date.now() / 60_000 + 0.1) * 60_000));
@@ -151,7 +150,7 @@ for (const [lang, width, height, lost, offered] of [
   ['en', 1280, 800, 'Order canceled', /Second chance: buy “Cup” for ₩10,000/],
   ['ko', 390, 844, '주문이 취소됐어요', /‘Cup’ 상품을 10,000원에 구매할 기회/],
 ]) {
-  test(`what its winner doesn't want goes to the next bidder, or is put up again, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
+  test(`what its winner doesn't want goes to the next bidder, or is put up again, ${lang}, ${width} px`, { timeout: 120_000 }, async () => {
     const people = await Promise.all(Array.from({ length: 3 }, () => b.person(stage.chrome, { lang, width, height })));
     const [seller, ann, bob] = people;
     const base = stage.cluster.base(act.node(stage.cluster, 1));

@@ -1,7 +1,7 @@
 // Somebody looks for things on the front page, in both languages: what is live, what has ended, and what nobody sells.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 
@@ -18,7 +18,7 @@ after(async () => {
 });
 afterEach((t) => b.wreckage(t));
 
-test('auctions are found by their words, live and ended', { timeout: 120_000, skip: isMock }, async () => {
+test('auctions are found by their words, live and ended', { timeout: 120_000 }, async () => {
   const seller = await b.person(chrome);
   const made = [];
   for (const title of ['Brass kettle · 놋주전자', 'Paper lantern']) {
@@ -84,7 +84,7 @@ test('auctions are found by their words, live and ended', { timeout: 120_000, sk
   await seller.context.close();
 });
 
-test('a search that has found nothing yet goes on by itself, and one that gets no answer says so', { timeout: 60_000, skip: isMock }, async () => {
+test('a search that has found nothing yet goes on by itself, and one that gets no answer says so', { timeout: 60_000 }, async () => {
   const { page, context } = await b.person(chrome);
   const home = cluster.base(act.node(cluster, 1));
   // From the beginning, as after a place that nothing has come to yet.

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock } from './lib/cluster.mjs';
 import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS, awaitStatus, checkOut, step } from './lib/orders.mjs';
 import { leave, shopOf, write } from './lib/shop.mjs';
@@ -18,7 +17,7 @@ const stage = stageWithProvider('shop', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) 
   RUSHROOM_SITE_TERMS_URL: 'https://shop.example/terms',
   RUSHROOM_SITE_CONTACT_URL: 'mailto:help@shop.example',
 }));
-const options = { timeout: 120_000, skip: isMock };
+const options = { timeout: 120_000 };
 const PHONE = { lang: 'ko', width: 390, height: 844 };
 const { url, member, post, look, openOrder } = shopOf(stage, 'shop');
 

@@ -4,7 +4,7 @@
 // seller was on air at.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, beforeEach, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import { biggestJump, sameCountdown } from './lib/countdown.mjs';
 import * as act from './lib/people.mjs';
@@ -42,11 +42,9 @@ test('a show from the first frame to the winner, through the death of the leader
   await enter(tom, node(3), auction, 'Tom');
   t.diagnostic(`auction ${auction.id}, shard ${auction.shard}, leader ${leader}; viewers at 1 (${node(1).region}) and 3 (${node(3).region})`);
 
-  if (hasVideo) {
-    for (const [who, viewer] of [['near', mina], ['far', tom]]) {
-      const seen = await pictureMoves(viewer, who);
-      t.diagnostic(`${who}: ${seen.frames} frames decoded, counter ${seen.first} then ${seen.next}`);
-    }
+  for (const [who, viewer] of [['near', mina], ['far', tom]]) {
+    const seen = await pictureMoves(viewer, who);
+    t.diagnostic(`${who}: ${seen.frames} frames decoded, counter ${seen.first} then ${seen.next}`);
   }
 
   await Promise.all([b.recordCountdown(mina.page), b.recordCountdown(tom.page)]);
@@ -78,10 +76,8 @@ test('a show from the first frame to the winner, through the death of the leader
   await everyoneSees(all, fourth);
   const again = await sameCountdown(mina, tom);
   t.diagnostic(`after the kill: countdowns at most ${again.worst.toFixed(1)} ms apart at ${again.instants} instants`);
-  if (hasVideo) {
-    const at = await b.counter(mina.page);
-    await Promise.all([mina, tom].map((p) => b.awaitCounterAbove(p.page, at ?? 0)));
-  }
+  const at = await b.counter(mina.page);
+  await Promise.all([mina, tom].map((p) => b.awaitCounterAbove(p.page, at ?? 0)));
 
   // Big raises cut the rest down to the floor of 10 s, so that the end is near.
   let amount = fourth;
@@ -119,7 +115,7 @@ test('a page outlives the node that served it', { timeout: 180_000 }, async (t) 
   await onAir(seller);
   await act.start(seller);
   await enter(far, node(victim), auction, 'Faye');
-  if (hasVideo) await pictureMoves(far, 'before');
+  await pictureMoves(far, 'before');
   await cluster.kill(node(victim));
   const killed = performance.now();
   await far.page.waitForFunction((dead) => {
@@ -129,17 +125,15 @@ test('a page outlives the node that served it', { timeout: 180_000 }, async (t) 
   t.diagnostic(`the page was back at another node after ${(performance.now() - killed).toFixed(0)} ms`);
   const amount = await tap(far);
   await everyoneSees([far, seller], amount);
-  if (hasVideo) {
-    const seen = await b.counter(far.page);
-    await b.awaitCounterAbove(far.page, seen ?? 0);
-    t.diagnostic(`pictures moved again after ${(performance.now() - killed).toFixed(0)} ms`);
-  }
+  const seen = await b.counter(far.page);
+  await b.awaitCounterAbove(far.page, seen ?? 0);
+  t.diagnostic(`pictures moved again after ${(performance.now() - killed).toFixed(0)} ms`);
   assert.equal(far.loads(), 1);
   assert.deepEqual(far.errors, []);
   await Promise.all([seller, far].map((p) => p.context.close()));
 });
 
-test('a seller outlives the node that carried the video, and viewers keep their connections', { timeout: 180_000, skip: !hasVideo }, async (t) => {
+test('a seller outlives the node that carried the video, and viewers keep their connections', { timeout: 180_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   const viewer = await b.person(chrome, { width: 800, height: 600 });
   await Promise.all([seller, viewer].map((p) => watchPeers(p)));

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { test } from 'node:test';
-import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { offerProviders, signInAs, stageWithProvider } from './lib/oidc.mjs';
@@ -23,7 +22,7 @@ async function proveToo(page, context, name) {
 const whoami = (page) => page.getAttribute(b.at('account-menu'), 'data-user');
 
 for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
-  test(`somebody signs in, bids and leaves, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
+  test(`somebody signs in, bids and leaves, ${lang}, ${width} px`, { timeout: 120_000 }, async () => {
     const seller = await b.person(stage.chrome);
     const auction = await act.create(stage.cluster, seller, { title: 'Brush rest', seconds: 600 });
     await act.start(seller);
@@ -96,7 +95,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
   });
 }
 
-test('a link with a key in it signs nobody in', { timeout: 60_000, skip: isMock }, async () => {
+test('a link with a key in it signs nobody in', { timeout: 60_000 }, async () => {
   const { page, context } = await b.person(stage.chrome);
   await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/me#signed-in=somebody-elses-key`);
   await page.waitForSelector('[role=alert]');
@@ -105,7 +104,7 @@ test('a link with a key in it signs nobody in', { timeout: 60_000, skip: isMock 
   await context.close();
 });
 
-test("a foreign page does nothing in a visitor's name", { timeout: 60_000, skip: isMock }, async (t) => {
+test("a foreign page does nothing in a visitor's name", { timeout: 60_000 }, async (t) => {
   const seller = await b.person(stage.chrome);
   const base = stage.cluster.base(act.node(stage.cluster, 1));
   await seller.page.goto(`${base}/me`);
@@ -130,7 +129,7 @@ test("a foreign page does nothing in a visitor's name", { timeout: 60_000, skip:
   await seller.context.close();
 });
 
-test('who says no at the provider comes back as they went, and is told', { timeout: 60_000, skip: isMock }, async () => {
+test('who says no at the provider comes back as they went, and is told', { timeout: 60_000 }, async () => {
   const { page, context, errors } = await b.person(stage.chrome);
   await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/me`);
   await page.click(b.at('way-oidc'));
@@ -141,7 +140,7 @@ test('who says no at the provider comes back as they went, and is told', { timeo
   await context.close();
 });
 
-test('a guest gets the next token in time, and stays the same guest', { timeout: 60_000, skip: isMock }, async () => {
+test('a guest gets the next token in time, and stays the same guest', { timeout: 60_000 }, async () => {
   const { page, context, errors } = await b.person(stage.chrome);
   await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/studio`);
   await b.signIn(page, 'seller', 'Sora');
@@ -159,7 +158,7 @@ test('a guest gets the next token in time, and stays the same guest', { timeout:
   await context.close();
 });
 
-test('an in-app browser is offered the system browser before any provider', { timeout: 60_000, skip: isMock }, async () => {
+test('an in-app browser is offered the system browser before any provider', { timeout: 60_000 }, async () => {
   const { page, context } = await b.person(stage.chrome, { lang: 'ko', width: 390, height: 844 });
   await page.addInitScript(() => Object.defineProperty(navigator, 'userAgent', { value: `${navigator.userAgent} KAKAOTALK 10.8.5` }));
   const url = `${stage.cluster.base(act.node(stage.cluster, 1))}/search?q=jar`;

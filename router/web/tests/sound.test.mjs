@@ -3,7 +3,7 @@
 // browser has to hold pictures back: by how much it knows from the node's sender reports alone.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { through } from './lib/wire.mjs';
@@ -69,7 +69,7 @@ function writeDownClaps() {
   video.requestVideoFrameCallback(next);
 }
 
-test('a clap is heard when it is seen', { timeout: 120_000, skip: !hasVideo }, async (t) => {
+test('a clap is heard when it is seen', { timeout: 120_000 }, async (t) => {
   const seller = await b.person(chrome, { width: 800, height: 600 });
   await seller.page.addInitScript(clap);
   const auction = await act.create(cluster, seller, { title: 'Singing bowl', seconds: 120 });
@@ -132,7 +132,7 @@ async function channelPeaks() {
   }
 }
 
-test('stereo is played in stereo', { timeout: 60_000, skip: !hasVideo }, async () => {
+test('stereo is played in stereo', { timeout: 60_000 }, async () => {
   const [seller, viewer] = [await b.person(chrome), await b.person(chrome)];
   await seller.page.addInitScript(leftTone);
   const auction = await act.create(cluster, seller, { title: 'Wind chime', seconds: 120 });

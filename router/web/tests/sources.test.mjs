@@ -2,7 +2,7 @@
 // is its fake device (a moving picture with a sound); what it shares is real: the seller's own tab, without its dialog.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { hasVideo, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { withRoute } from './lib/route.mjs';
@@ -78,14 +78,12 @@ async function shows(t, source, media) {
   }
 }
 
-const skip = !hasVideo && 'the stand-in has no pictures';
+test('the camera', { timeout: 90_000 }, (t) => shows(t, 'camera', CAMERA));
 
-test('the camera', { timeout: 90_000, skip }, (t) => shows(t, 'camera', CAMERA));
-
-test('a shared screen', { timeout: 90_000, skip }, (t) => shows(t, 'screen', SCREEN));
+test('a shared screen', { timeout: 90_000 }, (t) => shows(t, 'screen', SCREEN));
 
 for (const [source, media] of [['camera', NO_CAMERA], ['screen', NO_SCREEN]]) {
-  test(`without the ${source} the seller is told, and can take another source`, { timeout: 90_000, skip }, (t) => withRoute(async () => {
+  test(`without the ${source} the seller is told, and can take another source`, { timeout: 90_000 }, (t) => withRoute(async () => {
     const chrome = await b.launch(media);
     try {
       const seller = await b.person(chrome, { lang: 'ko', width: 390, height: 844 });
@@ -106,7 +104,7 @@ for (const [source, media] of [['camera', NO_CAMERA], ['screen', NO_SCREEN]]) {
   }));
 }
 
-test('a viewer whose browser allows nothing sees the show', { timeout: 90_000, skip }, (t) => withRoute(async () => {
+test('a viewer whose browser allows nothing sees the show', { timeout: 90_000 }, (t) => withRoute(async () => {
   const [asked, plain] = await Promise.all([b.launch(), b.launch([])]);
   try {
     const seller = await b.person(asked, { width: 800, height: 600 });
@@ -126,7 +124,7 @@ test('a viewer whose browser allows nothing sees the show', { timeout: 90_000, s
   }
 }));
 
-test('a seller who changes their mind while the browser asks is not on air when it has asked', { timeout: 90_000, skip }, async (t) => {
+test('a seller who changes their mind while the browser asks is not on air when it has asked', { timeout: 90_000 }, async (t) => {
   const chrome = await b.launch(SCREEN);
   try {
     const seller = await b.person(chrome, { width: 800, height: 600 });

@@ -2,7 +2,6 @@
 // called off. Who is no operator has none of it. And whom an operator has made a moderator keeps order in a room that isn't theirs.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isMock } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
@@ -63,7 +62,7 @@ async function retry(page, shot) {
 }
 
 for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
-  test(`an operator finds somebody, and stops an auction, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
+  test(`an operator finds somebody, and stops an auction, ${lang}, ${width} px`, { timeout: 120_000 }, async () => {
     const [seller, ann, olga] = await Promise.all([{}, {}, { lang, width, height }].map((how) => b.person(stage.chrome, how)));
     const at = act.node(stage.cluster, 1);
     const [auction, me, desk] = [await act.create(stage.cluster, seller, { title: `Seal ${width}`, seconds: 600 }), `${stage.cluster.base(at)}/me`, `${stage.cluster.base(at)}/staff`];
@@ -148,7 +147,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
 }
 
 for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
-  test(`a moderator keeps order in another's room, by keyboard alone, ${lang}, ${width} px`, { timeout: 120_000, skip: isMock }, async () => {
+  test(`a moderator keeps order in another's room, by keyboard alone, ${lang}, ${width} px`, { timeout: 120_000 }, async () => {
     const people = await Promise.all([{}, {}, {}, { lang, width, height }].map((how) => b.person(stage.chrome, how)));
     const [sora, eve, olga, mia] = people;
     const { page } = mia;
@@ -219,7 +218,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     }
   });
 }
-test('a guest is limited, labelled and banned, and a stricter lot leads them to an account and an address', { timeout: 120_000, skip: isMock }, async () => {
+test('a guest is limited, labelled and banned, and a stricter lot leads them to an account and an address', { timeout: 120_000 }, async () => {
   const people = await Promise.all([{}, { width: 390, height: 844 }, {}].map((how) => b.person(stage.chrome, how)));
   const [sora, eve, olga] = people;
   const { page } = eve;
@@ -272,7 +271,7 @@ test('a guest is limited, labelled and banned, and a stricter lot leads them to 
 });
 
 
-test('a node says what it goes on without', { skip: isMock, timeout: 60_000 }, async () => {
+test('a node says what it goes on without', { timeout: 60_000 }, async () => {
   stage.provider.stop();
   const { page, context } = await b.person(stage.chrome);
   await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/cluster`);

@@ -1,14 +1,14 @@
 // The seller's tools: the listing form, the lot queue, the camera and microphone, and the warning before leaving a broadcast.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import { watchPeers } from './lib/peers.mjs';
 import * as act from './lib/people.mjs';
 import { photo } from './lib/pottery.mjs';
 import * as studio from './lib/studio.mjs';
 
-const OPTIONS = { timeout: 120_000, skip: isMock };
+const OPTIONS = { timeout: 120_000 };
 const CAMERAS = ['--use-fake-device-for-media-stream=device-count=3,fps=5', '--use-fake-ui-for-media-stream'];
 
 let cluster;

@@ -1,7 +1,7 @@
 // An auction whose seller lets bidders in and which has a price at which it can be had at once: asked, let in, shut out, bought.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 
@@ -20,7 +20,7 @@ async function come({ page }, where, auction, name) {
   await page.waitForSelector(`${b.at('admission')}[data-standing=none]`);
 }
 
-test('bidders are let in up to an amount, and the item is bought at once', { timeout: 120_000, skip: isMock }, async () => {
+test('bidders are let in up to an amount, and the item is bought at once', { timeout: 120_000 }, async () => {
   const seller = await b.person(chrome);
   const auction = await act.create(cluster, seller, { title: 'Celadon cup', seconds: 600, buyNow: '90,000', approval: true, rung: ['50,000', '5,000'] });
   assert.deepEqual(auction.increments, [[0, 1_000], [50_000, 5_000]]);
@@ -61,7 +61,7 @@ test('bidders are let in up to an amount, and the item is bought at once', { tim
 });
 
 for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
-  test(`an auction is changed, and has a time at which it starts, ${lang}, ${width} px`, { timeout: 60_000, skip: isMock }, async () => {
+  test(`an auction is changed, and has a time at which it starts, ${lang}, ${width} px`, { timeout: 60_000 }, async () => {
     const seller = await b.person(chrome, { lang, width, height });
     const { page } = seller;
     const auction = await act.create(cluster, seller, { title: 'Tea pot', seconds: 600 });

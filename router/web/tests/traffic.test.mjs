@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
 import * as browser from './lib/browser.mjs';
-import { isMock } from './lib/cluster.mjs';
 import { signInAs, stageWithProvider } from './lib/oidc.mjs';
 import * as act from './lib/people.mjs';
 
@@ -52,7 +51,7 @@ async function bidder(auction, name) {
   return (amount) => post(`/api/v1/auctions/${auction.id}/bids`, { amount }, { Authorization: `Bearer ${token}`, 'Idempotency-Key': `k${amount}` });
 }
 
-test('an idle room page has one socket and makes no request, and an onlooker never asks for the order', { timeout: 240_000, skip: isMock }, async () => {
+test('an idle room page has one socket and makes no request, and an onlooker never asks for the order', { timeout: 240_000 }, async () => {
   const auction = await liveAuction('Quiet lot');
   const base = stage.cluster.base(act.node(stage.cluster, 1));
   const { page, context, errors } = await browser.person(stage.chrome);
@@ -87,7 +86,7 @@ test('an idle room page has one socket and makes no request, and an onlooker nev
   await context.close();
 });
 
-test('the bid log offers the bids that state mode skipped', { timeout: 120_000, skip: isMock }, async () => {
+test('the bid log offers the bids that state mode skipped', { timeout: 120_000 }, async () => {
   const auction = await liveAuction('Busy lot');
   const { page, context, errors } = await browser.person(stage.chrome);
   // However the bids are spread over batches, the page gets only the last of them, as in a much busier room.
@@ -115,7 +114,7 @@ test('the bid log offers the bids that state mode skipped', { timeout: 120_000, 
   await context.close();
 });
 
-test('the home page makes no request per card, and works with a node that lacks its list', { timeout: 120_000, skip: isMock }, async () => {
+test('the home page makes no request per card, and works with a node that lacks its list', { timeout: 120_000 }, async () => {
   const auction = await liveAuction('Listed lot');
   const { page, context, errors } = await browser.person(stage.chrome);
   const traffic = record(page);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';
-import { isMock, startCluster } from './lib/cluster.mjs';
+import { startCluster } from './lib/cluster.mjs';
 import { renditions } from './lib/crowd.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { watchPeers } from './lib/peers.mjs';
@@ -17,7 +17,7 @@ let chrome;
 
 before(async () => {
   // An origin that records needs every layer.
-  if (!isMock) [chrome, cluster] = await Promise.all([b.launch(), startCluster('unwatched', { RUSHROOM_MEDIA_RECORD: 'false' })]);
+  [chrome, cluster] = await Promise.all([b.launch(), startCluster('unwatched', { RUSHROOM_MEDIA_RECORD: 'false' })]);
 }, { timeout: 90_000 });
 afterEach((t) => b.wreckage(t));
 after(async () => {
@@ -45,7 +45,7 @@ const uploadsOnly = (seller, layers, why) => (
 const showsHeight = ({ page }, height) => (
   eventually(`the viewer's video is ${height} pixels high`, () => page.$eval(b.at('video'), (video) => video.videoHeight), (found) => found === height, TIMEOUT_MS));
 
-test('an unwatched layer stops, and returns for a WebRTC or an HLS viewer', { timeout: 300_000, skip: isMock }, async () => {
+test('an unwatched layer stops, and returns for a WebRTC or an HLS viewer', { timeout: 300_000 }, async () => {
   const [seller, viewer] = [await b.person(chrome, { width: 800, height: 600 }), await b.person(chrome)];
   await Promise.all([watchPeers(seller), watchPeers(viewer)]);
   const auction = await act.create(cluster, seller, { title: 'Paper fan', seconds: 600 });

@@ -1,4 +1,4 @@
-// A cluster for a test: `rushroom demo` as a process of its own, or (RUSHROOM_MOCK=1) the stand-in of dev/mock.mjs.
+// A cluster for a test: `rushroom demo` as a process of its own.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,10 +11,6 @@ import { eventually } from './eventually.mjs';
 const ROOT = new URL('../../../..', import.meta.url).pathname;
 export const ARTIFACTS = new URL('../../artifacts', import.meta.url).pathname;
 const READY_MS = 60_000;
-
-export const isMock = process.env.RUSHROOM_MOCK === '1';
-/** The stand-in has pictures only with its hidden browser. */
-export const hasVideo = !isMock || process.env.RUSHROOM_MOCK_VIDEO === '1';
 
 export function binary() {
   const target = process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target');
@@ -62,7 +58,6 @@ export async function startCluster(name, env = {}, payments = 'direct') {
   const ports = join(dir, 'ports.json');
   mkdirSync(ARTIFACTS, { recursive: true });
   const log = createWriteStream(join(ARTIFACTS, `${name}-cluster.log`));
-  if (isMock) return startMock(dir, log, name);
   const child = spawn(binary(), ['demo', '--quiet', '--no-bots', '--payments', payments, '--dir', join(dir, 'data'), '--ports-file', ports], { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...env } });
   child.stdout.pipe(log, { end: false });
   child.stderr.pipe(log, { end: false });
@@ -129,14 +124,6 @@ async function lastWords(child) {
   return said;
 }
 
-async function startMock(dir, log, name) {
-  const child = spawn(process.execPath, [new URL('../../dev/mock.mjs', import.meta.url).pathname], { stdio: ['ignore', 'pipe', 'pipe'] });
-  child.stdout.pipe(log, { end: false });
-  await new Promise((resolve) => child.stdout.once('data', resolve));
-  const nodes = [1, 2, 3].map((id) => ({ id, http: `http://127.0.0.1:${8786 + id}`, pid: undefined, region: id === 3 ? 'tokyo' : 'seoul' }));
-  return handle(() => nodes, child, dir, name);
-}
-
 function handle(nodes, child, dir, name, initialNodes = 3) {
   const base = (node) => (String(node.http).includes('://') ? String(node.http).replace(/\/$/, '') : `http://${node.http}`);
   return {
@@ -154,8 +141,7 @@ function handle(nodes, child, dir, name, initialNodes = 3) {
     },
     /** As a crash: nothing is flushed, nothing said. */
     async kill(node) {
-      if (isMock) await fetch(`${base(node)}/api/v1/admin/nodes/${node.id}/stop`, { method: 'POST' });
-      else process.kill(node.pid, 'SIGKILL');
+      process.kill(node.pid, 'SIGKILL');
     },
     async stop() {
       const gone = new Promise((resolve) => child.once('exit', resolve));
@@ -170,7 +156,7 @@ function handle(nodes, child, dir, name, initialNodes = 3) {
         return panics(readFileSync(log, 'utf8')).map((line) => `node ${id}: ${line}`);
       });
       rmSync(dir, { recursive: true, force: true });
-      if (!isMock) assert.equal(logs.length, Math.max(initialNodes, started.length), 'every node has a log');
+      assert.equal(logs.length, Math.max(initialNodes, started.length), 'every node has a log');
       assert.deepEqual(found, [], 'no node panicked');
     },
   };

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { after, afterEach, before } from 'node:test';
 import * as b from './browser.mjs';
-import { isMock, startCluster } from './cluster.mjs';
+import { startCluster } from './cluster.mjs';
 import { startService } from './service.mjs';
 
 /** The account number of whom the provider knows by `name` (router/src/auth/login/mod.rs: `VerifiedIdentity::id`). */
@@ -45,7 +45,6 @@ export function stageWithProvider(name, env, payments, start = startCluster) {
   const stage = {};
   let provider;
   before(async () => {
-    if (isMock) return;
     provider = startProvider();
     stage.provider = provider;
     [stage.chrome, stage.cluster] = await Promise.all([b.launch(), start(name, { ...provider.env, ...(typeof env === 'function' ? env(provider.env) : env) }, payments)]);

@@ -1,6 +1,5 @@
 // What people do in a show: a seller makes an auction and goes on air, bidders come in and bid, all of them look.
 import assert from 'node:assert/strict';
-import { hasVideo, isMock } from './cluster.mjs';
 import * as b from './browser.mjs';
 
 export const node = (cluster, id) => cluster.nodes().find((n) => n.id === id);
@@ -56,7 +55,6 @@ export async function asSeller({ page }) {
 export async function createLedBy(cluster, seller, leader, options) {
   for (let i = 0; i < 24; i += 1) {
     const auction = await create(cluster, seller, options);
-    if (isMock) return auction;
     const shard = await shardOf(cluster, auction.shard);
     if (shard?.leader === leader && shard.replicas[0] === leader) return auction;
   }
@@ -67,7 +65,7 @@ export async function createLedBy(cluster, seller, leader, options) {
 export async function onAir(seller, source = 'test') {
   await seller.page.click(`[data-source=${source}]`);
   await seller.page.click(b.at('go-live'));
-  if (hasVideo) await seller.page.waitForSelector(`${b.at('air')}[data-air=live]`);
+  await seller.page.waitForSelector(`${b.at('air')}[data-air=live]`);
 }
 
 /** Into a room at the node `where`, signed in as a bidder: by `name`, unless they are known there. */
