@@ -217,83 +217,99 @@ async fn a_valid_flow_sends_the_required_parameters_and_yields_an_identity() {
     assert_ne!(verified.id().unwrap(), other.id().unwrap());
 }
 
-/// Invalid token responses, each with its description.
-fn invalid_responses(url: &str, flow: &LoginFlow) -> Vec<(&'static str, Response)> {
-    let head = json!({"alg": "EdDSA", "kid": "one"});
+/// An ID token to reject: its description, the token, and the reason in [`LoginError::Invalid`].
+type InvalidToken = (&'static str, String, &'static str);
+
+/// Correctly signed tokens with one invalid claim each.
+fn tokens_with_invalid_claims(url: &str, flow: &LoginFlow) -> Vec<InvalidToken> {
+    let header = json!({"alg": "EdDSA", "kid": "one"});
     let with = |name: &str, value: Value| {
         let mut claims = claims(url, flow);
         claims[name] = value;
-        tokens(signed(&key(1), &head, &claims))
+        signed(&key(1), &header, &claims)
     };
     let without = |name: &str| {
         let mut claims = claims(url, flow);
         claims.as_object_mut().unwrap().remove(name);
-        tokens(signed(&key(1), &head, &claims))
+        signed(&key(1), &header, &claims)
     };
-    let headed = |header: Value| tokens(signed(&key(1), &header, &claims(url, flow)));
-    let good = signed(&key(1), &head, &claims(url, flow));
     let now = wall_ms() / 1_000;
-    let redirect = (StatusCode::FOUND, [("location", format!("{url}/keys"))]).into_response();
+    let (wrong_party, needs_azp) = ("wrong audience or issuer", "multiple audiences without azp");
     vec![
-        ("another issuer", with("iss", "https://evil.example".into())),
-        ("no issuer", without("iss")),
-        ("for another client", with("aud", "them".into())),
-        ("for nobody", without("aud")),
-        ("for several, none by name", with("aud", json!(["us", "them"]))),
-        ("made for another client", with("azp", "them".into())),
-        ("another attempt's nonce", with("nonce", "x".into())),
-        ("no nonce", without("nonce")),
-        ("over", with("exp", (now - 61).into())),
-        ("without an end", without("exp")),
-        ("not yet", with("nbf", (now + 120).into())),
-        ("no subject", without("sub")),
-        ("an empty subject", with("sub", "".into())),
-        ("a subject of 256 letters", with("sub", "x".repeat(256).into())),
-        ("signed with nothing", headed(json!({"alg": "none", "kid": "one"}))),
-        (
-            "signed with a shared secret",
-            headed(json!({"alg": "HS256", "kid": "one"})),
-        ),
-        ("a key of another kind", headed(json!({"alg": "RS256", "kid": "one"}))),
-        (
-            "signed by an unknown key",
-            headed(json!({"alg": "EdDSA", "kid": "three"})),
-        ),
-        (
-            "signed by another key of theirs",
-            headed(json!({"alg": "EdDSA", "kid": "two"})),
-        ),
-        ("signed by one of two, unnamed", headed(json!({"alg": "EdDSA"}))),
-        (
-            "a key that it brings along",
-            headed(json!({"alg": "EdDSA", "jwk": jwk("one", 1)})),
-        ),
-        ("a cut signature", tokens(good[..good.len() - 4].into())),
-        ("no signature", tokens(format!("{}.", good.rsplit_once('.').unwrap().0))),
-        ("garbage", tokens("garbage".into())),
-        ("no ID token", Json(json!({"access_token": "a"})).into_response()),
-        ("no JSON", "hello".into_response()),
-        (
-            "a used code",
-            (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"}))).into_response(),
-        ),
-        ("out of order", StatusCode::INTERNAL_SERVER_ERROR.into_response()),
-        ("a redirect", redirect),
-        ("never ends", "x".repeat(300_000).into_response()),
+        ("other iss", with("iss", "https://evil.example".into()), wrong_party),
+        ("no iss", without("iss"), "malformed"),
+        ("other aud", with("aud", "them".into()), wrong_party),
+        ("no aud", without("aud"), "malformed"),
+        ("two audiences", with("aud", json!(["us", "them"])), needs_azp),
+        ("other azp", with("azp", "them".into()), "azp mismatch"),
+        ("other nonce", with("nonce", "x".into()), "nonce mismatch"),
+        ("no nonce", without("nonce"), "nonce mismatch"),
+        ("past exp", with("exp", (now - 61).into()), "expired"),
+        ("no exp", without("exp"), "malformed"),
+        ("future nbf", with("nbf", (now + 120).into()), "malformed"),
+        ("no sub", without("sub"), "malformed"),
+        ("empty sub", with("sub", "".into()), "no subject"),
+        ("long sub", with("sub", "x".repeat(256).into()), "no subject"),
     ]
+}
+
+/// Tokens with valid claims and an invalid header or signature.
+fn tokens_with_invalid_signatures(url: &str, flow: &LoginFlow) -> Vec<InvalidToken> {
+    let with_header = |header: Value| signed(&key(1), &header, &claims(url, flow));
+    let with = |alg: &str, kid: &str| with_header(json!({"alg": alg, "kid": kid}));
+    let valid = with("EdDSA", "one");
+    // The remaining 84 characters are always valid base64, so it is the signature check that fails.
+    let truncated = valid[..valid.len() - 2].to_owned();
+    let unsigned = format!("{}.", valid.rsplit_once('.').unwrap().0);
+    let embedded_key = with_header(json!({"alg": "EdDSA", "jwk": jwk("one", 1)}));
+    vec![
+        ("alg none", with("none", "one"), "malformed ID token"),
+        ("HS256", with("HS256", "one"), "unsupported signature algorithm"),
+        ("alg of another key type", with("RS256", "one"), "invalid signature"),
+        ("unknown kid", with("EdDSA", "three"), "unknown signing key"),
+        ("kid of another key", with("EdDSA", "two"), "invalid signature"),
+        ("no kid", with_header(json!({"alg": "EdDSA"})), "unknown signing key"),
+        ("key in the header", embedded_key, "unknown signing key"),
+        ("truncated signature", truncated, "invalid signature"),
+        ("no signature", unsigned, "invalid signature"),
+        ("not a JWT", "garbage".into(), "malformed ID token"),
+    ]
+}
+
+#[tokio::test]
+async fn a_failed_token_request_reports_its_cause() {
+    let mock = MockProvider::start().await;
+    let (oidc, flow) = (mock.oidc(), flow());
+    let no_id_token = Json(json!({"access_token": "a"})).into_response();
+    let used_code = (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"}))).into_response();
+    let server_error = StatusCode::INTERNAL_SERVER_ERROR.into_response();
+    let redirect = (StatusCode::FOUND, [("location", format!("{}/keys", mock.url))]).into_response();
+    let oversized = "x".repeat(300_000).into_response();
+    for (response, expected) in [
+        (no_id_token, "provider error: missing field `id_token`"),
+        ("hello".into_response(), "provider error: expected value"),
+        (used_code, "the provider refused: 400 Bad Request, invalid_grant"),
+        (server_error, "provider error: 500 Internal Server Error"),
+        (redirect, "provider error: 302 Found"),
+        (oversized, "provider error: the response is too large"),
+    ] {
+        let response = Mutex::new(Some(response));
+        mock.responses.lock().token = Arc::new(move || response.lock().take().unwrap());
+        let error = oidc.exchange_code(&flow, "c0de", None).await.unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error:?} should start with {expected:?}");
+    }
 }
 
 #[tokio::test]
 async fn invalid_token_responses_are_rejected() {
     let mock = MockProvider::start().await;
     let (oidc, flow) = (mock.oidc(), flow());
-    let invalid_responses = invalid_responses(&mock.url, &flow);
-    assert!(invalid_responses.len() >= 25);
-    for (what, response) in invalid_responses {
-        let response = Mutex::new(Some(response));
-        mock.responses.lock().token = Arc::new(move || response.lock().take().unwrap());
-        let verified = oidc.exchange_code(&flow, "c0de", None).await;
-        assert!(verified.is_err(), "{what}: {verified:?}");
+    let mut cases = tokens_with_invalid_claims(&mock.url, &flow);
+    cases.extend(tokens_with_invalid_signatures(&mock.url, &flow));
+    for (case, token, reason) in cases {
+        mock.responses.lock().token = Arc::new(move || tokens(token.clone()));
+        let result = oidc.exchange_code(&flow, "c0de", None).await;
+        assert_eq!(result, Err(LoginError::Invalid(reason)), "{case}");
     }
     let valid = signed(
         &key(1),
@@ -313,19 +329,15 @@ async fn invalid_token_responses_are_rejected() {
 async fn the_discovery_document_is_validated() {
     let mock = MockProvider::start().await;
     mock.responses.lock().discovery["issuer"] = "https://evil.example".into();
-    assert!(
-        mock.oidc().authorization_url(&flow(), None).await.is_err(),
-        "another issuer's document"
-    );
+    let result = mock.oidc().authorization_url(&flow(), None).await;
+    assert_eq!(result, Err(LoginError::Provider("failed to fetch its keys".into())));
     mock.responses.lock().discovery["issuer"] = mock.url.clone().into();
     mock.responses.lock().discovery["authorization_response_iss_parameter_supported"] = true.into();
     let result = mock.oidc().exchange_code(&flow(), "c0de", None).await;
     assert_eq!(result, Err(LoginError::Invalid("the callback has no iss parameter")));
     mock.responses.lock().discovery["authorization_endpoint"] = "javascript:alert(1)".into();
-    assert!(
-        mock.oidc().authorization_url(&flow(), None).await.is_err(),
-        "no address"
-    );
+    let result = mock.oidc().authorization_url(&flow(), None).await;
+    assert_eq!(result, Err(LoginError::Provider("invalid endpoint URL".into())));
 }
 
 #[tokio::test]
