@@ -1,32 +1,33 @@
-# The main targets are `make demo`, `make test` and `make test-full`. `make help` lists all of them. ARGS goes to the command.
+# The main targets are `make demo`, `make test` and `make test-full`. `make help` lists all of them.
+# ARGS is passed to the target's command.
 ARGS ?=
 CARGO ?= cargo
-# Where cargo puts things, wherever that is (CARGO_TARGET_DIR, workspace config …).
+# Cargo's target directory, which CARGO_TARGET_DIR or a Cargo config file may have moved.
 TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 
-# A target that others need takes ARGS only when it was asked for by name.
-own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
+# ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
+goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
 .PHONY: help demo demo-full test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
-help: ## this list (ARGS: only the lines with that word)
-	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
+help: ## list the targets (ARGS: a word to filter by)
+	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
 
-demo: demo-build ## a local cluster of three nodes in two regions, with live auctions, bots and simulated payments
+demo: demo-build ## run a local cluster of three nodes in two regions, with live auctions, bots and simulated payments
 	$(TARGET)/demo/rushroom demo $(ARGS)
 
-demo-full: demo-build ## the same with Redis, Cassandra, an S3 server and an OIDC provider (installs what is missing)
+demo-full: demo-build ## run the demo with Redis, Cassandra, an S3 server and an OIDC provider (installs them if missing)
 	.ci/full out/services $(TARGET)/demo/rushroom demo $(ARGS)
 
-test: ## the default suite: web, lint, unit, compat, e2e, sim, smoke (ARGS: the stages to run)
+test: ## run the default suite: web, lint, unit, compat, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)
 
-test-full: ## the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, deploy, install (ARGS: stages)
+test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, deploy, install (ARGS: stages)
 	.ci/stages --full $(ARGS)
 
-web: router/web/dist/favicon.svg ## the web app in router/web/dist; cargo builds its own copy to embed (ARGS go to vite: "--sourcemap")
+web: router/web/dist/favicon.svg ## build the web app into router/web/dist; cargo embeds its own build (ARGS go to Vite: "--sourcemap")
 
-# What `make web` was given; another way of building is another result, whatever the sources' age.
+# The arguments of `make web`. They change the output, so they force a rebuild even if the sources are unchanged.
 web_args = $(if $(filter web,$(MAKECMDGOALS)),$(ARGS))
 
 router/web/dist/favicon.svg: $(shell find router/web/src router/web/public router/web/index.html router/web/package-lock.json router/web/vite.config.ts -type f 2>/dev/null) $(if $(web_args),FORCE)
@@ -34,72 +35,72 @@ router/web/dist/favicon.svg: $(shell find router/web/src router/web/public route
 
 FORCE:
 
-demo-build: ## rushroom alone, in the profile that compiles fastest
-	$(CARGO) build --profile demo --locked -p node $(own)
+demo-build: ## build only rushroom, in the profile that compiles fastest
+	$(CARGO) build --profile demo --locked -p node $(goal_args)
 
-build: ## the two binaries, optimised
-	$(CARGO) build --release --locked -p node -p chaos $(own)
+build: ## build rushroom and chaos in release mode
+	$(CARGO) build --release --locked -p node -p chaos $(goal_args)
 
 # Packages the binary that the full suite tests and the benchmarks measure.
-dist: build ## a stripped tarball and a Debian package in out/dist
+dist: build ## package a stripped tarball and a Debian package in out/dist
 	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
 	rm -rf out/dist
 	node/deploy/package $(TARGET)/release/rushroom out/dist
 
-lint: ## what CI's first stage says
+lint: ## run the format checks and linters
 	.ci/stages lint $(ARGS)
 
-fix: ## formats the code
+fix: ## format the Rust code
 	$(CARGO) fmt --all $(ARGS)
 
-bench: build ## a bench: ARGS="core", "bids --clients 64 --seconds 10", "failover --kills 20"
+bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", "failover --kills 20"; ARGS="--help" lists them
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench $(ARGS)
 
-bench-peers: build ## ours beside etcd and a Redis job queue (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
+bench-peers: build ## compare bid throughput with etcd and BullMQ (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench baselines --peers out/peers $(ARGS)
 
-bench-audience: build ## 100,000 viewers on edge-only nodes, and the cost of a viewer beside Centrifuge: ARGS="--parts crowd,peer"
+bench-audience: build ## benchmark 100,000 viewers on edge-only nodes, and compare the cost per viewer with Centrifuge: ARGS="--parts crowd,peer"
 	chaos/peers/install out/peers audience
 	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench audience $(ARGS)
 
-bench-sides: build ## bids while Redis, Cassandra, S3 or the sign-in provider hangs or is dead: ARGS="--rounds 3"
+bench-sides: build ## measure bid latency while Redis, Cassandra, S3 or the identity provider hangs or is down: ARGS="--rounds 3"
 	APART=1 CASSANDRA_DURABLE=0 RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/full out/services $(TARGET)/release/chaos bench dependency-outage --services out/services $(ARGS)
 
-bench-archive: build ## an archive in Cassandra, also while it is away: ARGS="--auctions 100000 --away 60" (of the nodes' own: make bench ARGS=archive)
+bench-archive: build ## benchmark the Cassandra archive, including an outage: ARGS="--auctions 100000 --away 60" (embedded archive: make bench ARGS=archive)
 	CASSANDRA_JIT=c2 CASSANDRA_HEAP=2G RUSHROOM_BIN=$(TARGET)/release/rushroom WITH=cassandra .ci/full out/services $(TARGET)/release/chaos bench archive --services out/services $(ARGS)
 
 # $(call default,FLAG,VALUE): the flag with that value, unless ARGS sets it.
 default = $(if $(findstring $(1),$(ARGS)),,$(1) $(2))
 
-# Media servers offer every address that the machine has: here there is only loopback.
-bench-media: build ## the SFU beside LiveKit, MediaMTX, Medooze, Janus and str0m (builds them into out/peers): ARGS="--only livekit --measure cost"
+# Media servers offer every local address as an ICE candidate, so they run in a network namespace with only loopback.
+bench-media: build ## compare the SFU with LiveKit, MediaMTX, Medooze, Janus and str0m (builds them into out/peers): ARGS="--only livekit --measure cost"
 	chaos/peers/install out/peers media
 	$(CARGO) build --release --locked -p benchmarks --example forwarder
 	install -D $(TARGET)/release/examples/forwarder out/peers/bin/forwarder
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 \
 	  $(call default,--rounds,1) $(call default,--seconds,8) $(call default,--joining,32) $(ARGS)
 
-bench-hls: build ## HLS delay in Chromium beside MediaMTX (installs it into out/peers): ARGS="--part-ms 500 --rounds 3"
+bench-hls: build ## compare HLS latency in Chromium with MediaMTX (installs it into out/peers): ARGS="--part-ms 500 --rounds 3"
 	chaos/peers/install out/peers hls
 	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns node router/web/tests/hls-delay.bench.mjs --peers out/peers $(ARGS)
 
-chaos: build ## 20 minutes of random faults, then 10,000 card sales; or one run: ARGS="--seed 2", ARGS="chaos/plans/smoke.toml"
+chaos: build ## inject random faults for 20 minutes, then during 10,000 card sales; or do one run: ARGS="--seed 2", ARGS="chaos/plans/smoke.toml"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run $(ARGS)
 	$(if $(ARGS),,RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run chaos/plans/payments.toml)
 
-api: build ## the HTTP API held against its own description, so many cases of each operation: ARGS="1000"
+api: build ## fuzz the HTTP API against its OpenAPI description (ARGS: test cases per operation, such as "1000")
 	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns .ci/api $(ARGS)
 
-alerts: ## every alert fired once for real against a real Prometheus; needs root, prometheus, strace (ARGS: "--only slow-fsync,full-disk")
+alerts: ## trigger every alert rule in a real Prometheus; needs root, prometheus and strace (ARGS: "--only slow-fsync,full-disk")
 	$(CARGO) build --release --locked -p node --features next
 	mkdir -p out && cp $(TARGET)/release/rushroom out/rushroom-next
 	$(CARGO) build --release --locked -p node -p chaos
 	RUSHROOM_BIN=$(TARGET)/release/rushroom RUSHROOM_NEXT_BIN=$(CURDIR)/out/rushroom-next unshare --mount .ci/netns $(TARGET)/release/chaos alerts --out out/alerts $(ARGS)
 
-# Two builds of this tree: with the feature `next` the node knows one version more.
-roll: ## a roll from this build to one with other rules and log entries, under bids (ARGS: "--seed 7")
+# Builds this tree twice. The `next` feature makes the node support one more cluster version.
+roll: ## test a rolling upgrade under bid load, from this build to one with newer rules and log entries (ARGS: "--seed 7")
 	$(CARGO) build --release --locked -p node --features next
 	mkdir -p out && cp $(TARGET)/release/rushroom out/rushroom-next
 	$(CARGO) build --release --locked -p node -p chaos
@@ -107,14 +108,15 @@ roll: ## a roll from this build to one with other rules and log entries, under b
 
 SEEDS ?= 200
 
-sim: ## the shards' real code in a simulated world: SEEDS=5000, ARGS="--from 1000 --twice", ARGS="--seed 17 --out out/sim", ARGS="--mutant all"
+sim: ## run the deterministic simulation of the shards: SEEDS=5000, ARGS="--from 1000 --twice", ARGS="--seed 17 --out out/sim", ARGS="--mutant all"
 	$(CARGO) build --release --locked -p sim --features world
 	$(TARGET)/release/chaos-sim $(if $(findstring --seed ,$(ARGS) ),,--seeds $(SEEDS)) $(ARGS)
 
-# Runs until it finds something or is told to stop. What it runs (raft-store/auction/fuzz/drive.rs) is a plain test, too, and the
-# lint stage compiles the target on the pinned compiler. Once: `rustup toolchain install nightly && cargo install cargo-fuzz`.
+# Runs until it finds a failure or is interrupted. The driver (raft-store/auction/fuzz/drive.rs) also runs as an
+# ordinary test, and the lint stage compiles the fuzz target on the pinned compiler.
+# Setup: `rustup toolchain install nightly && cargo install cargo-fuzz`.
 # The parser targets (chaos/fuzz) use the pinned compiler, and the dev profile for its overflow checks.
-fuzz: ## the auction core, with cargo-fuzz and nightly (ARGS="-max_total_time=60"); FUZZ=parsers or FUZZ=stun: all parsers or one (ARGS="--seconds 60")
+fuzz: ## fuzz the auction state machine with cargo-fuzz on nightly (ARGS="-max_total_time=60"); FUZZ=parsers fuzzes all parsers and FUZZ=stun one (ARGS="--seconds 60")
 ifeq ($(FUZZ),)
 	cd raft-store/auction && $(CARGO) +nightly fuzz run apply -- $(ARGS)
 else
