@@ -45,7 +45,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("archive", &["pem-file"]),
     ("commerce", &["api", "auction", "marketplace"]),
     ("stripe-client", &["auction", "commerce"]),
-    ("goods", &[]),
+    ("media-store", &[]),
     ("emulator", &[]),
     ("fake-login", &["client"]),
     ("fake-stripe", &[]),
@@ -72,7 +72,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "archive",
             "auction",
             "commerce",
-            "goods",
+            "media-store",
             "marketplace",
             "placement",
             "proto",
@@ -103,7 +103,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "node",
         &[
             "archive",
-            "goods",
+            "media-store",
             "auction",
             "marketplace",
             "placement",
@@ -265,7 +265,7 @@ fn crates_depend_only_on_allowed_crates() {
 
 #[test]
 fn every_file_has_a_module_comment() {
-    offenders("a file opens with a `//!` that tells what it is and why", |s| {
+    offenders("a file starts with a `//!` comment that states its purpose", |s| {
         let opens = s.text.starts_with("//!") && s.text.lines().next().is_some_and(|l| l.len() > 12);
         if opens && !s.text.starts_with("//! placeholder") {
             vec![]
