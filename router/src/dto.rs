@@ -4,9 +4,10 @@
 
 use crate::{ports::ChatMessage, util::renamed_fields::with_standard_names};
 use auction::{
-    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Terms, Verdict,
+    AuctionView, Definition, Event, EventKind, Outcome, Phase, Reserve, ShardTime, Terms, TimeRule, Verdict,
     event_log::chain,
     money::{MONEY_MAX, Money},
+    rules::terms::{Rush, SoftClose},
 };
 use marketplace::moderation::ChatModeration;
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -79,6 +80,39 @@ pub(crate) fn bidder_level(terms: &Terms) -> Option<api::BidderLevel> {
     })
 }
 
+fn rush_body(rush: Rush) -> api::Rush {
+    let Rush {
+        cut_ppm_max,
+        cut_per_raise_ppm,
+        floor_ms,
+    } = rush;
+    api::Rush {
+        cut_ppm_max,
+        cut_per_raise_ppm,
+        floor_ms,
+    }
+}
+
+fn soft_close_body(soft_close: SoftClose) -> api::SoftClose {
+    let SoftClose {
+        window_ms,
+        reset_to_ms,
+        extensions_max,
+    } = soft_close;
+    api::SoftClose {
+        window_ms,
+        reset_to_ms,
+        extensions_max,
+    }
+}
+
+fn reserve_body(Reserve { amount, salt }: Reserve) -> api::Reserve {
+    api::Reserve {
+        amount,
+        salt: hex::encode(salt),
+    }
+}
+
 impl AuctionBody {
     /// `now` is this edge's estimate of the shard's clock.
     pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<ShardTime>) -> AuctionBody {
@@ -89,32 +123,37 @@ impl AuctionBody {
             terms,
             relist_of,
         } = &view.definition;
+        let Terms {
+            currency,
+            start_price,
+            ref increments,
+            reserve,
+            duration_ms,
+            time: TimeRule { rush, soft_close },
+            guests,
+            pause_without_stream,
+            buy_now,
+            approval,
+            vetting,
+        } = *terms;
         AuctionBody(api::Auction {
             id: (&view.id).into(),
             version: view.version,
             seller: seller.into(),
             title: title.clone(),
             description: description.clone(),
-            currency: terms.currency.as_str().into(),
-            start_price: terms.start_price,
-            increments: terms.increments.clone(),
-            duration_ms: terms.duration_ms,
-            rush: terms.time.rush.map(|r| api::Rush {
-                cut_ppm_max: r.cut_ppm_max,
-                cut_per_raise_ppm: r.cut_per_raise_ppm,
-                floor_ms: r.floor_ms,
-            }),
-            soft_close: terms.time.soft_close.map(|s| api::SoftClose {
-                window_ms: s.window_ms,
-                reset_to_ms: s.reset_to_ms,
-                extensions_max: s.extensions_max,
-            }),
-            guests: terms.guests,
+            currency: currency.as_str().into(),
+            start_price,
+            increments: increments.clone(),
+            duration_ms,
+            rush: rush.map(rush_body),
+            soft_close: soft_close.map(soft_close_body),
+            guests,
             bidder_level: bidder_level(terms),
-            new_bidder_limit: terms.vetting.and_then(|vetting| vetting.new_bidder_limit),
-            pause_without_stream: terms.pause_without_stream,
-            buy_now: terms.buy_now,
-            approval: terms.approval,
+            new_bidder_limit: vetting.and_then(|vetting| vetting.new_bidder_limit),
+            pause_without_stream,
+            buy_now,
+            approval,
             again_of: relist_of.as_ref().map(Into::into),
             show: None,
             rules: view.rules,
@@ -130,10 +169,7 @@ impl AuctionBody {
             leader: view.leader.as_ref().map(Into::into),
             bids: view.bids,
             reserve_met: view.reserve_met,
-            reserve: terms.reserve.map(|reserve| api::Reserve {
-                amount: reserve.amount,
-                salt: hex::encode(reserve.salt),
-            }),
+            reserve: reserve.map(reserve_body),
             ends_at: view.ends_at.map(|s| s.0),
             left_ms: view.left_ms,
             start_at_ms: view.start_wall_ms,

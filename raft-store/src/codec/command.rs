@@ -242,12 +242,19 @@ impl ProtoCodec for Definition {
     type Proto = pb::Definition;
 
     fn to_proto(&self) -> pb::Definition {
+        let Definition {
+            seller,
+            title,
+            description,
+            terms,
+            relist_of,
+        } = self;
         pb::Definition {
-            seller: (&self.seller).into(),
-            title: self.title.clone(),
-            description: self.description.clone(),
-            terms: Some(self.terms.to_proto()),
-            relist_of: self.relist_of.as_ref().map(Into::into),
+            seller: seller.into(),
+            title: title.clone(),
+            description: description.clone(),
+            terms: Some(terms.to_proto()),
+            relist_of: relist_of.as_ref().map(Into::into),
         }
     }
 
@@ -266,38 +273,38 @@ impl ProtoCodec for Terms {
     type Proto = pb::Terms;
 
     fn to_proto(&self) -> pb::Terms {
+        let Terms {
+            currency,
+            start_price,
+            ref increments,
+            reserve,
+            duration_ms,
+            time: TimeRule { rush, soft_close },
+            guests,
+            pause_without_stream,
+            buy_now,
+            approval,
+            vetting,
+        } = *self;
         pb::Terms {
-            currency: self.currency.as_str().to_owned(),
-            start_price: self.start_price,
-            increments: self
-                .increments
+            currency: currency.as_str().to_owned(),
+            start_price,
+            increments: increments
                 .iter()
                 .map(|&(from, increment)| pb::Step { from, increment })
                 .collect(),
-            reserve: self.reserve.map(|reserve| pb::Reserve {
-                amount: reserve.amount,
-                salt: hash_bytes(&reserve.salt),
+            reserve: reserve.map(|Reserve { amount, salt }| pb::Reserve {
+                amount,
+                salt: hash_bytes(&salt),
             }),
-            duration_ms: self.duration_ms,
-            rush: self.time.rush.map(|r| pb::Rush {
-                cut_ppm_max: r.cut_ppm_max,
-                cut_per_raise_ppm: r.cut_per_raise_ppm,
-                floor_ms: r.floor_ms,
-            }),
-            soft_close: self.time.soft_close.map(|s| pb::SoftClose {
-                window_ms: s.window_ms,
-                reset_to_ms: s.reset_to_ms,
-                extensions_max: s.extensions_max,
-            }),
-            guests: self.guests,
-            pause_without_stream: self.pause_without_stream,
-            buy_now: self.buy_now,
-            approval: self.approval,
-            vetting: self.vetting.map(|vetting| pb::Vetting {
-                needs_address: vetting.needs_address,
-                needs_card: vetting.needs_card,
-                new_bidder_limit: vetting.new_bidder_limit,
-            }),
+            duration_ms,
+            rush: rush.map(rush_to_proto),
+            soft_close: soft_close.map(soft_close_to_proto),
+            guests,
+            pause_without_stream,
+            buy_now,
+            approval,
+            vetting: vetting.map(vetting_to_proto),
         }
     }
 
@@ -333,5 +340,44 @@ impl ProtoCodec for Terms {
                 new_bidder_limit: vetting.new_bidder_limit,
             }),
         })
+    }
+}
+
+fn rush_to_proto(rush: Rush) -> pb::Rush {
+    let Rush {
+        cut_ppm_max,
+        cut_per_raise_ppm,
+        floor_ms,
+    } = rush;
+    pb::Rush {
+        cut_ppm_max,
+        cut_per_raise_ppm,
+        floor_ms,
+    }
+}
+
+fn soft_close_to_proto(soft_close: SoftClose) -> pb::SoftClose {
+    let SoftClose {
+        window_ms,
+        reset_to_ms,
+        extensions_max,
+    } = soft_close;
+    pb::SoftClose {
+        window_ms,
+        reset_to_ms,
+        extensions_max,
+    }
+}
+
+fn vetting_to_proto(vetting: Vetting) -> pb::Vetting {
+    let Vetting {
+        needs_address,
+        needs_card,
+        new_bidder_limit,
+    } = vetting;
+    pb::Vetting {
+        needs_address,
+        needs_card,
+        new_bidder_limit,
     }
 }

@@ -21,9 +21,12 @@
 //! they stay hidden: they decided nothing, and a relisting may use the same reserve.
 
 use crate::{
-    Definition, Id, Money, Terms,
+    Definition, Id, Money, Terms, TimeRule,
     hash::canonical_text::{CanonicalText, Hash},
-    rules::RULES_V3,
+    rules::{
+        RULES_V3,
+        terms::{Rush, SoftClose},
+    },
 };
 use sha2::{Digest, Sha256};
 
@@ -129,6 +132,21 @@ impl CommittedTerms<'_> {
     /// The digest of the canonical text.
     #[must_use]
     pub fn digest(&self) -> Hash {
+        let Terms {
+            currency,
+            start_price,
+            ref increments,
+            // Hidden until the close, and covered by `reserve_commitment`.
+            reserve: _,
+            duration_ms,
+            time: TimeRule { rush, soft_close },
+            guests,
+            pause_without_stream,
+            buy_now,
+            approval,
+            // Only rejects commands, so it changes no event.
+            vetting: _,
+        } = *self.terms;
         let mut text = CanonicalText::new();
         let is_v3 = self.rules >= RULES_V3;
         text.text(if is_v3 { "rushroom-open/2" } else { "rushroom-open/1" });
@@ -136,29 +154,38 @@ impl CommittedTerms<'_> {
         text.field(self.seller);
         text.field(self.actor);
         text.field(self.id);
-        let terms = self.terms;
-        text.field(terms.currency.as_str());
-        text.number_field(terms.start_price);
+        text.field(currency.as_str());
+        text.number_field(start_price);
         text.text("|");
-        for (row, (from, step)) in terms.increments.iter().enumerate() {
+        for (row, (from, step)) in increments.iter().enumerate() {
             text.text(if row == 0 { "" } else { "," });
             text.numbers(":", [*from, *step]);
         }
-        text.number_field(terms.duration_ms);
+        text.number_field(duration_ms);
         text.text("|");
-        if let Some(rush) = terms.time.rush {
-            text.numbers("/", [rush.cut_ppm_max, rush.cut_per_raise_ppm, rush.floor_ms]);
+        if let Some(Rush {
+            cut_ppm_max,
+            cut_per_raise_ppm,
+            floor_ms,
+        }) = rush
+        {
+            text.numbers("/", [cut_ppm_max, cut_per_raise_ppm, floor_ms]);
         }
         text.text("|");
-        if let Some(soft) = terms.time.soft_close {
-            text.numbers("/", [soft.window_ms, soft.reset_to_ms, u64::from(soft.extensions_max)]);
+        if let Some(SoftClose {
+            window_ms,
+            reset_to_ms,
+            extensions_max,
+        }) = soft_close
+        {
+            text.numbers("/", [window_ms, reset_to_ms, u64::from(extensions_max)]);
         }
-        text.number_field(u64::from(terms.guests));
-        text.number_field(u64::from(terms.pause_without_stream));
+        text.number_field(u64::from(guests));
+        text.number_field(u64::from(pause_without_stream));
         if is_v3 {
             text.text("|");
-            text.numbers("", terms.buy_now);
-            text.number_field(u64::from(terms.approval));
+            text.numbers("", buy_now);
+            text.number_field(u64::from(approval));
             text.number_field(u64::from(self.rules));
         }
         text.hash_field(Some(&Sha256::digest(self.title).into()));

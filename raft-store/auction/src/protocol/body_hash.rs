@@ -3,7 +3,14 @@
 //! The values are persisted, so they must never change. A collision can only confuse the sender's own commands.
 
 use super::command::Action;
-use crate::{ApprovalStatus, Definition, hash::stable::StableHasher, rules::RULES_V3};
+use crate::{
+    ApprovalStatus, Definition, Reserve, Terms, TimeRule, Vetting,
+    hash::stable::StableHasher,
+    rules::{
+        RULES_V3,
+        terms::{Rush, SoftClose},
+    },
+};
 
 /// A stable hash of a command's action, used to detect an id that is reused with a different body.
 pub type BodyHash = u64;
@@ -46,53 +53,89 @@ pub fn body_hash(action: &Action) -> BodyHash {
 /// The stable hash of a definition, including the reserve amount. The reserve's salt is excluded because each retry of
 /// the same command generates a new one. The state digest covers the salt separately.
 pub(crate) fn definition_hash(definition: &Definition) -> u64 {
-    let terms = &definition.terms;
+    let Definition {
+        seller,
+        title,
+        description,
+        terms,
+        relist_of,
+    } = definition;
     let mut hasher = StableHasher::new(0xde)
-        .bytes(definition.seller.as_str().as_bytes())
-        .bytes(definition.title.as_bytes())
-        .bytes(definition.description.as_bytes())
-        .bytes(&terms.currency.0)
-        .number(terms.start_price)
-        .number(terms.increments.len() as u64);
-    for (from, increment) in &terms.increments {
-        hasher = hasher.number(*from).number(*increment);
-    }
-    hasher = hasher
-        .optional(terms.reserve.map(|reserve| reserve.amount))
-        .number(terms.duration_ms);
-    hasher = match terms.time.rush {
-        Some(rush) => hasher
-            .number(1)
-            .number(rush.cut_ppm_max)
-            .number(rush.cut_per_raise_ppm)
-            .number(rush.floor_ms),
-        None => hasher.number(0),
-    };
-    hasher = match terms.time.soft_close {
-        Some(soft) => hasher
-            .number(1)
-            .number(soft.window_ms)
-            .number(soft.reset_to_ms)
-            .number(u64::from(soft.extensions_max)),
-        None => hasher.number(0),
-    };
-    hasher = hasher
-        .number(u64::from(terms.guests))
-        .number(u64::from(terms.pause_without_stream));
-    // Newer fields are hashed only when set, so that definitions without them keep their stored hash.
-    if terms.min_rules_version() >= RULES_V3 {
-        hasher = hasher.optional(terms.buy_now).number(u64::from(terms.approval));
-    }
-    if let Some(vetting) = terms.vetting {
-        hasher = hasher
-            .number(u64::from(vetting.needs_address))
-            .number(u64::from(vetting.needs_card))
-            .optional(vetting.new_bidder_limit);
-    }
-    if let Some(original) = &definition.relist_of {
+        .bytes(seller.as_str().as_bytes())
+        .bytes(title.as_bytes())
+        .bytes(description.as_bytes());
+    hasher = hash_terms(hasher, terms);
+    if let Some(original) = relist_of {
         hasher = hasher.bytes(original.as_str().as_bytes());
     }
     hasher.finish()
+}
+
+fn hash_terms(mut hasher: StableHasher, terms: &Terms) -> StableHasher {
+    let Terms {
+        currency,
+        start_price,
+        ref increments,
+        reserve,
+        duration_ms,
+        time: TimeRule { rush, soft_close },
+        guests,
+        pause_without_stream,
+        buy_now,
+        approval,
+        vetting,
+    } = *terms;
+    hasher = hasher
+        .bytes(&currency.0)
+        .number(start_price)
+        .number(increments.len() as u64);
+    for (from, increment) in increments {
+        hasher = hasher.number(*from).number(*increment);
+    }
+    hasher = hasher
+        .optional(reserve.map(|Reserve { amount, salt: _ }| amount))
+        .number(duration_ms);
+    hasher = match rush {
+        Some(Rush {
+            cut_ppm_max,
+            cut_per_raise_ppm,
+            floor_ms,
+        }) => hasher
+            .number(1)
+            .number(cut_ppm_max)
+            .number(cut_per_raise_ppm)
+            .number(floor_ms),
+        None => hasher.number(0),
+    };
+    hasher = match soft_close {
+        Some(SoftClose {
+            window_ms,
+            reset_to_ms,
+            extensions_max,
+        }) => hasher
+            .number(1)
+            .number(window_ms)
+            .number(reset_to_ms)
+            .number(u64::from(extensions_max)),
+        None => hasher.number(0),
+    };
+    hasher = hasher.number(u64::from(guests)).number(u64::from(pause_without_stream));
+    // Newer fields are hashed only when set, so that definitions without them keep their stored hash.
+    if terms.min_rules_version() >= RULES_V3 {
+        hasher = hasher.optional(buy_now).number(u64::from(approval));
+    }
+    if let Some(Vetting {
+        needs_address,
+        needs_card,
+        new_bidder_limit,
+    }) = vetting
+    {
+        hasher = hasher
+            .number(u64::from(needs_address))
+            .number(u64::from(needs_card))
+            .optional(new_bidder_limit);
+    }
+    hasher
 }
 
 #[cfg(test)]

@@ -23,6 +23,9 @@ pub struct Definition {
 }
 
 /// The rules of price, time and admission.
+///
+/// Every hash and codec destructures the terms without `..`, so that a new field does not compile until each of them
+/// handles it. The state digest and the verifier cover the terms through the definition hash and the commitment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Terms {
     /// The currency. All amounts are in its minor units.
@@ -301,7 +304,20 @@ impl Terms {
     /// The lowest rules version that supports these terms.
     #[must_use]
     pub fn min_rules_version(&self) -> u32 {
-        if self.buy_now.is_some() || self.approval || self.vetting.is_some() {
+        let Terms {
+            currency: _,
+            start_price: _,
+            increments: _,
+            reserve: _,
+            duration_ms: _,
+            time: _,
+            guests: _,
+            pause_without_stream: _,
+            buy_now,
+            approval,
+            vetting,
+        } = *self;
+        if buy_now.is_some() || approval || vetting.is_some() {
             RULES_V3
         } else {
             1
