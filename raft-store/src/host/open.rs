@@ -442,6 +442,7 @@ pub(super) async fn open_meta(
         client,
         options.moves,
         options.reconcile_intervals,
+        options.move_breakpoint.clone(),
         blockers,
     ));
     tasks.spawn(follow_map(Arc::downgrade(inner), meta.replica.map.subscribe()));

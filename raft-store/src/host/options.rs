@@ -1,8 +1,14 @@
 //! Configuration of a `Host`: the node's identity, and the options of every layer.
 
 use crate::{
-    clock, codec::MAX_CLUSTER_VERSION, config::RaftOptions, health::DiskStallOptions, proposer::fair_queue,
-    rebalance::reconciler::PollIntervals, storage::wal, transport::connector::Connector,
+    clock,
+    codec::MAX_CLUSTER_VERSION,
+    config::RaftOptions,
+    health::DiskStallOptions,
+    proposer::fair_queue,
+    rebalance::reconciler::{MoveBreakpoint, PollIntervals},
+    storage::wal,
+    transport::connector::Connector,
 };
 use auction::RejectionLimits;
 use placement::{Node, NodeId};
@@ -43,6 +49,8 @@ pub struct Options {
     pub moves: placement::reconciler::MoveLimits,
     /// The reconciler's poll intervals.
     pub reconcile_intervals: PollIntervals,
+    /// Lets a test hold the reconciler at a step of a move.
+    pub move_breakpoint: MoveBreakpoint,
     /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
     pub joined_replica: Option<placement::ReplicaId>,
     /// The connector for peer connections.
@@ -69,6 +77,7 @@ impl Default for Options {
             limits: RejectionLimits::default(),
             moves: placement::reconciler::MoveLimits::default(),
             reconcile_intervals: PollIntervals::default(),
+            move_breakpoint: MoveBreakpoint::default(),
             joined_replica: None,
             connector: Connector::default(),
         }

@@ -22,8 +22,9 @@ use crate::{
     types::{ApplyResponse, LogId, MetaCommand, Payload},
 };
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use placement::{
-    ClusterMap, NodeId, ObservedCluster, ShardId, reconcile_once,
+    ClusterMap, MoveStep, NodeId, ObservedCluster, ShardId, reconcile_once,
     reconciler::{MoveLimits, QuietWaits},
 };
 use std::{
@@ -51,6 +52,28 @@ impl Default for PollIntervals {
     }
 }
 
+/// Holds the reconciler while a move is at a chosen step, so that a test can inject a fault exactly there. Clones
+/// share their state. It is unset by default.
+#[derive(Clone, Debug, Default)]
+pub struct MoveBreakpoint(Arc<Mutex<Option<(ShardId, MoveStep)>>>);
+
+impl MoveBreakpoint {
+    /// Holds the reconciler once the move of `shard` has recorded `step`.
+    pub fn set(&self, shard: ShardId, step: MoveStep) {
+        *self.0.lock() = Some((shard, step));
+    }
+
+    /// Lets the reconciler continue.
+    pub fn clear(&self) {
+        *self.0.lock() = None;
+    }
+
+    fn is_reached(&self, map: &ClusterMap) -> bool {
+        let breakpoint = *self.0.lock();
+        breakpoint.is_some_and(|(shard, step)| map.rebalance.moves.get(&shard).map(|one| one.step) == Some(step))
+    }
+}
+
 /// What blocked each shard move at the last poll.
 pub(crate) type MoveBlockers = BTreeMap<ShardId, String>;
 
@@ -72,6 +95,7 @@ pub(crate) async fn run(
     client: MoveClient,
     limits: MoveLimits,
     intervals: PollIntervals,
+    breakpoint: MoveBreakpoint,
     blockers: watch::Sender<MoveBlockers>,
 ) {
     let mut leadership = meta.leadership();
@@ -94,7 +118,8 @@ pub(crate) async fn run(
             }
         };
         let limits = limits.at_distance(meta.peer_allowance_ms());
-        let acted = reconcile(&meta, &client, &limits, latest.term, &map, &mut timers, &blockers).await;
+        let acted = !breakpoint.is_reached(&map)
+            && reconcile(&meta, &client, &limits, latest.term, &map, &mut timers, &blockers).await;
         let busy = acted || !map.rebalance.moves.is_empty() || !map.rebalance.target.is_empty();
         tokio::select! {
             () = tokio::time::sleep(if busy { intervals.busy } else { intervals.idle }) => {}
@@ -151,24 +176,24 @@ async fn reconcile(
         return false;
     }
     acted |= !decision.ops.is_empty();
-    let work = decision.ops.into_iter().map(|(shard, node, work)| {
+    let steps = decision.ops.into_iter().map(|(shard, node, op)| {
         let expected_membership = members.get(&shard).copied().flatten();
         async move {
             let started = Instant::now();
-            let done = client.execute(node, shard, work, expected_membership).await;
-            metrics::move_step(work.as_str(), done.is_ok(), started.elapsed());
+            let done = client.execute(node, shard, op, expected_membership).await;
+            metrics::move_step(op.as_str(), done.is_ok(), started.elapsed());
             if let Err(reason) = done {
                 tracing::debug!(
                     shard = shard.0,
                     node = node.0,
-                    work = work.as_str(),
+                    work = op.as_str(),
                     reason,
                     "move step failed; it will be retried"
                 );
             }
         }
     });
-    join_all(work).await;
+    join_all(steps).await;
     acted
 }
 

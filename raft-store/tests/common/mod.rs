@@ -8,7 +8,7 @@ use placement::{
 use raft_store::{
     ChangeRequest, Connector, GroupStatus, Host, Options, RaftOptions, Role,
     clock::{self, NodeTime, skew},
-    rebalance::reconciler::PollIntervals,
+    rebalance::reconciler::{MoveBreakpoint, PollIntervals},
     storage::wal,
 };
 use std::{
@@ -77,6 +77,8 @@ pub struct TestCluster {
     pub initial_version: u32,
     pub raft: RaftOptions,
     pub moves: MoveLimits,
+    /// Shared by the reconcilers of all nodes.
+    pub move_breakpoint: MoveBreakpoint,
     /// Nodes that joined after bootstrap, with their replica ids in the meta shard.
     pub joined: BTreeMap<u64, (Node, ReplicaId)>,
     pub running: BTreeMap<u64, RunningNode>,
@@ -124,6 +126,7 @@ impl TestCluster {
             initial_version: Options::default().initial_cluster_version,
             raft,
             moves: MoveLimits::default(),
+            move_breakpoint: MoveBreakpoint::default(),
             joined: BTreeMap::new(),
             running: BTreeMap::new(),
             divergent_node: None,
@@ -169,6 +172,7 @@ impl TestCluster {
                 self.initial_members.clone()
             },
             moves: self.moves,
+            move_breakpoint: self.move_breakpoint.clone(),
             reconcile_intervals: PollIntervals {
                 busy: Duration::from_millis(20),
                 idle: Duration::from_millis(100),

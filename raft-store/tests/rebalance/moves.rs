@@ -2,7 +2,7 @@
 
 use crate::common::{TestCluster, command, open_auction};
 use auction::{AuctionId, Reply};
-use placement::{MapChange, MoveStep, NodeId, NodeState, ShardId};
+use placement::{ClusterMap, MapChange, MoveStep, NodeId, NodeState, ShardId};
 use raft_store::{RaftOptions, ReadConsistency, Role};
 use std::{
     collections::BTreeSet,
@@ -23,13 +23,13 @@ async fn wait_for_rebalance(cluster: &TestCluster) {
         .wait_until("the replicas match the map", |c| {
             let map = c.map();
             let quiet = map.rebalance.target.is_empty() && map.rebalance.moves.is_empty();
-            let seated = c.running.iter().all(|(node, r)| {
+            let is_placed = c.running.iter().all(|(node, r)| {
                 let has: BTreeSet<ShardId> = r.host.status().iter().map(|g| g.shard).collect();
                 let gets: BTreeSet<ShardId> = map.assigned_replicas(NodeId(*node)).map(|replica| replica.0).collect();
                 let watches = map.rebalance.meta_learners.contains_key(&NodeId(*node)) || gets.contains(&ShardId::META);
                 !watches || has == gets && *r.host.map().borrow() == map
             });
-            quiet && seated && (0..=map.shards).all(|s| c.leader_of(ShardId(s)).is_some())
+            quiet && is_placed && (0..=map.shards).all(|s| c.leader_of(ShardId(s)).is_some())
         })
         .await;
 }
@@ -66,14 +66,14 @@ impl Bidders {
                     let amount = 1_000 + 100 * n;
                     let bid = command(&auction, user, &format!("b-{n}"), auction::Action::Bid { amount });
                     let started = Instant::now();
-                    let verdict = 'asking: loop {
+                    let verdict = 'retry: loop {
                         for host in &hosts {
                             let epoch = host.map().borrow().epoch;
                             let reply = host.submit(shard, epoch, bid.clone());
                             if let Ok(Reply::Verdict(verdict)) =
                                 tokio::time::timeout(Duration::from_secs(1), reply).await
                             {
-                                break 'asking verdict;
+                                break 'retry verdict;
                             }
                         }
                         assert!(
@@ -157,13 +157,13 @@ async fn node_joins_drains_and_leaves_under_load() {
             map.node_state(NodeId(4)) == NodeState::Decommissioned && map.rebalance.meta_learners.is_empty()
         })
         .await;
-    let ended = cluster.map().rebalance.finished.clone();
-    let ids: BTreeSet<_> = ended.iter().filter_map(|one| one.state.to).collect();
-    let added = ended
+    let finished = cluster.map().rebalance.finished.clone();
+    let ids: BTreeSet<_> = finished.iter().filter_map(|one| one.state.to).collect();
+    let added = finished
         .iter()
         .filter(|one| one.shard != ShardId::META && one.state.to.is_some())
         .count();
-    assert!(ids.len() >= added, "a replica id was reused: {ended:#?}");
+    assert!(ids.len() >= added, "a replica id was reused: {finished:#?}");
 }
 
 /// A running initial member, which votes in the meta shard, is decommissioned under load. It must keep receiving the
@@ -207,17 +207,19 @@ async fn move_survives_meta_leader_crash_at_each_step() {
             to: NodeId(to),
             owner: "test".into(),
         };
-        let before = cluster.map().rebalance.last_move_id;
+        let recorded_step = |map: &ClusterMap| map.rebalance.moves.get(&shard).map(|one| one.step);
+        cluster.move_breakpoint.set(shard, step);
         cluster.change_map(change).await;
         cluster
-            .wait_until("the move reaches the step", |c| {
-                let map = c.map();
-                let reached = map.rebalance.moves.get(&shard).is_some_and(|one| one.step >= step);
-                reached || map.rebalance.last_move_id > before && map.rebalance.moves.is_empty()
+            .wait_until("every node sees the move held at the step", |c| {
+                let mut maps = c.running.values().map(|r| r.host.map().borrow().clone());
+                maps.all(|map| recorded_step(&map) == Some(step)) && c.leader_of(ShardId::META).is_some()
             })
             .await;
         let leader = cluster.leader_of(ShardId::META).unwrap();
         cluster.crash(leader).await;
+        assert_eq!(recorded_step(&cluster.map()), Some(step), "the crash missed the step");
+        cluster.move_breakpoint.clear();
         // Both shards keep a quorum, so the move either finishes without the crashed node or waits for it.
         cluster.start(leader).await;
         wait_for_rebalance(&cluster).await;
