@@ -88,12 +88,12 @@ pub(crate) fn has_free_space(dir: &std::path::Path, free: u64, more: u64) -> std
 
 /// Opens the store for item media. With S3, browsers can upload chunks directly to the bucket. `shared` means that all
 /// nodes use this location, and `free` is the free space that uploads must leave on a local disk.
-pub(crate) fn open_item_media(url: &str, shared: bool, free: u64) -> Result<goods::MediaStore, OpenError> {
+pub(crate) fn open_item_media(url: &str, shared: bool, free: u64) -> Result<media_store::MediaStore, OpenError> {
     let (s3, prefix) = match parse_location(url)? {
         // Use fsync, so that an acknowledged upload survives a crash.
         Location::Directory(dir) => {
             let at = std::path::PathBuf::from(url.trim_start_matches("file://"));
-            let store = goods::MediaStore::new(Arc::new(dir.with_fsync(true)), Path::default(), None, shared);
+            let store = media_store::MediaStore::new(Arc::new(dir.with_fsync(true)), Path::default(), None, shared);
             return Ok(store.with_space_check(move |more| has_free_space(&at, free, more).unwrap_or(true)));
         }
         Location::Bucket(s3, prefix) => (s3, prefix),
@@ -105,7 +105,7 @@ pub(crate) fn open_item_media(url: &str, shared: bool, free: u64) -> Result<good
         ..RetryConfig::default()
     };
     let s3 = Arc::new(s3.with_retry(retry).build()?);
-    Ok(goods::MediaStore::new(s3.clone(), prefix, Some(s3), shared))
+    Ok(media_store::MediaStore::new(s3.clone(), prefix, Some(s3), shared))
 }
 
 /// Validates `url` without creating anything.

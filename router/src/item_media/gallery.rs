@@ -95,7 +95,7 @@ pub(crate) fn cover_url(items: &[MediaBody], extension: &str) -> Option<String> 
 
 /// The API form of the media that is ready. `own` adds the rest, for the seller.
 pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia], own: bool) -> Vec<MediaBody> {
-    let shared = state.store.as_ref().is_none_or(goods::MediaStore::is_shared);
+    let shared = state.store.as_ref().is_none_or(media_store::MediaStore::is_shared);
     let (map, me) = (state.routes.map(), state.routes.me());
     let items = gallery
         .iter()
@@ -122,7 +122,7 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
                 work: media.status.as_str(),
                 done_ppm: media.progress_ppm,
                 why: (!why.is_empty()).then(|| why.to_owned()),
-                limit: goods::describe_limit(&media.detail),
+                limit: media_store::describe_limit(&media.detail),
                 at: base_url(state, host, auction, &media.id),
                 shown: is_ready
                     .then(|| serde_json::from_str(&media.detail).ok())

@@ -7,8 +7,8 @@
 use super::{ItemMediaState, has_left, worker};
 use crate::util::ids::system_actor;
 use auction::{AuctionId, Id};
-use goods::MediaStore;
 use marketplace::item_media::{ItemMedia, JobStatus, LOST_MEDIA_VERSION, MediaAction};
+use media_store::MediaStore;
 use parking_lot::Mutex;
 use placement::{NodeId, ReplicaId, ShardId};
 use std::{

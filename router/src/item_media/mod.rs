@@ -30,7 +30,7 @@ pub(crate) struct ItemMediaState {
     pub(crate) suspects: lost::Suspects,
     pub(crate) jobs: Arc<dyn MediaJobs>,
     /// `None` disables uploads and downloads on this node.
-    pub(crate) store: Option<goods::MediaStore>,
+    pub(crate) store: Option<media_store::MediaStore>,
 }
 
 /// Whether a node will never serve files again.

@@ -2,7 +2,7 @@
 //! eligible node takes over an abandoned one.
 //!
 //! ```text
-//!   upload complete --Add--> the auction's shard grants a lease --goods::process--> Complete or Fail
+//!   upload complete --Add--> the auction's shard grants a lease --media_store::process--> Complete or Fail
 //!                                ^ heartbeat with progress, every few seconds
 //!   poll finds an expired lease --Claim--> the same job, from the same chunks
 //! ```
@@ -21,10 +21,10 @@ use crate::{
 use auction::{Actor, AuctionId, Id, Reason};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use goods::{MediaStore, ProcessError};
 use marketplace::item_media::{
     ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult,
 };
+use media_store::{MediaStore, ProcessError};
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -222,18 +222,18 @@ async fn process(
     media: &Id,
     kind: MediaKind,
     done: &AtomicU32,
-) -> Result<goods::MediaInfo, ProcessError> {
+) -> Result<media_store::MediaInfo, ProcessError> {
     let kind = match kind {
-        MediaKind::Image => goods::MediaKind::Image,
-        MediaKind::Video => goods::MediaKind::Video,
+        MediaKind::Image => media_store::MediaKind::Image,
+        MediaKind::Video => media_store::MediaKind::Video,
     };
     // The semaphore is never closed.
     let _permit = match kind {
-        goods::MediaKind::Video => TRANSCODE_PERMITS.acquire().await.ok(),
-        goods::MediaKind::Image => None,
+        media_store::MediaKind::Video => TRANSCODE_PERMITS.acquire().await.ok(),
+        media_store::MediaKind::Image => None,
     };
     let on_progress = |ppm| done.store(ppm, Ordering::Relaxed);
-    goods::process(store, media.as_str(), auction.as_str(), kind, on_progress).await
+    media_store::process(store, media.as_str(), auction.as_str(), kind, on_progress).await
 }
 
 async fn finish(
@@ -241,7 +241,7 @@ async fn finish(
     store: &MediaStore,
     auction: &AuctionId,
     id: Id,
-    outcome: Result<goods::MediaInfo, ProcessError>,
+    outcome: Result<media_store::MediaInfo, ProcessError>,
 ) {
     let node = state.routes.me().0;
     let is_transient = outcome.as_ref().is_err_and(|failed| !failed.permanent);

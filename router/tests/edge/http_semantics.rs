@@ -2,7 +2,7 @@
 
 use crate::harness::{TestEdge, item, options, send_json};
 use axum::{Json, Router};
-use goods::MediaStore;
+use media_store::MediaStore;
 use object_store::{memory::InMemory, path::Path};
 use reqwest::{Client, Method, Response, redirect::Policy};
 use router::{LoginProtocol, Options, Ports, ProviderOptions, SecretString};

@@ -171,7 +171,7 @@ pub(super) async fn check_sandbox(config: &Config) -> Vec<Finding> {
     // A stateless node without `node.dir` works in a temporary directory.
     let scratch = scratch.filter(|_| config.node_roles.shard || config.is_set("node.dir"));
     let scratch = scratch.unwrap_or_else(std::env::temp_dir);
-    let tools = Box::pin(goods::check_tools(&scratch)).await.into_iter();
+    let tools = Box::pin(media_store::check_tools(&scratch)).await.into_iter();
     let needed = tools.filter(|(tool, _)| has_item_media || *tool == "ffmpeg");
     needed.map(finding).collect()
 }

@@ -247,7 +247,7 @@ fn finish_sweep(state: &mut State, result: Result<()>) {
     state.has_sweep_failed = result.is_err();
 }
 
-impl goods::Backup for Mirror {
+impl media_store::Backup for Mirror {
     fn stored(&self, directory: &str, name: &str) {
         self.enqueue(directory, Some(name));
     }

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::{FutureExt as _, ready};
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
-use goods::Backup as _;
+use media_store::Backup as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
@@ -241,7 +241,7 @@ impl ClusterView for Cluster {
 
 /// A node's media store with a running mirror.
 struct Node {
-    store: goods::MediaStore,
+    store: media_store::MediaStore,
     mirror: Arc<Mirror>,
     _task: JoinSet<()>,
 }
@@ -257,7 +257,7 @@ impl Node {
         task.spawn(async move { running.run(open, retention, &Cluster(cluster)).await });
         sleep(Duration::from_secs(1)).await;
         Node {
-            store: goods::MediaStore::new(disk.clone(), "prefix".into(), None, false).with_backup(mirror.clone()),
+            store: media_store::MediaStore::new(disk.clone(), "prefix".into(), None, false).with_backup(mirror.clone()),
             mirror,
             _task: task,
         }

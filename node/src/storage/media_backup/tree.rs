@@ -81,7 +81,7 @@ impl Tree {
     pub(super) async fn write(&self, key: &str, bytes: Bytes) -> Result<()> {
         let content_type = self
             .is_bucket
-            .then(|| (Attribute::ContentType, goods::content_type(key)));
+            .then(|| (Attribute::ContentType, media_store::content_type(key)));
         let options = PutOptions::from(content_type.into_iter().collect::<Attributes>());
         self.store.put_opts(&self.path(key), bytes.into(), options).await?;
         Ok(())

@@ -5,7 +5,7 @@ use crate::storage::media_backup::Mirror;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
-use goods::Backup as _;
+use media_store::Backup as _;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt as _, PutPayload};
 use sfu::record::manifest::{FORMAT, Manifest};

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! This module records which files exist, their display order and who holds each job, so that another node can take
-//! over from a dead one. Workers' file descriptions are stored verbatim. The `goods` crate handles the files.
+//! over from a dead one. Workers' file descriptions are stored verbatim. The `media-store` crate has the files.
 
 mod lost;
 

@@ -12,12 +12,12 @@ use async_trait::async_trait;
 use auction::{AuctionId, Id, Rights};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures_util::stream::BoxStream;
-use goods::MediaStore;
 use marketplace::{
     account::DEFAULT_RIGHTS,
     item_media::JobStatus,
     moderation::{ChatModerations, ModerationResult},
 };
+use media_store::MediaStore;
 use object_store::{memory::InMemory, path::Path};
 use placement::NodeId;
 use reqwest::Method;

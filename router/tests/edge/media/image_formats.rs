@@ -7,8 +7,8 @@ use crate::{
 use auction::{Actor, Id, Rights};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
-use goods::MediaStore;
 use marketplace::item_media::{MediaAction, MediaCommand};
+use media_store::MediaStore;
 use object_store::{memory::InMemory, path::Path};
 use router::Ports;
 use serde_json::json;

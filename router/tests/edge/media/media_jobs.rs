@@ -10,8 +10,8 @@ use auction::{Id, Rights};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use goods::{MediaStore, UploadMeta};
 use marketplace::item_media::{ATTEMPTS_MAX, JobFilter, JobStatus};
+use media_store::{MediaStore, UploadMeta};
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions,
     PutOptions, PutPayload, PutResult, local::LocalFileSystem, memory::InMemory, path::Path,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::stream;
-use goods::{MediaStore, VIDEO_BYTES_MAX};
+use media_store::{MediaStore, VIDEO_BYTES_MAX};
 use object_store::{memory::InMemory, path::Path};
 use std::{convert::Infallible, sync::Arc};
 

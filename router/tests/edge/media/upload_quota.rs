@@ -5,7 +5,7 @@ use crate::{
     harness::{TestEdge, TestUser, options, send_json},
 };
 use futures_util::future::join_all;
-use goods::{MediaStore, VIDEO_BYTES_MAX};
+use media_store::{MediaStore, VIDEO_BYTES_MAX};
 use object_store::{memory::InMemory, path::Path};
 use router::{Options, Ports};
 use serde_json::Value;

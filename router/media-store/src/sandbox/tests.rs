@@ -178,7 +178,7 @@ def fork():
     if os.fork() == 0: os._exit(0)
 def spawn(): os.posix_spawn('/bin/true', ['true'], {})
 def memfd(): os.memfd_create('x')
-def shm(): os.close(os.open('/dev/shm/goods', os.O_CREAT)); os.remove('/dev/shm/goods')
+def shm(): os.close(os.open('/dev/shm/probe', os.O_CREAT)); os.remove('/dev/shm/probe')
 def sem():
     sem = libc.semget(0, 1, 0o600)
     if sem < 0: raise OSError

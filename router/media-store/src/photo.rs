@@ -58,7 +58,7 @@ pub(crate) fn render_blocking(bytes: &[u8], cicp: Option<Cicp>) -> Result<Rendit
 async fn can_convert_cmyk(store: &MediaStore) -> bool {
     let ready = sandbox::VIPS.ready(store.scratch_root()).await;
     if let Err(reason) = &ready {
-        tracing::warn!(%reason, "converting a CMYK image without its colour profile");
+        tracing::warn!(target: "goods::photo", %reason, "converting a CMYK image without its colour profile");
     }
     ready.is_ok()
 }

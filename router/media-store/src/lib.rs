@@ -13,6 +13,8 @@
 //! An upload's only state is its stored chunks, so it can resume after any failure on any node that shares the store.
 //!
 //! Authorization and the assignment of jobs to nodes are in `marketplace::item_media`.
+//!
+//! Log targets start with `goods`, the name that operators' log filters use for this crate.
 
 mod avif;
 mod color;
@@ -92,7 +94,7 @@ impl ProcessError {
 
     /// A failure of this node rather than of the file. It may succeed later or on another node. Logs the cause.
     fn transient(reason: impl std::fmt::Display) -> ProcessError {
-        tracing::warn!(%reason, "media processing failed with a transient error");
+        tracing::warn!(target: "goods", %reason, "media processing failed with a transient error");
         ProcessError {
             code: "trouble".into(),
             permanent: false,

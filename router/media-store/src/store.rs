@@ -174,7 +174,7 @@ impl MediaStore {
                 _ => std::fs::remove_file(&path),
             };
             if let Err(error) = removed {
-                tracing::warn!(path = %path.display(), %error, "cannot delete leftover temporary files");
+                tracing::warn!(target: "goods::store", path = %path.display(), %error, "cannot delete leftover temporary files");
             }
         }
         Ok(MediaStore {
@@ -463,7 +463,7 @@ impl MediaStore {
             let chunks: Vec<_> = match self.objects.list(Some(&dir)).try_collect().await {
                 Ok(chunks) => chunks,
                 Err(error) => {
-                    tracing::warn!(%dir, %error, "cannot list an upload; it will not expire");
+                    tracing::warn!(target: "goods::store", %dir, %error, "cannot list an upload; it will not expire");
                     continue;
                 }
             };

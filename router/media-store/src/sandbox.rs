@@ -240,7 +240,7 @@ fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Proces
     if status.code().is_none() {
         return ProcessError::transient(format!("{program} was killed: {status}"));
     }
-    tracing::debug!(%status, stderr, "{program} rejected the file");
+    tracing::debug!(target: "goods::sandbox", %status, stderr, "{program} rejected the file");
     // `bwrap` exits with 128 + signal. SIGKILL means the CPU limit (or the OOM killer), SIGXFSZ the file size limit.
     let limit_codes = [libc::SIGKILL, libc::SIGXFSZ].map(|signal| Some(128 + signal));
     let is_out_of_memory = stderr.contains("allocate memory") || stderr.contains("out of memory");
