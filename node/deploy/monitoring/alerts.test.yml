@@ -1,0 +1,662 @@
+# Unit tests for alerts.yml: `promtool test rules node/deploy/monitoring/alerts.test.yml`. Each alert is evaluated twice
+# on the same series: when it must fire with the expected summary, and when it must not fire.
+rule_files: [alerts.yml]
+evaluation_interval: 15s
+tests:
+  - name: RushroomNodeDown
+    interval: 15s
+    input_series:
+      - {series: 'up{job="rushroom",instance="n1"}', values: '0x20'}
+      - {series: 'up{job="rushroom",instance="n2"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: RushroomNodeDown
+        eval_time: 1m15s
+        exp_alerts:
+          - exp_labels: {severity: "page", job: "rushroom", instance: "n1"}
+            exp_annotations:
+              summary: "n1 is down: its metrics cannot be scraped"
+              runbook: docs/operations/runbooks.md#rushroomnodedown
+      - alertname: RushroomNodeDown
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomNotWatched
+    interval: 15s
+    input_series:
+      - {series: 'up{job="other"}', values: '1x40'}
+    alert_rule_test:
+      - alertname: RushroomNotWatched
+        eval_time: 5m15s
+        exp_alerts:
+          - exp_labels: {severity: "page", job: "rushroom"}
+            exp_annotations:
+              summary: "No Rushroom node is being scraped, so no other alert can fire"
+              runbook: docs/operations/runbooks.md#rushroomnotwatched
+      - alertname: RushroomNotWatched
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomNodeCutOff
+    interval: 15s
+    input_series:
+      - {series: 'up{job="rushroom",instance="n1"}', values: '1x20'}
+      - {series: 'rushroom_raft_peers_alive{job="rushroom",instance="n1"}', values: '2 0x20'}
+      - {series: 'rushroom_map_peers{job="rushroom",instance="n1"}', values: '2x20'}
+    alert_rule_test:
+      - alertname: RushroomNodeCutOff
+        eval_time: 1m30s
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1"}
+            exp_annotations:
+              summary: "n1 receives heartbeats from only 0 peers, although all nodes are up"
+              runbook: docs/operations/runbooks.md#rushroomnodecutoff
+      - alertname: RushroomNodeCutOff
+        eval_time: 1m
+        exp_alerts: []
+  - name: RushroomNodeNotReady
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_ready{instance="n1"}', values: '0x40'}
+    alert_rule_test:
+      - alertname: RushroomNodeNotReady
+        eval_time: 5m15s
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1 is running but not ready"
+              runbook: docs/operations/runbooks.md#rushroomnodenotready
+      - alertname: RushroomNodeNotReady
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomNodeCrashed
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_last_exit{instance="n1",how="crashed"}', values: '1x300'}
+      - {series: 'rushroom_node_uptime_seconds{instance="n1"}', values: '0+15x300'}
+    alert_rule_test:
+      - alertname: RushroomNodeCrashed
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", how: "crashed"}
+            exp_annotations:
+              summary: "n1 crashed and restarted within the last hour"
+              runbook: docs/operations/runbooks.md#rushroomnodecrashed
+      - alertname: RushroomNodeCrashed
+        eval_time: 65m
+        exp_alerts: []
+  - name: RushroomStateDiverged
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_last_exit{instance="n1",how="diverged"}', values: '_ _ _ 1x20'}
+    alert_rule_test:
+      - alertname: RushroomStateDiverged
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1", how: "diverged"}
+            exp_annotations:
+              summary: "n1 stopped because its state of a shard diverged from the other replicas"
+              runbook: docs/operations/runbooks.md#rushroomstatediverged
+      - alertname: RushroomStateDiverged
+        eval_time: 30s
+        exp_alerts: []
+  - name: RushroomVersionsMixed
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_info{instance="n1",version="1"}', values: '1x1600'}
+      - {series: 'rushroom_node_info{instance="n2",version="2"}', values: '1x1600'}
+    alert_rule_test:
+      - alertname: RushroomVersionsMixed
+        eval_time: 6h1m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "2 build versions have been running together for longer than a rolling upgrade takes"
+              runbook: docs/operations/runbooks.md#rushroomversionsmixed
+      - alertname: RushroomVersionsMixed
+        eval_time: 5h
+        exp_alerts: []
+  - name: RushroomCertExpires
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_tls_expiry_seconds{instance="n1",what="certificate"}', values: '432000x300'}
+      - {series: 'rushroom_node_tls_expiry_seconds{instance="n1",what="https"}', values: '1123200x300'}
+      - {series: 'rushroom_node_tls_expiry_seconds{instance="n1",what="authority"}', values: '1296000x300'}
+    alert_rule_test:
+      - alertname: RushroomCertExpires
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", what: "certificate"}
+            exp_annotations:
+              summary: "n1: a TLS certificate (certificate) expires in 5.0 days"
+              runbook: docs/operations/runbooks.md#rushroomcertexpires
+          - exp_labels: {severity: "ticket", instance: "n1", what: "https"}
+            exp_annotations:
+              summary: "n1: a TLS certificate (https) expires in 13.0 days"
+              runbook: docs/operations/runbooks.md#rushroomcertexpires
+      - alertname: RushroomCertExpires
+        eval_time: 50m
+        exp_alerts: []
+  - name: RushroomTlsFails
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_tls_failed_total{instance="n1",at="dial",code="tls_unknown_ca"}', values: '_x40 1+1x40'}
+      - {series: 'rushroom_node_tls_failed_total{instance="n2",at="accept",code="tls_plain"}', values: '2x80'}
+    alert_rule_test:
+      - alertname: RushroomTlsFails
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", at: "dial", code: "tls_unknown_ca"}
+            exp_annotations:
+              summary: "n1: 17 recent TLS failures (dial, tls_unknown_ca)"
+              runbook: docs/operations/runbooks.md#rushroomtlsfails
+      - alertname: RushroomTlsFails
+        eval_time: 11m
+        exp_alerts: []
+  - name: RushroomUpgradeOpen
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_cluster_version{instance="n1"}', values: '1x6000'}
+      - {series: 'rushroom_cluster_version_newest{instance="n1"}', values: '2x6000'}
+      - {series: 'rushroom_cluster_version_newest{instance="n2"}', values: '3x6000'}
+    alert_rule_test:
+      - alertname: RushroomUpgradeOpen
+        eval_time: 24h1m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "All nodes have supported cluster version 2 for a day, but it is not active"
+              runbook: docs/operations/runbooks.md#rushroomupgradeopen
+      - alertname: RushroomUpgradeOpen
+        eval_time: 23h
+        exp_alerts: []
+  - name: RushroomShardLeaderless
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_leads{instance="n1",shard="7"}', values: '1 0x20'}
+      - {series: 'rushroom_shard_leads{instance="n2",shard="7"}', values: '0x20'}
+      - {series: 'rushroom_shard_leads{instance="n1",shard="8"}', values: '0x20'}
+      - {series: 'rushroom_shard_leads{instance="n2",shard="8"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: RushroomShardLeaderless
+        eval_time: 45s
+        exp_alerts:
+          - exp_labels: {severity: "page", shard: "7"}
+            exp_annotations:
+              summary: "Shard 7 has no leader: its bids are waiting and its clock is stopped"
+              runbook: docs/operations/runbooks.md#rushroomshardleaderless
+      - alertname: RushroomShardLeaderless
+        eval_time: 15s
+        exp_alerts: []
+  - name: RushroomLeadersChange
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_leader_epochs_total{instance="n1",shard="7",after="failed"}', values: '0x8 10x60'}
+      - {series: 'rushroom_shard_leader_epochs_total{instance="n1",shard="7",after="start"}', values: '0 99x60'}
+    alert_rule_test:
+      - alertname: RushroomLeadersChange
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", shard: "7"}
+            exp_annotations:
+              summary: "Shard 7 changed leader 10 times in 10 minutes"
+              runbook: docs/operations/runbooks.md#rushroomleaderschange
+      - alertname: RushroomLeadersChange
+        eval_time: 1m
+        exp_alerts: []
+  - name: RushroomReplicaLags
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_raft_lag_entries{instance="n1",node="3"}', values: '1500x40'}
+      - {series: 'rushroom_raft_lag_entries{instance="n2",node="3"}', values: '10x40'}
+    alert_rule_test:
+      - alertname: RushroomReplicaLags
+        eval_time: 2m15s
+        exp_alerts:
+          - exp_labels: {severity: "ticket", node: "3"}
+            exp_annotations:
+              summary: "A replica on node 3 is 1500 log entries behind"
+              runbook: docs/operations/runbooks.md#rushroomreplicalags
+      - alertname: RushroomReplicaLags
+        eval_time: 1m45s
+        exp_alerts: []
+  - name: RushroomReplicaShut
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_offline_replicas{instance="n1"}', values: '4x40'}
+    alert_rule_test:
+      - alertname: RushroomReplicaShut
+        eval_time: 5m15s
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "4 replicas assigned to n1 are offline"
+              runbook: docs/operations/runbooks.md#rushroomreplicashut
+      - alertname: RushroomReplicaShut
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomColdDamaged
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_cold_corrupt_records_total{instance="n1"}', values: '0x20 1x300'}
+      - {series: 'rushroom_cold_corrupt_records_total{instance="n2"}', values: '2x320'}
+    alert_rule_test:
+      - alertname: RushroomColdDamaged
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1 has corrupt records in cold storage"
+              runbook: docs/operations/runbooks.md#rushroomcolddamaged
+      - alertname: RushroomColdDamaged
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: RushroomColdDamaged
+        eval_time: 70m
+        exp_alerts: []
+  - name: RushroomClockHeld
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="7"}', values: '0+1.5x40'}
+      - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="8"}', values: '0+0.6x40'}
+    alert_rule_test:
+      - alertname: RushroomClockHeld
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: "page", shard: "7"}
+            exp_annotations:
+              summary: "The clock of shard 7 is stalled 10% of the time"
+              runbook: docs/operations/runbooks.md#rushroomclockheld
+      - alertname: RushroomClockHeld
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomClockUnfit
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_raft_degraded{instance="n1",reason="clock_step"}', values: '0 0 1x40'}
+      - {series: 'rushroom_raft_degraded{instance="n1",reason="disk_stalled"}', values: '1x40'}
+      - {series: 'rushroom_raft_degraded{instance="n2",reason="clock_step"}', values: '0x40'}
+    alert_rule_test:
+      - alertname: RushroomClockUnfit
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", reason: "clock_step"}
+            exp_annotations:
+              summary: "n1 is degraded: its clock disagrees with its peers (clock_step)"
+              runbook: docs/operations/runbooks.md#rushroomclockunfit
+      - alertname: RushroomClockUnfit
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomCloseLate
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_close_delay_seconds_bucket{le="0.1"}', values: '0 0 0+1x40'}
+      - {series: 'rushroom_shard_close_delay_seconds_bucket{le="0.25"}', values: '0 0 0+10x40'}
+      - {series: 'rushroom_shard_close_delay_seconds_bucket{le="+Inf"}', values: '0 0 0+10x40'}
+    alert_rule_test:
+      - alertname: RushroomCloseLate
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: "page"}
+            exp_annotations:
+              summary: "The p99 delay of auction closes is 248.3ms"
+              runbook: docs/operations/runbooks.md#rushroomcloselate
+      - alertname: RushroomCloseLate
+        eval_time: 15s
+        exp_alerts: []
+  - name: RushroomStampsClamped
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_clamped_timestamps_total{instance="n1",shard="7"}', values: '0 0 0 1x20'}
+    alert_rule_test:
+      - alertname: RushroomStampsClamped
+        eval_time: 1m30s
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", shard: "7"}
+            exp_annotations:
+              summary: "Shard 7 clamped out-of-bounds timestamps, which indicates a bug"
+              runbook: docs/operations/runbooks.md#rushroomstampsclamped
+      - alertname: RushroomStampsClamped
+        eval_time: 30s
+        exp_alerts: []
+  - name: RushroomFsyncSlow
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_fsync_seconds_bucket{instance="n1",le="0.1"}', values: '0+1x60'}
+      - {series: 'rushroom_wal_fsync_seconds_bucket{instance="n1",le="0.25"}', values: '0+10x60'}
+      - {series: 'rushroom_wal_fsync_seconds_bucket{instance="n1",le="+Inf"}', values: '0+10x60'}
+    alert_rule_test:
+      - alertname: RushroomFsyncSlow
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1: the p99 WAL fsync latency is 0.25 s"
+              runbook: docs/operations/runbooks.md#rushroomfsyncslow
+      - alertname: RushroomFsyncSlow
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomFsyncStalled
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_stalled_seconds{instance="n1"}', values: '0 0 3x10'}
+    alert_rule_test:
+      - alertname: RushroomFsyncStalled
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1"}
+            exp_annotations:
+              summary: "n1: a WAL write has been stalled for 3 s"
+              runbook: docs/operations/runbooks.md#rushroomfsyncstalled
+      - alertname: RushroomFsyncStalled
+        eval_time: 15s
+        exp_alerts: []
+  - name: RushroomDiskFills
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_disk_free_bytes{instance="n1"}', values: '10000000000-20000000x120'}
+      - {series: 'rushroom_wal_disk_pressure{instance="n1"}', values: '0x120'}
+    alert_rule_test:
+      - alertname: RushroomDiskFills
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1: the WAL disk is predicted to be full within 4 hours"
+              runbook: docs/operations/runbooks.md#rushroomdiskfills
+      - alertname: RushroomDiskFills
+        eval_time: 5m
+        exp_alerts: []
+  - name: RushroomDiskLow
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_disk_pressure{instance="n1"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: RushroomDiskLow
+        eval_time: 1m15s
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1"}
+            exp_annotations:
+              summary: "n1: the WAL disk is nearly full"
+              runbook: docs/operations/runbooks.md#rushroomdisklow
+      - alertname: RushroomDiskLow
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomDiskFull
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_disk_pressure{instance="n1"}', values: '1 1 2x20'}
+    alert_rule_test:
+      - alertname: RushroomDiskFull
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1"}
+            exp_annotations:
+              summary: "n1: the WAL disk is full and the reserve is in use"
+              runbook: docs/operations/runbooks.md#rushroomdiskfull
+      - alertname: RushroomDiskFull
+        eval_time: 15s
+        exp_alerts: []
+  - name: RushroomBidsUnanswered
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_edge_bids_total{instance="n1",outcome="accepted"}', values: '0+90x60'}
+      - {series: 'rushroom_edge_bids_total{instance="n1",outcome="timeout"}', values: '0+10x60'}
+      # A flood of rate-limited bids must not hide the alert.
+      - {series: 'rushroom_edge_bids_total{instance="n1",outcome="rate"}', values: '0+100000x60'}
+    alert_rule_test:
+      - alertname: RushroomBidsUnanswered
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: "page"}
+            exp_annotations:
+              summary: "10% of bids get no verdict"
+              runbook: docs/operations/runbooks.md#rushroombidsunanswered
+      - alertname: RushroomBidsUnanswered
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomBidsSlow
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_edge_bid_seconds_bucket{instance="n1",le="0.5"}', values: '0+1x60'}
+      - {series: 'rushroom_edge_bid_seconds_bucket{instance="n1",le="1"}', values: '0+10x60'}
+      - {series: 'rushroom_edge_bid_seconds_bucket{instance="n1",le="+Inf"}', values: '0+10x60'}
+    alert_rule_test:
+      - alertname: RushroomBidsSlow
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "The p99 bid latency is 0.99 s"
+              runbook: docs/operations/runbooks.md#rushroombidsslow
+      - alertname: RushroomBidsSlow
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomEdgeFull
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_edge_connections_total{instance="n1",fate="turned_away"}', values: '0x5 40x40'}
+    alert_rule_test:
+      - alertname: RushroomEdgeFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1", fate: "turned_away"}
+            exp_annotations:
+              summary: "n1 refused 40 connections in 5 minutes"
+              runbook: docs/operations/runbooks.md#rushroomedgefull
+      - alertname: RushroomEdgeFull
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomWorkGivenUp
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_media_jobs_pending{instance="n1",work="given_up"}', values: '0x4 2x40'}
+      - {series: 'rushroom_shard_media_jobs_pending{instance="n2",work="given_up"}', values: '0x4 1x40'}
+      # Jobs that are retried automatically do not count.
+      - {series: 'rushroom_shard_media_jobs_pending{instance="n2",work="waiting"}', values: '9x45'}
+    alert_rule_test:
+      - alertname: RushroomWorkGivenUp
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "3 image or video jobs failed after all retries"
+              runbook: docs/operations/runbooks.md#rushroomworkgivenup
+      - alertname: RushroomWorkGivenUp
+        eval_time: 1m45s
+        exp_alerts: []
+  - name: RushroomWebhooksDropped
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_edge_webhook_deliveries_total{instance="n1",outcome="dropped"}', values: '0x8 1x40'}
+      - {series: 'rushroom_edge_webhook_deliveries_total{instance="n1",outcome="failed"}', values: '0+1x48'}
+    alert_rule_test:
+      - alertname: RushroomWebhooksDropped
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "Webhook events were dropped without being delivered"
+              runbook: docs/operations/runbooks.md#rushroomwebhooksdropped
+      - alertname: RushroomWebhooksDropped
+        eval_time: 1m
+        exp_alerts: []
+  - name: RushroomBackupStale
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_age_seconds{instance="n1"}', values: '0+15x40'}
+      - {series: 'rushroom_backup_age_seconds{instance="n2"}', values: '2x40'}
+    alert_rule_test:
+      - alertname: RushroomBackupStale
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "Continuous backup is stale: a restore would lose the last 6m 0s or more"
+              runbook: docs/operations/runbooks.md#rushroombackupstale
+      - alertname: RushroomBackupStale
+        eval_time: 5m
+        exp_alerts: []
+  - name: RushroomBackupFailing
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_failures_total{instance="n1"}', values: '0+1x80'}
+      - {series: 'rushroom_backup_failures_total{instance="n2"}', values: '0 1x79'}
+    alert_rule_test:
+      - alertname: RushroomBackupFailing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1: continuous backup keeps failing"
+              runbook: docs/operations/runbooks.md#rushroombackupfailing
+      - alertname: RushroomBackupFailing
+        eval_time: 14m
+        exp_alerts: []
+  - name: RushroomBackupOff
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_enabled{instance="n1"}', values: '0x260'}
+      - {series: 'rushroom_map_peers{instance="n1"}', values: '2x260'}
+      - {series: 'rushroom_backup_enabled{instance="n2"}', values: '1x260'}
+      - {series: 'rushroom_map_peers{instance="n2"}', values: '2x260'}
+      - {series: 'rushroom_backup_enabled{instance="alone"}', values: '0x260'}
+      - {series: 'rushroom_map_peers{instance="alone"}', values: '0x260'}
+    alert_rule_test:
+      - alertname: RushroomBackupOff
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: "info"}
+            exp_annotations:
+              summary: "Continuous backup is off on 1 shard nodes of a multi-node cluster"
+              runbook: docs/operations/runbooks.md#rushroombackupoff
+      - alertname: RushroomBackupOff
+        eval_time: 50m
+        exp_alerts: []
+  - name: RushroomMediaBackupStale
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_backup_media_age_seconds{instance="n1"}', values: '0+15x120'}
+      - {series: 'rushroom_backup_media_age_seconds{instance="n2"}', values: '0x120'}
+    alert_rule_test:
+      - alertname: RushroomMediaBackupStale
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1: a media file has waited 30m 0s for its backup"
+              runbook: docs/operations/runbooks.md#rushroommediabackupstale
+      - alertname: RushroomMediaBackupStale
+        eval_time: 20m
+        exp_alerts: []
+  - name: RushroomChargesStuck
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '2x60'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n2",queue="charges"}', values: '1x60'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="transfers"}', values: '5x60'}
+    alert_rule_test:
+      - alertname: RushroomChargesStuck
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: "page"}
+            exp_annotations:
+              summary: "3 charges keep failing at the payment provider"
+              runbook: docs/operations/runbooks.md#rushroomchargesstuck
+      - alertname: RushroomChargesStuck
+        eval_time: 9m
+        exp_alerts: []
+  - name: RushroomTransfersStuck
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '5x140'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="transfers"}', values: '2x140'}
+    alert_rule_test:
+      - alertname: RushroomTransfersStuck
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "The payouts or refunds of 2 orders keep failing"
+              runbook: docs/operations/runbooks.md#rushroomtransfersstuck
+      - alertname: RushroomTransfersStuck
+        eval_time: 29m
+        exp_alerts: []
+  - name: RushroomChargebackOpened
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_chargebacks_total{instance="n1",state="open"}', values: '0x20 1x40'}
+      - {series: 'rushroom_commerce_chargebacks_total{instance="n1",state="won"}', values: '0 1x60'}
+    alert_rule_test:
+      - alertname: RushroomChargebackOpened
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "A buyer has disputed a charge with their bank, and the evidence has a deadline"
+              runbook: docs/operations/runbooks.md#rushroomchargebackopened
+      - alertname: RushroomChargebackOpened
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomPaymentWebhooksRejected
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n1",outcome="rejected"}', values: '0+1x40'}
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n1",outcome="accepted"}', values: '7x40'}
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n2",outcome="rejected"}', values: '0+1x40'}
+      - {series: 'rushroom_commerce_processor_webhooks_total{instance="n2",outcome="accepted"}', values: '0+1x40'}
+    alert_rule_test:
+      - alertname: RushroomPaymentWebhooksRejected
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1 rejects all webhooks of the payment provider"
+              runbook: docs/operations/runbooks.md#rushroompaymentwebhooksrejected
+      - alertname: RushroomPaymentWebhooksRejected
+        eval_time: 4m
+        exp_alerts: []
+  - name: RushroomMoveStuck
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_moves_in_progress{instance="n1"}', values: '0 2x200'}
+      - {series: 'rushroom_moves_steps_total{instance="n1",kind="promote",outcome="done"}', values: '0 1x200'}
+      - {series: 'rushroom_moves_steps_total{instance="n1",kind="promote",outcome="refused"}', values: '0+1x200'}
+    alert_rule_test:
+      - alertname: RushroomMoveStuck
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "2 replica moves are making no progress"
+              runbook: docs/operations/runbooks.md#rushroommovestuck
+      - alertname: RushroomMoveStuck
+        eval_time: 20m
+        exp_alerts: []
+  - name: RushroomMovesPaused
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_moves_paused{instance="n1"}', values: '1x300'}
+    alert_rule_test:
+      - alertname: RushroomMovesPaused
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "Moves have been paused for an hour, so dead nodes are not being replaced"
+              runbook: docs/operations/runbooks.md#rushroommovespaused
+      - alertname: RushroomMovesPaused
+        eval_time: 50m
+        exp_alerts: []
+  - name: RushroomForced
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_admin_changes_total{instance="n1",forced="yes",outcome="done"}', values: '0 0 0 1x40'}
+    alert_rule_test:
+      - alertname: RushroomForced
+        eval_time: 1m30s
+        exp_alerts:
+          - exp_labels: {severity: "info"}
+            exp_annotations:
+              summary: "An operator forced a cluster change past a safety check"
+              runbook: docs/operations/runbooks.md#rushroomforced
+      - alertname: RushroomForced
+        eval_time: 30s
+        exp_alerts: []

@@ -1,0 +1,309 @@
+# Prometheus alert rules for a Rushroom cluster. Scrape every node's /metrics with job="rushroom".
+#
+#   page     urgent: bids are being lost, rejected or delayed, or soon will be, or winners cannot be charged
+#   ticket   for working hours: the cluster works, but with reduced redundancy or headroom
+#   info     needs no action
+#
+# Each alert has a runbook of the same name in docs/operations/runbooks.md. `make alerts` checks that it fires and resolves.
+# Put durations only in `for` and in range selectors, so that `make alerts` can scale them down.
+groups:
+  - name: rushroom-nodes
+    rules:
+      - alert: RushroomNodeDown
+        expr: up{job="rushroom"} == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} is down: its metrics cannot be scraped"
+          runbook: docs/operations/runbooks.md#rushroomnodedown
+      - alert: RushroomNotWatched
+        expr: absent(up{job="rushroom"})
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "No Rushroom node is being scraped, so no other alert can fire"
+          runbook: docs/operations/runbooks.md#rushroomnotwatched
+      - alert: RushroomNodeCutOff
+        expr: rushroom_raft_peers_alive < on (instance) rushroom_map_peers unless on () (up{job="rushroom"} == 0)
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} receives heartbeats from only {{ $value }} peers, although all nodes are up"
+          runbook: docs/operations/runbooks.md#rushroomnodecutoff
+      - alert: RushroomNodeNotReady
+        expr: rushroom_node_ready == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is running but not ready"
+          runbook: docs/operations/runbooks.md#rushroomnodenotready
+      - alert: RushroomNodeCrashed
+        expr: rushroom_node_last_exit{how=~"crashed|failed"} == 1 and on (instance) rushroom_node_uptime_seconds < 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} {{ $labels.how }} and restarted within the last hour"
+          runbook: docs/operations/runbooks.md#rushroomnodecrashed
+      - alert: RushroomStateDiverged
+        expr: rushroom_node_last_exit{how="diverged"} == 1
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} stopped because its state of a shard diverged from the other replicas"
+          runbook: docs/operations/runbooks.md#rushroomstatediverged
+      - alert: RushroomVersionsMixed
+        expr: count(count by (version) (rushroom_node_info)) > 1
+        for: 6h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} build versions have been running together for longer than a rolling upgrade takes"
+          runbook: docs/operations/runbooks.md#rushroomversionsmixed
+      - alert: RushroomCertExpires
+        expr: min by (instance, what) (rushroom_node_tls_expiry_seconds) / 86400 < 14
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: a TLS certificate ({{ $labels.what }}) expires in {{ printf \"%.1f\" $value }} days"
+          runbook: docs/operations/runbooks.md#rushroomcertexpires
+      - alert: RushroomTlsFails
+        expr: sum by (instance, at, code) (increase(rushroom_node_tls_failed_total{at!="rotate"}[5m])) > 3 or sum by (instance, at, code) (increase(rushroom_node_tls_failed_total{at="rotate"}[1h])) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: {{ printf \"%.0f\" $value }} recent TLS failures ({{ $labels.at }}, {{ $labels.code }})"
+          runbook: docs/operations/runbooks.md#rushroomtlsfails
+      - alert: RushroomUpgradeOpen
+        expr: min(rushroom_cluster_version_newest) > max(rushroom_cluster_version)
+        for: 1d
+        labels: {severity: ticket}
+        annotations:
+          summary: "All nodes have supported cluster version {{ $value }} for a day, but it is not active"
+          runbook: docs/operations/runbooks.md#rushroomupgradeopen
+
+  - name: rushroom-shards
+    rules:
+      - alert: RushroomShardLeaderless
+        expr: max by (shard) (rushroom_shard_leads) == 0
+        for: 15s
+        labels: {severity: page}
+        annotations:
+          summary: "Shard {{ $labels.shard }} has no leader: its bids are waiting and its clock is stopped"
+          runbook: docs/operations/runbooks.md#rushroomshardleaderless
+      - alert: RushroomLeadersChange
+        expr: sum by (shard) (increase(rushroom_shard_leader_epochs_total{after!="start"}[10m])) > 5
+        labels: {severity: ticket}
+        annotations:
+          summary: "Shard {{ $labels.shard }} changed leader {{ printf \"%.0f\" $value }} times in 10 minutes"
+          runbook: docs/operations/runbooks.md#rushroomleaderschange
+      - alert: RushroomReplicaLags
+        expr: max by (node) (rushroom_raft_lag_entries) > 1000
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A replica on node {{ $labels.node }} is {{ $value }} log entries behind"
+          runbook: docs/operations/runbooks.md#rushroomreplicalags
+      - alert: RushroomReplicaShut
+        expr: rushroom_shard_offline_replicas > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} replicas assigned to {{ $labels.instance }} are offline"
+          runbook: docs/operations/runbooks.md#rushroomreplicashut
+      - alert: RushroomColdDamaged
+        expr: increase(rushroom_cold_corrupt_records_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has corrupt records in cold storage"
+          runbook: docs/operations/runbooks.md#rushroomcolddamaged
+
+  - name: rushroom-clock
+    rules:
+      - alert: RushroomClockHeld
+        expr: sum by (shard) (rate(rushroom_shard_clock_stall_seconds_total[1m])) > 0.05
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "The clock of shard {{ $labels.shard }} is stalled {{ $value | humanizePercentage }} of the time"
+          runbook: docs/operations/runbooks.md#rushroomclockheld
+      - alert: RushroomClockUnfit
+        expr: max by (instance, reason) (rushroom_raft_degraded{reason=~"clock_.*|wall_time"}) > 0
+        for: 30s
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is degraded: its clock disagrees with its peers ({{ $labels.reason }})"
+          runbook: docs/operations/runbooks.md#rushroomclockunfit
+      - alert: RushroomCloseLate
+        expr: histogram_quantile(0.99, sum by (le) (rate(rushroom_shard_close_delay_seconds_bucket[5m]))) > 0.1
+        labels: {severity: page}
+        annotations:
+          summary: "The p99 delay of auction closes is {{ $value | humanizeDuration }}"
+          runbook: docs/operations/runbooks.md#rushroomcloselate
+      - alert: RushroomStampsClamped
+        expr: increase(rushroom_shard_clamped_timestamps_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Shard {{ $labels.shard }} clamped out-of-bounds timestamps, which indicates a bug"
+          runbook: docs/operations/runbooks.md#rushroomstampsclamped
+
+  - name: rushroom-disks
+    rules:
+      - alert: RushroomFsyncSlow
+        expr: histogram_quantile(0.99, sum by (le, instance) (rate(rushroom_wal_fsync_seconds_bucket[5m]))) > 0.1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: the p99 WAL fsync latency is {{ printf \"%.2f\" $value }} s"
+          runbook: docs/operations/runbooks.md#rushroomfsyncslow
+      - alert: RushroomFsyncStalled
+        expr: rushroom_wal_stalled_seconds > 2
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }}: a WAL write has been stalled for {{ printf \"%.0f\" $value }} s"
+          runbook: docs/operations/runbooks.md#rushroomfsyncstalled
+      - alert: RushroomDiskFills
+        expr: predict_linear(rushroom_wal_disk_free_bytes[1h], 14400) < 0 and on (instance) rushroom_wal_disk_pressure == 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: the WAL disk is predicted to be full within 4 hours"
+          runbook: docs/operations/runbooks.md#rushroomdiskfills
+      - alert: RushroomDiskLow
+        expr: rushroom_wal_disk_pressure == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }}: the WAL disk is nearly full"
+          runbook: docs/operations/runbooks.md#rushroomdisklow
+      - alert: RushroomDiskFull
+        expr: rushroom_wal_disk_pressure == 2
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }}: the WAL disk is full and the reserve is in use"
+          runbook: docs/operations/runbooks.md#rushroomdiskfull
+
+  - name: rushroom-edges
+    rules:
+      # Rate-limited bids are excluded, because a flood of them would dilute the ratio.
+      - alert: RushroomBidsUnanswered
+        expr: >-
+          sum(rate(rushroom_edge_bids_total{outcome=~"timeout|unavailable|busy"}[5m]))
+          / sum(rate(rushroom_edge_bids_total{outcome!="rate"}[5m])) > 0.01
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of bids get no verdict"
+          runbook: docs/operations/runbooks.md#rushroombidsunanswered
+      - alert: RushroomBidsSlow
+        expr: histogram_quantile(0.99, sum by (le) (rate(rushroom_edge_bid_seconds_bucket[5m]))) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The p99 bid latency is {{ printf \"%.2f\" $value }} s"
+          runbook: docs/operations/runbooks.md#rushroombidsslow
+      - alert: RushroomEdgeFull
+        expr: increase(rushroom_edge_connections_total{fate="turned_away"}[5m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} refused {{ printf \"%.0f\" $value }} connections in 5 minutes"
+          runbook: docs/operations/runbooks.md#rushroomedgefull
+      - alert: RushroomWorkGivenUp
+        expr: sum(rushroom_shard_media_jobs_pending{work="given_up"}) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} image or video jobs failed after all retries"
+          runbook: docs/operations/runbooks.md#rushroomworkgivenup
+      - alert: RushroomWebhooksDropped
+        expr: sum(increase(rushroom_edge_webhook_deliveries_total{outcome="dropped"}[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Webhook events were dropped without being delivered"
+          runbook: docs/operations/runbooks.md#rushroomwebhooksdropped
+
+  - name: rushroom-backups
+    rules:
+      - alert: RushroomBackupStale
+        expr: max(rushroom_backup_age_seconds) > 30
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Continuous backup is stale: a restore would lose the last {{ $value | humanizeDuration }} or more"
+          runbook: docs/operations/runbooks.md#rushroombackupstale
+      # Snapshots and retention can fail while the log is uploaded and the backup stays fresh.
+      - alert: RushroomBackupFailing
+        expr: increase(rushroom_backup_failures_total[5m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: continuous backup keeps failing"
+          runbook: docs/operations/runbooks.md#rushroombackupfailing
+      - alert: RushroomBackupOff
+        expr: count(rushroom_backup_enabled == 0 and on (instance) rushroom_map_peers > 0) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "Continuous backup is off on {{ $value }} shard nodes of a multi-node cluster"
+          runbook: docs/operations/runbooks.md#rushroombackupoff
+      - alert: RushroomMediaBackupStale
+        expr: rushroom_backup_media_age_seconds > 600
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: a media file has waited {{ $value | humanizeDuration }} for its backup"
+          runbook: docs/operations/runbooks.md#rushroommediabackupstale
+
+  - name: rushroom-payments
+    rules:
+      - alert: RushroomChargesStuck
+        expr: sum(rushroom_commerce_failing_payment_jobs{queue="charges"}) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} charges keep failing at the payment provider"
+          runbook: docs/operations/runbooks.md#rushroomchargesstuck
+      - alert: RushroomTransfersStuck
+        expr: sum(rushroom_commerce_failing_payment_jobs{queue="transfers"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The payouts or refunds of {{ $value }} orders keep failing"
+          runbook: docs/operations/runbooks.md#rushroomtransfersstuck
+      - alert: RushroomChargebackOpened
+        expr: sum(increase(rushroom_commerce_chargebacks_total{state="open"}[30m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A buyer has disputed a charge with their bank, and the evidence has a deadline"
+          runbook: docs/operations/runbooks.md#rushroomchargebackopened
+      # The endpoint is public, so rejections matter only if the node accepts no webhook either.
+      - alert: RushroomPaymentWebhooksRejected
+        expr: >-
+          sum by (instance) (increase(rushroom_commerce_processor_webhooks_total{outcome="rejected"}[30m])) > 0
+          unless sum by (instance) (increase(rushroom_commerce_processor_webhooks_total{outcome="accepted"}[30m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} rejects all webhooks of the payment provider"
+          runbook: docs/operations/runbooks.md#rushroompaymentwebhooksrejected
+
+  - name: rushroom-changes
+    rules:
+      - alert: RushroomMoveStuck
+        expr: >-
+          rushroom_moves_in_progress > 0
+          unless on (instance) (sum by (instance) (increase(rushroom_moves_steps_total{outcome="done"}[15m])) > 0)
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} replica moves are making no progress"
+          runbook: docs/operations/runbooks.md#rushroommovestuck
+      - alert: RushroomMovesPaused
+        expr: max(rushroom_moves_paused) == 1
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "Moves have been paused for an hour, so dead nodes are not being replaced"
+          runbook: docs/operations/runbooks.md#rushroommovespaused
+      - alert: RushroomForced
+        expr: sum(increase(rushroom_node_admin_changes_total{forced="yes", outcome="done"}[10m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "An operator forced a cluster change past a safety check"
+          runbook: docs/operations/runbooks.md#rushroomforced
