@@ -236,11 +236,9 @@ fn report_table(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     #[test]
     fn every_alert_has_a_scenario() {
-        let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/ops/alerts.yml");
+        let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/deploy/monitoring/alerts.yml");
         let source = concat!(include_str!("alerts/scenarios.rs"), include_str!("alerts/backup.rs"));
         let names = super::prometheus::names(&rules).unwrap();
         let missing: Vec<_> = names

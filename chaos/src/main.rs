@@ -45,7 +45,7 @@ enum Command {
     /// Each node gets a network namespace. Disk faults need root. Faults that this machine cannot inject are skipped,
     /// with the reason.
     Run(run::Options),
-    /// Make every alert in docs/ops/alerts.yml fire and resolve in a real Prometheus.
+    /// Make every alert in node/deploy/monitoring/alerts.yml fire and resolve in a real Prometheus.
     ///
     /// Takes about eight minutes. Needs prometheus, strace and root (to mount a small disk). See `make alerts`.
     Alerts(alerts::Options),

@@ -57,7 +57,6 @@ pub(crate) fn status(all_expected: bool) -> Status {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::collections::BTreeSet;
 

@@ -145,7 +145,7 @@ struct Services {
 impl Services {
     async fn start(plan: &Plan, seed: u64, environment: &mut Environment) -> Result<Services> {
         let webhooks = WebhookReceiver::start().await?;
-        if plan.people.shows > 0 {
+        if plan.workload.shows > 0 {
             environment.set_variable("RUSHROOM_WEBHOOKS_ENDPOINTS", &webhooks.endpoint);
         }
         let cards = match &plan.payments {

@@ -225,8 +225,8 @@ fn has_word(line: &str, word: &str) -> bool {
     })
 }
 
-fn inside(source: &Source, folders: &[&str]) -> bool {
-    folders.iter().any(|f| source.path.starts_with(f))
+fn inside(source: &Source, directories: &[&str]) -> bool {
+    directories.iter().any(|f| source.path.starts_with(f))
 }
 
 #[test]
@@ -321,12 +321,12 @@ fn directories_are_within_the_file_limit() {
 /// The scripts under `SCRIPTS`.
 fn scripts() -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut folders = vec![root().join(SCRIPTS)];
-    while let Some(dir) = folders.pop() {
+    let mut directories = vec![root().join(SCRIPTS)];
+    while let Some(dir) = directories.pop() {
         for entry in std::fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if std::fs::read(&path).unwrap().starts_with(b"#!") {
                 found.push(path);
             }
@@ -477,10 +477,10 @@ fn there_are_no_stubs_or_ignored_tests() {
 #[test]
 fn every_test_file_is_declared() {
     offenders("`main.rs` declares every test file in its directory", |s| {
-        let (folder, file) = s.path.rsplit_once('/').unwrap();
-        let main = std::fs::read_to_string(root().join(folder).join("main.rs"));
+        let (directory, file) = s.path.rsplit_once('/').unwrap();
+        let main = std::fs::read_to_string(root().join(directory).join("main.rs"));
         let line = format!("mod {};", file.trim_end_matches(".rs"));
-        if folder.contains("/tests") && file != "main.rs" && main.is_ok_and(|main| !main.contains(&line)) {
+        if directory.contains("/tests") && file != "main.rs" && main.is_ok_and(|main| !main.contains(&line)) {
             vec![(1, "it never runs".into())]
         } else {
             vec![]
@@ -491,15 +491,15 @@ fn every_test_file_is_declared() {
 #[test]
 fn proto_packages_match_their_directories() {
     let mut wrong = Vec::new();
-    let mut folders = vec![root().join("proto/rushroom")];
-    while let Some(dir) = folders.pop() {
+    let mut directories = vec![root().join("proto/rushroom")];
+    while let Some(dir) = directories.pop() {
         for entry in std::fs::read_dir(&dir).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
                 continue;
             }
-            let folder = dir
+            let directory = dir
                 .strip_prefix(root().join("proto"))
                 .unwrap()
                 .display()
@@ -507,7 +507,7 @@ fn proto_packages_match_their_directories() {
                 .replace('/', ".");
             if !std::fs::read_to_string(&path)
                 .unwrap()
-                .contains(&format!("\npackage {folder};"))
+                .contains(&format!("\npackage {directory};"))
             {
                 wrong.push(path.display().to_string());
             }

@@ -79,7 +79,7 @@ pub(crate) async fn audience(options: &AudienceOptions) -> Result<Value> {
 }
 
 /// A cluster with edge-only nodes, and a scheduled auction that viewers can join before it starts.
-struct Venue {
+struct AudienceCluster {
     cluster: Cluster,
     /// The seller's client, which talks to the shard nodes.
     seller: Api,
@@ -90,8 +90,8 @@ struct Venue {
     _dir: tempfile::TempDir,
 }
 
-impl Venue {
-    async fn open(edges: usize, duration: Duration) -> Result<Venue> {
+impl AudienceCluster {
+    async fn open(edges: usize, duration: Duration) -> Result<AudienceCluster> {
         let (dir, mut cluster, api) = start_cluster(8).await?;
         let mut started = Vec::new();
         for id in (FIRST_STATELESS_ID..).take(edges) {
@@ -111,7 +111,7 @@ impl Venue {
         seller.create(&new).await?;
         let start_at = SystemTime::now().duration_since(UNIX_EPOCH)? + ONE_HOUR;
         let shard = seller.schedule(AUCTION, start_at.as_millis() as u64).await?.shard;
-        Ok(Venue {
+        Ok(AudienceCluster {
             bidders: BidderPair::new(&api, AUCTION.into(), 0).await?,
             cluster,
             seller,

@@ -248,7 +248,6 @@ async fn relay_replies(socket: Arc<UdpSocket>, front: Arc<UdpSocket>, to: Socket
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::time::Duration;
 

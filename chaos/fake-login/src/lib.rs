@@ -67,9 +67,9 @@ impl FakeLogin {
 
     /// Takes a program through the login flow of the node at this base URL, and returns its refresh token.
     pub async fn sign_in(&self, node: &str, subject: &str, name: &str) -> Result<String> {
-        let begun = self.http.get(format!("{node}/auth/oidc?here=1")).send().await?;
-        let cookie = header(&begun, "set-cookie")?.split(';').next().unwrap_or_default();
-        let location: Uri = header(&begun, "location")?.parse()?;
+        let redirect = self.http.get(format!("{node}/auth/oidc?here=1")).send().await?;
+        let cookie = header(&redirect, "set-cookie")?.split(';').next().unwrap_or_default();
+        let location: Uri = header(&redirect, "location")?.parse()?;
         let request = Query::<Authorization>::try_from_uri(&location);
         let Query(request) = request.with_context(|| format!("the node redirected the login to {location}"))?;
         let query = self.issuer.callback_query(&request, subject, name, now_s());

@@ -230,12 +230,12 @@ impl Report {
 
 /// Runs every checker.
 pub fn check(history: &History) -> Report {
-    let whole = HistoryIndex::of(history);
-    let surviving = marketplace::rollback::surviving(history, &whole);
+    let full_index = HistoryIndex::of(history);
+    let surviving = marketplace::rollback::surviving(history, &full_index);
     let surviving = surviving.as_ref().map(HistoryIndex::of);
-    let index = surviving.as_ref().unwrap_or(&whole);
+    let index = surviving.as_ref().unwrap_or(&full_index);
     let mut results = vec![
-        c01_well_formed::check(history, &whole),
+        c01_well_formed::check(history, &full_index),
         c02_replicas::check(index),
         c03_durability::check(index),
         c04_no_phantoms::check(index),
@@ -246,17 +246,17 @@ pub fn check(history: &History) -> Report {
         c09_clock::check(index),
         c10_streams::check(index),
         c11_chat::check(index),
-        c12_gaps::check(&whole),
-        c13_coverage::check(&whole),
+        c12_gaps::check(&full_index),
+        c13_coverage::check(&full_index),
         c14_neighbours::check(index),
         marketplace::c15_backups::check(index),
         marketplace::c16_proxy_bids::check(index),
         marketplace::c17_shows::check(index),
         marketplace::c18_orders::check(index),
-        c19_readiness::check(&whole),
+        c19_readiness::check(&full_index),
         marketplace::c20_order_guarantees::check(index),
         marketplace::c21_payments::check(index),
-        marketplace::c22_disaster::check(&whole),
+        marketplace::c22_disaster::check(&full_index),
     ];
     results.extend(regions::check(index));
     Report { results }

@@ -1,8 +1,8 @@
 //! Runs a real Prometheus with the repository's alert rules, with their durations scaled down.
 //!
 //! ```text
-//!   docs/ops/alerts.yml --`for` and ranges divided--> DIR/alerts.yml --> prometheus (child process on loopback)
-//!   targets.json: scrape targets, reloaded every second        GET /api/v1/alerts: firing alerts
+//!   rules file --`for` and ranges divided--> DIR/alerts.yml --> prometheus (child process on loopback)
+//!   targets.json: scrape targets, reloaded every second     GET /api/v1/alerts: firing alerts
 //! ```
 //!
 //! Expressions, thresholds and labels are unchanged. A range keeps at least five scrapes, and no `for` exceeds ten

@@ -64,7 +64,7 @@ impl Marketplace {
         stop: &CancellationToken,
     ) -> Result<Marketplace> {
         let (mut tasks, mut tokens) = (JoinSet::new(), Vec::new());
-        for n in 0..plan.people.shows {
+        for n in 0..plan.workload.shows {
             let mut rng = SeededRng::new(seed).fork(0x5409 + n);
             let api = Api::new(ApiOptions {
                 nodes: nodes.into(),

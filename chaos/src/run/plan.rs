@@ -55,7 +55,8 @@ pub(crate) struct Plan {
     #[serde(default)]
     settings: BTreeMap<String, toml::Value>,
     pub(crate) rule: Rule,
-    pub(crate) people: WorkloadSpec,
+    #[serde(alias = "people")]
+    pub(crate) workload: WorkloadSpec,
     /// Without it the run has no video.
     pub(crate) video: Option<Video>,
     /// Without it buyers pay sellers directly.
@@ -110,7 +111,8 @@ impl Plan {
             "`hang-backup` needs a [disaster] section"
         );
         ensure!(
-            plan.disaster.is_none() || (plan.people.relist && plan.payments.as_ref().is_some_and(|it| it.sellers > 1)),
+            plan.disaster.is_none()
+                || (plan.workload.relist && plan.payments.as_ref().is_some_and(|it| it.sellers > 1)),
             "[disaster] needs `relist`, and [payments] with at least two sellers"
         );
         plan.payments.as_ref().map_or(Ok(()), Payments::validate)?;
@@ -126,9 +128,9 @@ impl Plan {
             "`kill-region` and `isolate-region` need [regions] with `survive = \"region\"`"
         );
         let Some(regions) = &self.regions else { return Ok(()) };
-        let people = &self.people;
+        let workload = &self.workload;
         ensure!(
-            people.auctions == 1 && people.relist && people.chatters == 0 && self.video.is_some(),
+            workload.auctions == 1 && workload.relist && workload.chatters == 0 && self.video.is_some(),
             "[regions] runs one show, so it needs [video], `auctions = 1`, `relist` and `chatters = 0`"
         );
         ensure!(
@@ -163,7 +165,7 @@ impl Plan {
 
     /// The first record of a run's history. Each kind of fault that `is_possible` must take effect.
     pub(crate) fn meta(&self, seed: u64, is_possible: impl Fn(FaultKind) -> bool) -> Meta {
-        let (rule, people, video) = (&self.rule, &self.people, self.video.as_ref());
+        let (rule, workload, video) = (&self.rule, &self.workload, self.video.as_ref());
         let nodes = self.nodes.ids_with(Role::Shard);
         let required = self.kinds().into_iter().filter(|kind| is_possible(*kind));
         Meta {
@@ -187,8 +189,8 @@ impl Plan {
             stall_max_percent: self.stall_max_percent,
             frozen_max_ms: video.map(|video| video.frozen_max_ms),
             republish_max_ms: video.map(|video| video.republish_max_ms),
-            viewers: (!people.relist).then_some(people.viewers * people.auctions),
-            auction_viewers: people.relist.then_some(people.viewers),
+            viewers: (!workload.relist).then_some(workload.viewers * workload.auctions),
+            auction_viewers: workload.relist.then_some(workload.viewers),
             required_faults: required.map(|kind| kind.as_str().into()).collect(),
             video_viewers: video.map(|video| video.viewers_per_node * self.nodes.client_nodes().len() as u64),
             // This is not configurable, so nodes use the default.
@@ -312,7 +314,6 @@ pub(crate) struct Video {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

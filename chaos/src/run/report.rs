@@ -163,7 +163,6 @@ fn fault_row(fault: &timeline::Fault) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

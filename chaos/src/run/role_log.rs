@@ -95,8 +95,8 @@ async fn poll_node(api: Api, interval: Duration, auctions: Arc<SharedAuctions>, 
 /// The roles of the responding node's replicas of `shards`.
 fn roles(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Role> {
     let node = cluster.me;
-    let ours = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
-    ours.filter_map(move |shard| {
+    let selected = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
+    selected.filter_map(move |shard| {
         Some(Role {
             t,
             node,
@@ -111,8 +111,8 @@ fn roles(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Ite
 /// The backlogs that the responding node's replicas of `shards` report.
 fn backlogs(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Backlog> {
     let node = cluster.me;
-    let ours = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
-    ours.flat_map(move |shard| {
+    let selected = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
+    selected.flat_map(move |shard| {
         shard.behind.iter().map(move |behind| Backlog {
             t,
             node,
@@ -129,7 +129,6 @@ fn backlogs(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

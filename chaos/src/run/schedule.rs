@@ -127,7 +127,6 @@ pub(crate) fn shuffled<T: Copy>(items: &[T], rng: &mut SeededRng) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::run::plan::Plan;
     use std::collections::BTreeSet;
@@ -149,8 +148,8 @@ mod tests {
         for seed in 0..50 {
             let (spec, rounds) = rounds(seed);
             let first_pass = rounds.iter().take(spec.faults.len());
-            let dealt: BTreeSet<_> = first_pass.map(|steps| steps.last().unwrap().kind).collect();
-            assert_eq!(dealt, spec.faults.iter().copied().collect(), "seed {seed}");
+            let scheduled_kinds: BTreeSet<_> = first_pass.map(|steps| steps.last().unwrap().kind).collect();
+            assert_eq!(scheduled_kinds, spec.faults.iter().copied().collect(), "seed {seed}");
             let (mut joined, mut operations) = (0, BTreeSet::new());
             for steps in &rounds {
                 let [operation, fault] = &steps[..] else { continue };

@@ -13,7 +13,7 @@ const LINGER: Duration = Duration::from_secs(1);
 /// The tasks of all viewers. Clones share them.
 #[derive(Clone)]
 pub(crate) struct EventViewers {
-    people: WorkloadSpec,
+    workload: WorkloadSpec,
     nodes: Vec<String>,
     auctions: Arc<SharedAuctions>,
     recorder: Arc<Recorder>,
@@ -35,7 +35,7 @@ impl EventViewers {
         stop: &CancellationToken,
     ) -> EventViewers {
         EventViewers {
-            people: plan.people.clone(),
+            workload: plan.workload.clone(),
             nodes: nodes.into(),
             auctions: auctions.clone(),
             recorder: recorder.clone(),
@@ -48,7 +48,7 @@ impl EventViewers {
 
     /// Starts the viewers of `a`, the run's `n`th auction.
     pub(crate) fn follow(&self, n: u64, a: &str) {
-        for v in 0..self.people.viewers {
+        for v in 0..self.workload.viewers {
             let rng = SeededRng::new(self.seed).fork(1_000 + n * 100 + v);
             self.tasks
                 .spawn(self.clone().run_viewer(a.into(), (n + v) as usize, rng));
@@ -79,11 +79,11 @@ impl EventViewers {
             recorder: self.recorder.clone(),
             auctions: self.auctions.clone(),
         };
-        let [min, max] = self.people.reconnect_ms;
+        let [min, max] = self.workload.reconnect_ms;
         let mut next_reconnect = || tokio::time::Instant::now() + Duration::from_millis(rng.between(min, max));
         let mut next = next_reconnect();
         // With relisting, viewers who stayed would pile up.
-        while !(self.people.relist && viewer.has_seen_close) {
+        while !(self.workload.relist && viewer.has_seen_close) {
             tokio::select! {
                 () = self.done.cancelled() => return,
                 () = tokio::time::sleep_until(next), if !self.stop.is_cancelled() => {

@@ -44,8 +44,8 @@ pub(crate) async fn start(
     stop: &CancellationToken,
 ) -> Result<Workload> {
     let mut tasks = JoinSet::new();
-    let (people, edges) = (&plan.people, plan.nodes.client_nodes());
-    for n in 0..people.bidders + people.readers + people.chatters {
+    let (workload, edges) = (&plan.workload, plan.nodes.client_nodes());
+    for n in 0..workload.bidders + workload.readers + workload.chatters {
         let session = api.guest(&format!("p{n}"), Role::Bidder).await?;
         let edge = edges[n as usize % edges.len()];
         let client = Client {
@@ -60,9 +60,9 @@ pub(crate) async fn start(
             plan: plan.clone(),
             stop: stop.clone(),
         };
-        if n >= people.bidders + people.readers {
+        if n >= workload.bidders + workload.readers {
             tasks.spawn(client.chat());
-        } else if n >= people.bidders {
+        } else if n >= workload.bidders {
             tasks.spawn(client.read());
         } else {
             tasks.spawn(client.bid(n % 3 != 2 || plan.regions.is_some()));
@@ -87,7 +87,7 @@ struct Client {
 impl Client {
     /// Waits for a random think time. Returns false once the workload is stopped.
     async fn think(&mut self) -> bool {
-        let [min, max] = self.plan.people.think_ms;
+        let [min, max] = self.plan.workload.think_ms;
         let think_time = Duration::from_millis(self.rng.between(min, max));
         tokio::select! {
             () = self.stop.cancelled() => false,
@@ -114,7 +114,7 @@ impl Client {
     async fn bid(mut self, socket: bool) {
         let socket = socket.then(|| self.socket().0);
         while self.think().await {
-            let Some(a) = self.auctions.pick(&mut self.rng, self.plan.people.hot_percent) else {
+            let Some(a) = self.auctions.pick(&mut self.rng, self.plan.workload.hot_percent) else {
                 continue;
             };
             let least = self.auctions.min_bid(&a);

@@ -124,7 +124,6 @@ impl Item {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use client::media::ivf::Clip;
 

@@ -81,7 +81,6 @@ fn pick(nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

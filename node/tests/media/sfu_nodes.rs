@@ -195,7 +195,7 @@ async fn a_cascade_of_sfu_nodes_carries_one_copy_into_each_region() {
     viewers[3].wait_for_frames(120).await;
     let (ingested, after) = video.packet_counts(2, &nodes).await;
     let copies_of = |(after, before): (&[f64; 2], &[f64; 2])| {
-        [0, 1].map(|way| ((after[way] - before[way]) / (ingested - ingested_before)).round() as u64)
+        [0, 1].map(|direction| ((after[direction] - before[direction]) / (ingested - ingested_before)).round() as u64)
     };
     let copies: Vec<[u64; 2]> = after.iter().zip(&before).map(copies_of).collect();
     // Copies in and out. A region's first viewer is on its root, which feeds the other node. The origin is last.

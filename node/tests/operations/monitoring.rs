@@ -1,8 +1,8 @@
-//! Checks the alert rules and dashboard in `docs/ops` against the exported metrics and the runbooks.
+//! Checks the alert rules and dashboard in `node/deploy/monitoring` against the exported metrics and the runbooks.
 //!
 //! ```text
-//!   docs/ops/alerts.yml, dashboard.json --names of metrics--> declared in some metrics.rs?  on a real node's /metrics?
-//!                      '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?  fired for real by `chaos alerts`?
+//!   alerts.yml, dashboard.json --names of metrics--> declared in some metrics.rs?  on a real node's /metrics?
+//!             '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?  fired for real by `chaos alerts`?
 //! ```
 //!
 //! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
@@ -28,13 +28,13 @@ fn after(text: &str, key: &str) -> Vec<String> {
 
 /// The alert rules without comments, followed by the dashboard's queries.
 fn expressions() -> String {
-    let rules = read("docs/ops/alerts.yml");
+    let rules = read("node/deploy/monitoring/alerts.yml");
     let mut all: String = rules
         .lines()
         .filter(|l| !l.trim_start().starts_with('#'))
         .collect::<Vec<_>>()
         .join("\n");
-    let dashboard: serde_json::Value = serde_json::from_str(&read("docs/ops/dashboard.json")).unwrap();
+    let dashboard: serde_json::Value = serde_json::from_str(&read("node/deploy/monitoring/dashboard.json")).unwrap();
     for panel in dashboard["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().into_iter().flatten() {
             all.push('\n');
@@ -90,7 +90,7 @@ fn every_monitored_metric_is_declared() {
 
 #[test]
 fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
-    let rules = read("docs/ops/alerts.yml");
+    let rules = read("node/deploy/monitoring/alerts.yml");
     let alerts = after(&rules, "- alert:");
     assert!(alerts.len() > 20, "{alerts:?}");
     let unique: BTreeSet<_> = alerts.iter().collect();
@@ -114,7 +114,7 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
         "headings of docs/operations/runbooks.md (left), alerts (right)"
     );
 
-    let tests: BTreeSet<_> = after(&read("docs/ops/alerts.test.yml"), "- alertname:")
+    let tests: BTreeSet<_> = after(&read("node/deploy/monitoring/alerts.test.yml"), "- alertname:")
         .into_iter()
         .collect();
     assert_eq!(

@@ -95,8 +95,8 @@ pub(super) async fn finish_recording(cluster: &Cluster, publisher: Publisher) ->
 pub(super) async fn assert_file_served_through(bases: [&str; 3], path: &str) {
     let (http, mut files) = (Client::new(), Vec::new());
     for base in bases {
-        let whole = http.get(format!("{base}{path}")).send().await.unwrap();
-        files.push(whole.error_for_status().unwrap().bytes().await.unwrap());
+        let file_response = http.get(format!("{base}{path}")).send().await.unwrap();
+        files.push(file_response.error_for_status().unwrap().bytes().await.unwrap());
         let part = http.get(format!("{base}{path}")).header("range", "bytes=4-7");
         assert_eq!(part.send().await.unwrap().text().await.unwrap(), "ftyp", "{base}");
     }

@@ -36,8 +36,8 @@ enum Attempt {
     CallbackQuery(&'static str),
     /// Takes these callback parameters from another browser's sign-in.
     ForeignParams(&'static [&'static str]),
-    /// Opens the callback in another browser (login CSRF), which may have `begun` its own sign-in.
-    LoginCsrf { begun: bool },
+    /// Opens the callback in another browser (login CSRF), which may have started its own sign-in.
+    LoginCsrf { has_started: bool },
     /// Replays the callback, with the original cookie if `kept`.
     Replay { kept: bool },
     /// Completes a sign-in that began this many minutes ago.
@@ -82,8 +82,8 @@ const TABLE: &[(&str, Attempt, u16, &str)] = &[
     ("without an issuer", CallbackQuery("iss"), 303, "unproven"),
     ("with a wrong issuer", CallbackQuery("iss=https%3A%2F%2Fevil.example"), 303, "unproven"),
     ("issuer mix-up", IssuerMixUp, 303, "unproven"),
-    ("login CSRF", LoginCsrf { begun: false }, 303, "unproven"),
-    ("login CSRF during a sign-in", LoginCsrf { begun: true }, 303, "unproven"),
+    ("login CSRF", LoginCsrf { has_started: false }, 303, "unproven"),
+    ("login CSRF during a sign-in", LoginCsrf { has_started: true }, 303, "unproven"),
     ("replayed", Replay { kept: false }, 303, "unproven"),
     ("replayed with the old cookie", Replay { kept: true }, 303, "denied"),
     // The backdated attempt has another PKCE verifier, so `denied` shows that it passed the age check.
@@ -302,9 +302,9 @@ impl Fixture {
                 self.open_callback(begin_sign_in(node, identity).await, &changes.join("&"))
                     .await
             }
-            LoginCsrf { begun } => {
+            LoginCsrf { has_started } => {
                 let (_, back) = begin_sign_in(node, identity).await;
-                let victim = if *begun {
+                let victim = if *has_started {
                     begin_sign_in(node, identity).await.0
                 } else {
                     Browser::new()

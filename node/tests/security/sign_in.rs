@@ -143,9 +143,9 @@ async fn a_user_renames_exports_and_deletes_their_account() {
         call("PUT", "/api/v1/me", &carol["token"], json!({"name": " "})).await.0,
         422
     );
-    let person = format!("/api/v1/admin/people/{}", carol["user"]["id"].as_str().unwrap());
+    let user_path = format!("/api/v1/admin/people/{}", carol["user"]["id"].as_str().unwrap());
     assert_eq!(
-        call("PUT", &person, &carol["token"], json!({"roles": ["operator"]}))
+        call("PUT", &user_path, &carol["token"], json!({"roles": ["operator"]}))
             .await
             .0,
         403,
@@ -401,12 +401,12 @@ async fn secret_rotation_under_load_refuses_no_token() {
     let selling = api.with_token(&create_users(&api, 0).await.0.token);
     selling.create(&auction("lot", 600_000)).await.unwrap();
     selling.start("lot").await.unwrap();
-    let (calls, mut people, mut first) = (Calls::default(), JoinSet::new(), Value::Null);
+    let (calls, mut user_tasks, mut first) = (Calls::default(), JoinSet::new(), Value::Null);
     for who in ["ann", "bob", "carol", "dave"] {
         let refresh_token = refresh_token_of(&Browser::new().sign_in(&nodes[0], who).await);
         let session = refresh(&nodes[0], &refresh_token).await.1;
         first = session["token"].clone();
-        people.spawn(run_user(nodes.clone(), session, calls.clone()));
+        user_tasks.spawn(run_user(nodes.clone(), session, calls.clone()));
     }
 
     let reversed: String = SECRET.chars().rev().collect();
@@ -428,7 +428,7 @@ async fn secret_rotation_under_load_refuses_no_token() {
         }
         now = then;
     }
-    drop(people);
+    drop(user_tasks);
     let failed: Vec<String> = calls.lock().unwrap().drain(..).filter_map(Result::err).collect();
     assert!(failed.is_empty(), "{failed:#?}");
 

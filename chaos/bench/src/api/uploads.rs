@@ -62,16 +62,16 @@ fn photo(dir: &Path) -> Result<bytes::Bytes> {
 /// Uploads a photo and returns the time from its last byte until it is listed.
 async fn time_until_visible(http: &reqwest::Client, api: &Api, token: &str, photo: &bytes::Bytes) -> Result<Duration> {
     let id = upload(http, api, token, "lot", photo, photo.len()).await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let list = http.get(format!("{}/api/v1/auctions/lot/goods", api.nodes()[0]));
         let media: Value = list.send().await?.error_for_status()?.json().await?;
         let mut items = media["items"].as_array().into_iter().flatten();
         if items.any(|item| item["id"] == id.as_str()) {
-            return Ok(begun.elapsed());
+            return Ok(started.elapsed());
         }
         ensure!(
-            begun.elapsed() < PROCESSING_TIMEOUT,
+            started.elapsed() < PROCESSING_TIMEOUT,
             "a photo is not visible after {PROCESSING_TIMEOUT:?}"
         );
         sleep(POLL_INTERVAL).await;
@@ -100,16 +100,16 @@ pub(crate) async fn uploads(options: &UploadsOptions) -> Result<Value> {
     let (mut sent, mut written) = (Vec::new(), Vec::new());
     for round in 0..options.rounds {
         sync(dir.path())?;
-        let begun = Instant::now();
+        let started = Instant::now();
         // Declare one byte more, so that the upload stays incomplete and is not processed.
         upload(&http, &api, &seller.token, "lot", &file, file.len() + 1).await?;
         sync(dir.path())?;
-        sent.push(begun.elapsed().as_secs_f64());
-        let begun = Instant::now();
+        sent.push(started.elapsed().as_secs_f64());
+        let started = Instant::now();
         // Use a new file, as an upload does. Overwriting would reuse cached pages and allocated blocks.
         File::create(dir.path().join(format!("plain-{round}")))?.write_all(&file)?;
         sync(dir.path())?;
-        written.push(begun.elapsed().as_secs_f64());
+        written.push(started.elapsed().as_secs_f64());
     }
     let photo = photo(dir.path())?;
     let mut ready = Vec::new();

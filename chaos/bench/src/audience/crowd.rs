@@ -2,7 +2,7 @@
 //! right price and winner. One viewer in ten follows the complete stream and must miss no event.
 
 use super::{
-    AUCTION, SOCKETS_PER_PROCESS, Venue,
+    AUCTION, AudienceCluster, SOCKETS_PER_PROCESS,
     fleet::Fleet,
     round2,
     viewers::{LoadStats, Protocol},
@@ -21,33 +21,33 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) async fn run(viewers: usize) -> Result<Value> {
     // One more than the audience needs, so that the survivors have the capacity.
     let edges = viewers.div_ceil(SOCKETS_PER_PROCESS) + 1;
-    let mut venue = Venue::open(edges, DURATION).await?;
+    let mut site = AudienceCluster::open(edges, DURATION).await?;
     let mut protocols = [Protocol::State; 10];
     protocols[0] = Protocol::Complete;
     let began = Instant::now();
-    let mut fleet = Fleet::join(&venue.edge_urls(), viewers, &protocols).await?;
+    let mut fleet = Fleet::join(&site.edge_urls(), viewers, &protocols).await?;
     let join_s = began.elapsed().as_secs_f64();
 
-    venue.seller.start(AUCTION).await?;
-    venue.bid(BIDS_BEFORE_KILL, BID_INTERVAL).await?;
+    site.seller.start(AUCTION).await?;
+    site.bid(BIDS_BEFORE_KILL, BID_INTERVAL).await?;
     let mut edges_mib = 0.0;
-    for (id, _) in &venue.edges {
-        edges_mib += rss_mib(venue.cluster.pid(*id)?)?;
+    for (id, _) in &site.edges {
+        edges_mib += rss_mib(site.cluster.pid(*id)?)?;
     }
-    venue.cluster.kill(venue.edges[0].0)?;
+    site.cluster.kill(site.edges[0].0)?;
     let (killed, displaced) = (Instant::now(), viewers.div_ceil(edges) as u64);
     let rejoin = async {
         let all_back = |stats: &LoadStats| stats.reconnects >= displaced && stats.joined == viewers as u64;
         fleet.wait(TIMEOUT, all_back).await?;
         anyhow::Ok(killed.elapsed().as_secs_f64())
     };
-    let (rejoin_s, ()) = tokio::try_join!(rejoin, venue.bid(BIDS_AFTER_KILL, BID_INTERVAL))?;
+    let (rejoin_s, ()) = tokio::try_join!(rejoin, site.bid(BIDS_AFTER_KILL, BID_INTERVAL))?;
 
-    let result = venue.result().await?;
+    let result = site.result().await?;
     let all_closed = |stats: &LoadStats| stats.results.values().sum::<u64>() == viewers as u64;
     let stats = fleet.wait(TIMEOUT, all_closed).await?;
     drop(fleet);
-    venue.finish()?;
+    site.finish()?;
     Ok(json!({
         "crowd_viewers": viewers, "crowd_edges": edges, "crowd_join_s": round2(join_s),
         "crowd_edges_mib": round2(edges_mib), "crowd_displaced": displaced, "crowd_reconnects": stats.reconnects,

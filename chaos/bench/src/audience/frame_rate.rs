@@ -1,6 +1,6 @@
 //! The WebSocket frames of any kind that a viewer in state mode receives, in a busy and then in an idle live room.
 
-use super::{AUCTION, ONE_HOUR, Venue, fleet::Fleet, round2, viewers::Protocol};
+use super::{AUCTION, AudienceCluster, ONE_HOUR, fleet::Fleet, round2, viewers::Protocol};
 use crate::api::chat::{SEND_INTERVAL, connect_sender};
 use anyhow::Result;
 use client::Socket;
@@ -20,13 +20,13 @@ const SETTLE: Duration = Duration::from_secs(5);
 const IDLE: Duration = Duration::from_secs(60);
 
 pub(super) async fn run() -> Result<Value> {
-    let mut venue = Venue::open(1, ONE_HOUR).await?;
-    venue.seller.start(AUCTION).await?;
-    let mut fleet = Fleet::join(&venue.edge_urls(), VIEWERS, &[Protocol::State]).await?;
+    let mut site = AudienceCluster::open(1, ONE_HOUR).await?;
+    site.seller.start(AUCTION).await?;
+    let mut fleet = Fleet::join(&site.edge_urls(), VIEWERS, &[Protocol::State]).await?;
     let senders = (MESSAGES_PER_S * SEND_INTERVAL.as_secs_f64()).ceil() as u32;
     let mut sockets = Vec::new();
     for n in 0..senders {
-        sockets.push(connect_sender(&venue.seller, n as usize).await?);
+        sockets.push(connect_sender(&site.seller, n as usize).await?);
     }
 
     fleet.stats().await?;
@@ -35,8 +35,7 @@ pub(super) async fn run() -> Result<Value> {
     for (n, socket) in (0..).zip(sockets) {
         chatters.spawn(chat(socket, began + SEND_INTERVAL * n / senders));
     }
-    venue
-        .bid(BIDS_PER_S * BUSY_SECONDS, Duration::from_secs(1) / BIDS_PER_S)
+    site.bid(BIDS_PER_S * BUSY_SECONDS, Duration::from_secs(1) / BIDS_PER_S)
         .await?;
     let (busy, busy_s) = (fleet.stats().await?, began.elapsed().as_secs_f64());
     drop(chatters);
@@ -46,7 +45,7 @@ pub(super) async fn run() -> Result<Value> {
     time::sleep(IDLE).await;
     let idle = fleet.stats().await?;
     drop(fleet);
-    venue.finish()?;
+    site.finish()?;
     let idle_rate = |frames: f64| (frames / IDLE.as_secs_f64() * 1e3).round() / 1e3;
     Ok(json!({
         "busy_bids_per_s": round2(f64::from(BIDS_PER_S * BUSY_SECONDS) / busy_s),

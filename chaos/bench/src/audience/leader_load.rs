@@ -3,7 +3,7 @@
 //! Viewers replay the room page's traffic. The compared interval runs from the auction's start until after its close.
 //! Page loads are reported separately and per second, because a large audience takes longer to arrive.
 
-use super::{AUCTION, SOCKETS_PER_PROCESS, Venue, fleet::Fleet, round2, viewers::Protocol};
+use super::{AUCTION, AudienceCluster, SOCKETS_PER_PROCESS, fleet::Fleet, round2, viewers::Protocol};
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -37,25 +37,25 @@ pub(super) async fn run(small: usize, large: usize) -> Result<Value> {
 
 /// Returns the traffic during the auction, and the calls per second while the viewers arrived.
 async fn measure(edges: usize, viewers: usize) -> Result<(Traffic, f64)> {
-    let mut venue = Venue::open(edges, DURATION).await?;
-    let (before, began) = (traffic(&venue).await?, Instant::now());
-    let mut fleet = Fleet::join(&venue.edge_urls(), viewers, &[Protocol::Page]).await?;
-    let loaded = traffic(&venue).await?;
+    let mut site = AudienceCluster::open(edges, DURATION).await?;
+    let (before, began) = (traffic(&site).await?, Instant::now());
+    let mut fleet = Fleet::join(&site.edge_urls(), viewers, &[Protocol::Page]).await?;
+    let loaded = traffic(&site).await?;
     let loading_calls_per_s = (loaded.calls - before.calls) / began.elapsed().as_secs_f64();
 
     let end = Instant::now() + DURATION + AFTER_CLOSE;
-    venue.seller.start(AUCTION).await?;
-    venue.bid(BIDS, BID_INTERVAL).await?;
+    site.seller.start(AUCTION).await?;
+    site.bid(BIDS, BID_INTERVAL).await?;
     time::sleep_until(end).await;
-    let after = traffic(&venue).await?;
-    let (result, stats) = (venue.result().await?, fleet.stats().await?);
-    let informed = stats.results.get(&result).copied().unwrap_or(0).min(stats.receipts);
+    let after = traffic(&site).await?;
+    let (result, stats) = (site.result().await?, fleet.stats().await?);
+    let notified = stats.results.get(&result).copied().unwrap_or(0).min(stats.receipts);
     ensure!(
-        informed == viewers as u64,
-        "only {informed} of {viewers} viewers saw the result and the receipt"
+        notified == viewers as u64,
+        "only {notified} of {viewers} viewers saw the result and the receipt"
     );
     drop(fleet);
-    venue.finish()?;
+    site.finish()?;
     let during = Traffic {
         calls: after.calls - loaded.calls,
         bytes: after.bytes - loaded.bytes,
@@ -63,9 +63,9 @@ async fn measure(edges: usize, viewers: usize) -> Result<(Traffic, f64)> {
     Ok((during, loading_calls_per_s))
 }
 
-async fn traffic(venue: &Venue) -> Result<Traffic> {
-    let leader = venue.seller.cluster().await?.leader(venue.shard);
-    let url = &venue.seller.nodes()[leader.context("the shard has no leader")? as usize - 1];
+async fn traffic(site: &AudienceCluster) -> Result<Traffic> {
+    let leader = site.seller.cluster().await?.leader(site.shard);
+    let url = &site.seller.nodes()[leader.context("the shard has no leader")? as usize - 1];
     let http = reqwest::Client::builder().no_proxy().build()?;
     let text = http.get(format!("{url}/metrics")).send().await?.text().await?;
     let counter = |name: &str| {

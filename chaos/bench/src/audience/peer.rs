@@ -5,7 +5,7 @@
 //! stores nothing.
 
 use super::{
-    AUCTION, ONE_HOUR, Venue,
+    AUCTION, AudienceCluster, ONE_HOUR,
     fleet::Fleet,
     round2,
     viewers::{LoadStats, Protocol},
@@ -41,19 +41,19 @@ pub(super) async fn run(peers: &Path, tuned: bool) -> Result<Value> {
     };
     let mut servers = Servers::start(peers, tuned).await?;
     record("memory", "bytes_per_viewer", servers.memory().await?);
-    servers.venue.finish()?;
+    servers.site.finish()?;
     drop(servers.centrifuge);
     for (name, protocol, rate) in [("complete_5", Protocol::Complete, 5), ("state_50", Protocol::State, 50)] {
         let mut servers = Servers::start(peers, tuned).await?;
         record(name, "cpu_us_per_viewer_s", servers.cpu(protocol, rate).await?);
-        servers.venue.finish()?;
+        servers.site.finish()?;
     }
     Ok(results)
 }
 
 /// A fresh edge with a live auction, and a fresh Centrifuge. Pairs of values are in that order.
 struct Servers {
-    venue: Venue,
+    site: AudienceCluster,
     centrifuge: LineProcess,
     centrifuge_url: String,
     pids: [u32; 2],
@@ -64,10 +64,10 @@ struct Servers {
 
 impl Servers {
     async fn start(peers: &Path, tuned: bool) -> Result<Servers> {
-        let mut venue = Venue::open(1, ONE_HOUR).await?;
-        venue.seller.start(AUCTION).await?;
-        venue.bid(2, Duration::ZERO).await?;
-        let url = format!("{}/api/v1/auctions/{AUCTION}/events", venue.edges[0].1);
+        let mut site = AudienceCluster::open(1, ONE_HOUR).await?;
+        site.seller.start(AUCTION).await?;
+        site.bid(2, Duration::ZERO).await?;
+        let url = format!("{}/api/v1/auctions/{AUCTION}/events", site.edges[0].1);
         let http = reqwest::Client::builder().no_proxy().build()?;
         let page: Value = serde_json::from_str(&http.get(url).send().await?.text().await?)?;
         let event = page["items"].as_array().and_then(|events| events.last());
@@ -81,8 +81,8 @@ impl Servers {
         let ready = centrifuge.expect("ready", Duration::from_secs(10)).await;
         ready.context("starting Centrifuge; `make bench-audience` builds it")?;
         Ok(Servers {
-            pids: [venue.cluster.pid(venue.edges[0].0)?, centrifuge.pid()?],
-            venue,
+            pids: [site.cluster.pid(site.edges[0].0)?, centrifuge.pid()?],
+            site,
             centrifuge,
             centrifuge_url: format!("http://{address}"),
             payload: payload.to_string(),
@@ -93,7 +93,7 @@ impl Servers {
     async fn join(&self, viewers: usize, protocol: Protocol) -> Result<[Fleet; 2]> {
         let peer = std::slice::from_ref(&self.centrifuge_url);
         Ok([
-            Fleet::join(&self.venue.edge_urls(), viewers, &[protocol]).await?,
+            Fleet::join(&self.site.edge_urls(), viewers, &[protocol]).await?,
             Fleet::join(peer, viewers, &[Protocol::Centrifuge]).await?,
         ])
     }
@@ -130,8 +130,8 @@ impl Servers {
     async fn round(&mut self, side: usize, rate: u32, fleet: &mut Fleet) -> Result<()> {
         let (count, interval) = (rate * ROUND_SECONDS, Duration::from_secs(1) / rate);
         let newest = if side == 0 {
-            self.venue.bid(count, interval).await?;
-            self.venue.seller.auction(AUCTION).await?.seq
+            self.site.bid(count, interval).await?;
+            self.site.seller.auction(AUCTION).await?.seq
         } else {
             let began = Instant::now();
             for n in 1..=count {

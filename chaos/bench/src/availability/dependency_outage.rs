@@ -253,7 +253,6 @@ fn round2(value: Option<f64>) -> Value {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// A measurement with one bid latency and a clock stall, in milliseconds.

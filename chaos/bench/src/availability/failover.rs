@@ -144,7 +144,7 @@ fn sample(one: &AuctionLoad, killed: Instant, phases: &Breakdown) -> Result<Samp
         first_epoch_ms: election.first_epoch,
         epochs: election.epochs,
         leader: election.leader,
-        in_flight_answered_ms: pending.map(|call| around.since_kill(call.answered)),
+        in_flight_answered_ms: pending.map(|call| around.since_kill(call.completed)),
         accepted_sent_ms: around.since_kill(around.after.sent),
         edges: [pending.and_then(|call| call.edge), around.after.edge],
         // Without a new leader epoch the killed node was no longer the leader, and the clock may have kept running.
@@ -275,17 +275,17 @@ async fn bid(mut pair: BidderPair, n: usize, think: Duration, reporter: BidRepor
     while !stop.is_cancelled() {
         let (called, side) = (Instant::now(), pair.turn);
         let (id, verdict) = pair.bid().await;
-        let answered = Instant::now();
+        let completed = Instant::now();
         let accepted = verdict.ok().filter(|verdict| verdict.ok).map(|verdict| verdict.ct);
         reporter.trace.lock().record(TracedBid {
             sent: called,
-            answered,
+            completed,
             accepted,
             edge: pair.sockets[side].node(),
         });
         if accepted.is_some() {
             reporter.acked.lock().insert(id);
-            reporter.accepted.send_replace(Some((called, answered)));
+            reporter.accepted.send_replace(Some((called, completed)));
         }
         tokio::time::sleep(Duration::from_micros(rng.between(think_us / 2, think_us * 3 / 2))).await;
     }

@@ -160,9 +160,9 @@ fn start_offsets(shards: &[u32]) -> Vec<f64> {
 
 /// The next bid's scheduled time. Whole missed intervals are skipped, but the pair keeps its phase. Otherwise all pairs
 /// delayed by a stall would bid together, and leave a gap in every later interval.
-fn next_due(due: Instant, answered: Instant, every: Duration) -> Instant {
+fn next_due(due: Instant, completed: Instant, every: Duration) -> Instant {
     let mut next = due + every;
-    while next + every < answered {
+    while next + every < completed {
         next += every;
     }
     next
@@ -221,9 +221,9 @@ impl WindowStats {
             errors: BTreeMap::new(),
         };
         let mut longest_of_all = Duration::ZERO;
-        let mut answers: BTreeMap<u32, Vec<Instant>> = BTreeMap::new();
+        let mut completions: BTreeMap<u32, Vec<Instant>> = BTreeMap::new();
         for bid in bids {
-            answers.entry(bid.shard).or_default();
+            completions.entry(bid.shard).or_default();
             // A bid counts if any part of its wait overlaps the window.
             if bid.at < from || bid.due > until {
                 continue;
@@ -233,10 +233,10 @@ impl WindowStats {
                 Err(message) => *stats.errors.entry(message.clone()).or_default() += 1,
             }
             if bid.outcome.is_ok() && bid.at <= until {
-                answers.entry(bid.shard).or_default().push(bid.at);
+                completions.entry(bid.shard).or_default().push(bid.at);
             }
         }
-        for (shard, mut times) in answers {
+        for (shard, mut times) in completions {
             times.extend([from, until]);
             times.sort_unstable();
             let longest = times.windows(2).map(|pair| (pair[1] - pair[0], pair[0])).max();
@@ -428,7 +428,6 @@ async fn wait_for_leaders(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{CompletedBid, WindowStats, next_due, quantile, start_offsets};
     use std::time::{Duration, Instant};
 
@@ -438,10 +437,10 @@ mod tests {
         let at = |ms| zero + Duration::from_millis(ms);
         let bids: Vec<CompletedBid> = bids
             .iter()
-            .map(|(shard, due, answered, ok)| CompletedBid {
+            .map(|(shard, due, completed, ok)| CompletedBid {
                 shard: *shard,
                 due: at(*due),
-                at: at(*answered),
+                at: at(*completed),
                 outcome: if *ok { Ok(()) } else { Err("low".into()) },
             })
             .collect();
@@ -502,11 +501,11 @@ mod tests {
     fn a_delayed_pair_keeps_its_phase() {
         let (zero, ms) = (Instant::now(), Duration::from_millis);
         // response time; next scheduled time
-        for (answered, next) in [(5, 100), (150, 100), (200, 100), (201, 200), (1_234, 1_200)] {
+        for (completed, next) in [(5, 100), (150, 100), (200, 100), (201, 200), (1_234, 1_200)] {
             assert_eq!(
-                next_due(zero, zero + ms(answered), ms(100)),
+                next_due(zero, zero + ms(completed), ms(100)),
                 zero + ms(next),
-                "{answered}"
+                "{completed}"
             );
         }
     }

@@ -194,7 +194,6 @@ fn file_sizes(dir: &Path, suffix: &str) -> impl Iterator<Item = u64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -282,7 +282,6 @@ fn bid_bytes() -> usize {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn run(per_s: f64) -> Run {

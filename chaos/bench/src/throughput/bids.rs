@@ -118,7 +118,6 @@ async fn run_client(mut pair: BidderPair, from: Instant, until: Instant) -> Resu
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

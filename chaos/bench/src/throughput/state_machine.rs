@@ -172,8 +172,6 @@ fn definition() -> Result<Definition> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     #[test]
     fn the_workload_has_the_documented_mix() {
         let figures = super::state_machine(4_000, 1).unwrap();

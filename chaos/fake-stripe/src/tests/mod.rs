@@ -1,5 +1,4 @@
 //! Tests of the stand-in. All but `server` call the gateway directly, with a clock of their own.
-#![allow(clippy::unwrap_used)]
 
 mod faults;
 mod rules;

@@ -279,7 +279,6 @@ pub(super) fn disturbed(index: &HistoryIndex<'_>, from: Nanos, to: Nanos, shard:
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::history::{Completion, History, Invocation, Record, ViewerEvent};
 

@@ -164,8 +164,8 @@ impl LossAllowance {
             let (from, to, before) = self.spans[i];
             before + super::ms(to.min(t) - from)
         });
-        let begun = |starts: &[Nanos]| starts.partition_point(|from| *from <= t) as f64;
-        lost + self.eps * begun(&self.starts) + SPARSE_EXTRA_MS * begun(&self.sparse_starts)
+        let count_started = |starts: &[Nanos]| starts.partition_point(|from| *from <= t) as f64;
+        lost + self.eps * count_started(&self.starts) + SPARSE_EXTRA_MS * count_started(&self.sparse_starts)
     }
 }
 
@@ -249,7 +249,6 @@ fn check_stall_share(index: &HistoryIndex<'_>, out: &mut CheckResult) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{check::Status, history::History};
     use serde_json::json;

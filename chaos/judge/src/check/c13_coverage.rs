@@ -83,8 +83,8 @@ fn took_effect(index: &HistoryIndex<'_>, fault: &str) -> bool {
     stops.any(|(nem, _)| nem.f == fault && nem.eff == "installed")
 }
 
-fn percent(part: usize, whole: usize) -> f64 {
-    100.0 * part as f64 / whole.max(1) as f64
+fn percent(part: usize, total: usize) -> f64 {
+    100.0 * part as f64 / total.max(1) as f64
 }
 
 fn overlaps(index: &HistoryIndex<'_>, from: i64, to: i64) -> bool {

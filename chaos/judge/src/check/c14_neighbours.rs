@@ -84,7 +84,6 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Whether a bid on `b` has a hot neighbour after these bids: (auction, count, milliseconds earlier).

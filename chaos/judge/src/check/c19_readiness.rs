@@ -97,7 +97,6 @@ fn must_stay_ready(faults: &[Fault<'_>], probe: &ReadinessProbe) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{check::Status, history::History};
     use serde_json::json;

@@ -35,7 +35,7 @@ pub(crate) struct BackOffice {
 }
 
 #[derive(Clone)]
-struct Clerk {
+struct BackOfficeClient {
     /// One client for each node, which it tries first.
     apis: Vec<Api>,
     client: OrderClient,
@@ -66,22 +66,22 @@ impl BackOffice {
             apis.push(testbed.api(&nodes, options)?);
             nodes.rotate_left(1);
         }
-        let clerk = Clerk {
+        let writer = BackOfficeClient {
             client: OrderClient::with_timeout(apis[0].nodes(), STAFF_TIMEOUT)?,
             apis,
             cards: cards.clone(),
             recorder: recorder.clone(),
             staff_token: staff_token.clone(),
         };
-        let photographer = clerk.apis[0].guest("photographer", Role::Seller).await?;
-        let banned = cards.sign_in(&clerk.apis[0], "banned").await?;
-        let erased = cards.sign_in(&clerk.apis[0], "erased").await?;
+        let photographer = writer.apis[0].guest("photographer", Role::Seller).await?;
+        let banned = cards.sign_in(&writer.apis[0], "banned").await?;
+        let erased = cards.sign_in(&writer.apis[0], "erased").await?;
         let mut rng = SeededRng::new(seed).fork(0xbac0);
         let earlier_ms = clock::wall_ms() + spec.earlier_ms + rng.below(JITTER_MS);
         let mut tasks = JoinSet::new();
-        tasks.spawn(clerk.clone().upload_photos(photographer.token, rng));
-        tasks.spawn(clerk.clone().admit_members());
-        tasks.spawn(clerk.revoke(earlier_ms + REVOCATION_DELAY_MS, banned, erased));
+        tasks.spawn(writer.clone().upload_photos(photographer.token, rng));
+        tasks.spawn(writer.clone().admit_members());
+        tasks.spawn(writer.revoke(earlier_ms + REVOCATION_DELAY_MS, banned, erased));
         Ok(BackOffice {
             earlier_ms,
             staff_token,
@@ -98,7 +98,7 @@ impl BackOffice {
     }
 }
 
-impl Clerk {
+impl BackOfficeClient {
     /// An upload cannot move to another node, so one that meets a fault is given up.
     async fn upload_photos(self, token: String, mut rng: SeededRng) -> Result<()> {
         let http = client::tls::http().timeout(ATTEMPT_TIMEOUT).build()?;

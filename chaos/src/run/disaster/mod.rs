@@ -49,7 +49,7 @@ pub(super) struct Disaster<'a> {
 }
 
 /// What the harness knows about the destroyed cluster.
-struct Remains {
+struct DestroyedCluster {
     cluster_id: String,
     inventory: Inventory,
     staff_token: String,
@@ -88,24 +88,24 @@ impl<'a> Disaster<'a> {
         back_office.abort(errors).await;
         let cards = cards.interrupt(errors).await;
         let trade = trade.abort(errors).await;
-        let remains = Remains {
+        let destroyed = DestroyedCluster {
             cluster_id: self.verify_backup().await?,
             inventory: self.recorder.take_inventory(),
             staff_token,
         };
 
-        let (testbed, restored) = self.restore("latest", &remains, None).await?;
+        let (testbed, restored) = self.restore("latest", &destroyed, None).await?;
         self.record_fault("stop");
         let api = testbed.api(&testbed.member_ids(), ApiOptions::default())?;
         let point = destruction.time_of(restored.at_ms);
         let cards = cards.resume(api.nodes(), point, self.spec.resume_seconds)?;
-        let resumed = self.resume_trade(&testbed, &trade, &remains, &restored, cards, errors);
+        let resumed = self.resume_trade(&testbed, &trade, &destroyed, &restored, cards, errors);
         let result = resumed.await;
         errors.extend(result.err());
         self.run_command("check", &testbed, &["check"]).await;
         retire(&testbed, errors)?;
 
-        match self.restore("earlier", &remains, Some(earlier_ms)).await {
+        match self.restore("earlier", &destroyed, Some(earlier_ms)).await {
             Ok((testbed, _)) => {
                 self.run_command("check", &testbed, &["check"]).await;
                 retire(&testbed, errors)?;
@@ -170,7 +170,7 @@ impl<'a> Disaster<'a> {
     async fn restore(
         &self,
         name: &str,
-        remains: &Remains,
+        destroyed: &DestroyedCluster,
         requested_ms: Option<u64>,
     ) -> Result<(Testbed, RestoredCluster)> {
         tracing::info!("restoring the {name} moment");
@@ -189,14 +189,14 @@ impl<'a> Disaster<'a> {
         let mut args = vec!["--json", "restore", "--all", "--from", &url, "--identity", &identity];
         if let Some(at) = &at {
             // The first restored cluster has backed up to the same location since.
-            args.extend(["--at", at, "--pause", "--cluster", &remains.cluster_id]);
+            args.extend(["--at", at, "--pause", "--cluster", &destroyed.cluster_id]);
         }
         let output = testbed.admin_within(COMMAND_TIMEOUT, &args).await?;
         std::fs::write(testbed.options.dir.join("restore.json"), &output.stdout)?;
         std::fs::write(testbed.options.dir.join("restore.log"), &output.stderr)?;
         let report: Value = serde_json::from_slice(&output.stdout)?;
         let api = testbed.api(&testbed.member_ids(), ApiOptions::default())?;
-        let state = state::read(&api, &remains.inventory, &remains.staff_token).await;
+        let state = state::read(&api, &destroyed.inventory, &destroyed.staff_token).await;
         let restored = RestoredCluster {
             requested_ms,
             at_ms: report["at_ms"].as_u64().context("the restore reports no `at_ms`")?,
@@ -213,7 +213,7 @@ impl<'a> Disaster<'a> {
         &self,
         testbed: &Testbed,
         aborted: &AbortedTrade,
-        remains: &Remains,
+        destroyed: &DestroyedCluster,
         restored: &RestoredCluster,
         cards: CardSales,
         errors: &mut Vec<Error>,
@@ -239,7 +239,11 @@ impl<'a> Disaster<'a> {
         let webhooks = &self.services.webhooks;
         trade.record_orders(testbed, webhooks, self.recorder).await?;
         for token in &aborted.seller_tokens {
-            let lots = remains.inventory.sellers.iter().filter(|(_, seller)| *seller == token);
+            let lots = destroyed
+                .inventory
+                .sellers
+                .iter()
+                .filter(|(_, seller)| *seller == token);
             let lots: Vec<_> = lots.map(|(a, _)| a).filter(has_opened).cloned().collect();
             let books = read_books(&api, token, &lots).await;
             let books = books.context("reading the books of a seller from before the disaster")?;

@@ -1,8 +1,8 @@
 //! The card payment workload: many short auctions in parallel, each charged through the stand-in for Stripe (C21).
 
 mod books;
-mod people;
 mod sale;
+mod users;
 
 use super::orders::OrderClient;
 use crate::run::{Recorder, plan::Payments, testbed::Environment};
@@ -13,7 +13,6 @@ use fake_stripe::{Books, FakeStripe, Faults, SECRET_KEY, WEBHOOK_SECRET};
 use harness::clock;
 use judge::history::{CardPlan, Nanos, RESTORE_TOLERANCE, Record};
 use parking_lot::Mutex;
-use people::People;
 use sale::Sale;
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use tokio::{
@@ -21,6 +20,7 @@ use tokio::{
     time::{MissedTickBehavior, sleep},
 };
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use users::CardUsers;
 
 /// Longer than a slow request to the provider. A client that gave up earlier would only add load.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(12);
@@ -62,7 +62,7 @@ impl CardServices {
 
     /// Signs in through the first node of `api`, which creates the account if it is new.
     pub(crate) async fn sign_in(&self, api: &Api, name: &str) -> Result<Session> {
-        people::sign_in(self, api, name).await
+        users::sign_in(self, api, name).await
     }
 
     pub(crate) fn provider_books(&self) -> Books {
@@ -94,7 +94,7 @@ struct Shop {
     api: Api,
     client: OrderClient,
     recorder: Arc<Recorder>,
-    people: Arc<People>,
+    users: Arc<CardUsers>,
     rng: SeededRng,
     /// The sales that have started, each with the time at which it finished.
     progress: Mutex<BTreeMap<u64, Option<Nanos>>>,
@@ -105,7 +105,7 @@ struct Shop {
 impl Shop {
     /// The sellers before a disaster. The others sell after it, so that their books stay free of interrupted sales.
     fn first_sellers(&self) -> Range<usize> {
-        0..self.people.sellers.len() / 2
+        0..self.users.sellers.len() / 2
     }
 }
 
@@ -153,9 +153,9 @@ impl CardSales {
             faults: spec.required_faults.clone(),
         }));
         let (api, client) = connect(services, nodes, rng.next_u64())?;
-        let people = People::sign_up(services, &api, &client).await;
+        let users = CardUsers::sign_up(services, &api, &client).await;
         let shop = Shop {
-            people: Arc::new(people.context("signing up the buyers and sellers")?),
+            users: Arc::new(users.context("signing up the buyers and sellers")?),
             services: services.clone(),
             api,
             client,
@@ -190,7 +190,7 @@ impl CardSales {
     pub(crate) async fn finish(self) -> Result<()> {
         let (sold, shop) = (self.task.await?, &self.shop);
         shop.services.heal();
-        shop.people.onboard_late_sellers(&shop.services, &shop.client).await?;
+        shop.users.onboard_late_sellers(&shop.services, &shop.client).await?;
         books::record(shop).await.context("reading the books")?;
         sold
     }
@@ -217,7 +217,7 @@ impl InterruptedSales {
             api,
             client,
             recorder: old.recorder.clone(),
-            people: old.people.clone(),
+            users: old.users.clone(),
             rng: old.rng.clone(),
             progress: Mutex::default(),
             interrupted: interrupted.map(|(number, _)| *number).collect(),

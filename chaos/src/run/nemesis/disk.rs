@@ -154,7 +154,6 @@ pub(super) async fn lose_power(testbed: &Testbed, step: &Step, targets: &[u64]) 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

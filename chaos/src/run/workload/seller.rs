@@ -62,14 +62,14 @@ impl Seller {
             listed: 0,
             show: show.cloned(),
         };
-        for slot in auctions.slot_count()..plan.people.auctions as usize {
+        for slot in auctions.slot_count()..plan.workload.auctions as usize {
             seller.list(slot).await?;
         }
         Ok(seller)
     }
 
     pub(crate) async fn relist_until(mut self, stop: CancellationToken) -> Result<()> {
-        while self.plan.people.relist && !stop.is_cancelled() {
+        while self.plan.workload.relist && !stop.is_cancelled() {
             for slot in self.auctions.closed_slots() {
                 self.list(slot)
                     .await
@@ -83,15 +83,15 @@ impl Seller {
     async fn list(&mut self, slot: usize) -> Result<()> {
         let (rule, n) = (&self.plan.rule, self.listed);
         let a = format!("{}-{}-{n}", self.plan.name, self.seed);
-        let people = &self.plan.people;
-        let is_short = slot as u64 + people.short_auctions >= people.auctions;
+        let workload = &self.plan.workload;
+        let is_short = slot as u64 + workload.short_auctions >= workload.auctions;
         let new = NewAuction {
             id: Some(a.clone()),
             title: format!("Lot {n}"),
             currency: "KRW".into(),
             start_price: rule.start_price,
             increments: Some(vec![[0, rule.min_inc]]),
-            duration_ms: people.duration_ms / if is_short { 5 } else { 1 },
+            duration_ms: workload.duration_ms / if is_short { 5 } else { 1 },
             rush: Some(Rush {
                 cut_ppm_max: rule.cap_ppm,
                 cut_per_raise_ppm: rule.k_ppm,

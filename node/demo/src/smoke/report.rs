@@ -141,7 +141,6 @@ pub(crate) fn clock_step(before: &[ClockSample], after: &[ClockSample], outage: 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn good() -> Report {

@@ -1,5 +1,4 @@
 //! Login against a mock provider that sends invalid responses. `node/tests/security/sign_in.rs` tests a certified provider.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{LoginError, Provider as _, client::HttpClient, flow_state::LoginFlow, naver::Naver, oidc::Oidc};
 use crate::{

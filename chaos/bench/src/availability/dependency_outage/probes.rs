@@ -151,7 +151,6 @@ fn undisturbed_latencies(bids: &[(Instant, Duration)], began: Instant, steal: &[
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -26,7 +26,7 @@ const MAX_CALLS: usize = 4_096;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TracedBid {
     pub(super) sent: Instant,
-    pub(super) answered: Instant,
+    pub(super) completed: Instant,
     /// Its timestamp, if it was accepted.
     pub(super) accepted: Option<u64>,
     /// The node that responded, or `None` without a connection.
@@ -48,9 +48,12 @@ impl BidTrace {
     /// The bids around a kill. `None` unless one was accepted before it and one after.
     pub(super) fn around(&self, killed: Instant) -> Option<AroundKill> {
         let accepted = self.0.iter().filter(|call| call.accepted.is_some());
-        let before = *accepted.clone().rfind(|call| call.answered <= killed)?;
+        let before = *accepted.clone().rfind(|call| call.completed <= killed)?;
         let after = *accepted.clone().find(|call| call.sent > killed)?;
-        let pending = self.0.iter().find(|call| call.sent <= killed && call.answered > killed);
+        let pending = self
+            .0
+            .iter()
+            .find(|call| call.sent <= killed && call.completed > killed);
         Some(AroundKill {
             killed,
             before,
@@ -78,7 +81,7 @@ fn ms(later: Instant, earlier: Instant) -> f64 {
 impl AroundKill {
     /// Time from the kill until a new bid was accepted.
     pub(super) fn failover_ms(&self) -> f64 {
-        ms(self.after.answered, self.killed)
+        ms(self.after.completed, self.killed)
     }
 
     /// Milliseconds from the kill to `at`.
@@ -101,21 +104,20 @@ impl AroundKill {
 
     /// How much time the clock lost beyond what G5 allows, if positive.
     pub(super) fn excess_loss_ms(&self) -> Option<f64> {
-        let between = ms(self.after.sent, self.before.answered);
+        let between = ms(self.after.sent, self.before.completed);
         Some(between - self.clock_advance()? - self.failover_ms() - MAX_LEAD_MS - GRACE_MS - TOLERANCE_MS)
     }
 
     /// How far the clock outran real time or went backwards, if positive.
     pub(super) fn drift_ms(&self) -> Option<f64> {
         let advance = self.clock_advance()?;
-        let most = ms(self.after.answered, self.before.sent) + Duration::from_millis(1).as_secs_f64() * 1e3;
+        let most = ms(self.after.completed, self.before.sent) + Duration::from_millis(1).as_secs_f64() * 1e3;
         Some((advance - most * 1.005).max(-advance))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Takes bids as (sent, answered, timestamp), with the kill at 1,000 ms. Returns the failover time, and whether the
@@ -124,10 +126,10 @@ mod tests {
         let zero = Instant::now();
         let at = |ms| zero + Duration::from_millis(ms);
         let mut trace = BidTrace::default();
-        for (sent, answered, accepted) in calls {
+        for (sent, completed, accepted) in calls {
             trace.record(TracedBid {
                 sent: at(*sent),
-                answered: at(*answered),
+                completed: at(*completed),
                 accepted: *accepted,
                 edge: None,
             });

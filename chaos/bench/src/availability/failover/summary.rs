@@ -196,7 +196,6 @@ fn rank(times: &[f64], quantile: f64) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn sample(ms: f64, excess_advance_ms: f64) -> Sample {

@@ -514,7 +514,6 @@ fn keys(state: &State, provider: &dyn RTCCryptoProvider) -> Result<(Srtp, Srtp)>
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Checks the received and lost counts, given the sequence numbers before and after `begin`.

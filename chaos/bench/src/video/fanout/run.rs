@@ -345,7 +345,6 @@ fn quantile(buckets: &[(f64, f64)], at: f64) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use client::media::ivf::Clip;
 

@@ -123,7 +123,6 @@ fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<L
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::history::History;
     use serde_json::json;

@@ -55,7 +55,6 @@ fn time_of(record: &Record) -> Option<Nanos> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use crate::{check::check, history::History};
     use serde_json::json;
 

@@ -1,7 +1,5 @@
 //! Mutation tests of C23 to C26: a correct run passes, and each injected bug changes exactly one checker's verdict.
 
-#![allow(clippy::unwrap_used)]
-
 use crate::{
     check::{CheckResult, Status},
     history::{History, Record},

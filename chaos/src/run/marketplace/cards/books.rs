@@ -22,7 +22,7 @@ pub(super) async fn record(shop: &Shop) -> Result<()> {
     if let Err(error) = retry(SETTLE_TIMEOUT, POLL_INTERVAL, || check_settled(shop)).await {
         tracing::warn!("recording payments that have not settled: {error:#}");
     }
-    for seller in &shop.people.sellers {
+    for seller in &shop.users.sellers {
         let pages = read_pages(&shop.client, &seller.token, "me/sales?limit=50").await?;
         items(&pages).for_each(|row| shop.recorder.write(&Record::CardOrder(order(row))));
         let pages = read_pages(&shop.client, &seller.token, "ledger?limit=100").await?;
@@ -44,7 +44,7 @@ pub(super) async fn record(shop: &Shop) -> Result<()> {
 
 /// Only decides when to stop waiting. A pending reversal shows nowhere in the API, so the provider is consulted too.
 async fn check_settled(shop: &Shop) -> Result<()> {
-    let (mut booked, mut sellers) = (0, &shop.people.sellers[..]);
+    let (mut booked, mut sellers) = (0, &shop.users.sellers[..]);
     if !shop.interrupted.is_empty() {
         let first;
         (first, sellers) = sellers.split_at(shop.first_sellers().end);

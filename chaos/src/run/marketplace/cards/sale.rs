@@ -2,7 +2,7 @@
 //!
 //! No step waits for the provider calls of the step before it, so refunds and chargebacks race with payouts.
 
-use super::{Shop, people::SHIPPING_FEE};
+use super::{Shop, users::SHIPPING_FEE};
 use crate::run::marketplace::{orders::OrderRequest, outcome, unless_refused};
 use anyhow::{Context as _, Result, ensure};
 use client::{SeededRng, Session, wire::NewAuction};
@@ -82,7 +82,7 @@ fn is_unpaid(order: &Value) -> bool {
 
 impl<'a> Sale<'a> {
     pub(super) fn new(shop: &'a Shop, number: u64, sellers: Range<usize>) -> Sale<'a> {
-        let (sellers, buyers) = (&shop.people.sellers[sellers], &shop.people.buyers);
+        let (sellers, buyers) = (&shop.users.sellers[sellers], &shop.users.buyers);
         let mut rng = shop.rng.fork(number);
         let seller = &sellers[rng.below(sellers.len() as u64) as usize];
         let price = FIRST_PRICE + number;

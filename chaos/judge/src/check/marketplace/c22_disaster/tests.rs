@@ -1,5 +1,4 @@
 //! C22 passes a correct history, fails after each injected bug, and is undecided about a run that did too little.
-#![allow(clippy::unwrap_used)]
 
 use crate::{
     check::{CheckResult, Status},

@@ -14,18 +14,18 @@ pub(super) const SHIPPING_FEE: u64 = 3_000;
 const LATE_SELLER_INTERVAL: usize = 10;
 const CONCURRENT_SIGN_UPS: usize = 8;
 
-pub(super) struct People {
+pub(super) struct CardUsers {
     pub(super) sellers: Vec<Session>,
     pub(super) buyers: Vec<Session>,
 }
 
-impl People {
-    pub(super) async fn sign_up(services: &CardServices, api: &Api, client: &OrderClient) -> Result<People> {
+impl CardUsers {
+    pub(super) async fn sign_up(services: &CardServices, api: &Api, client: &OrderClient) -> Result<CardUsers> {
         let sellers = (0..services.spec.sellers).map(|n| new_seller(services, api, client, n));
         let sellers = all_of(sellers.collect()).await?;
         let buyers = (0..services.spec.buyers).map(|n| new_buyer(services, api, client, n));
         let buyers = all_of(buyers.collect()).await?;
-        Ok(People { sellers, buyers })
+        Ok(CardUsers { sellers, buyers })
     }
 
     pub(super) async fn onboard_late_sellers(&self, services: &CardServices, client: &OrderClient) -> Result<()> {
