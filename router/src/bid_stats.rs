@@ -66,12 +66,22 @@ fn drain(counters: &[AtomicU64]) -> impl Iterator<Item = (usize, u64)> {
     used.map(|(index, count)| (index, count.swap(0, Relaxed)))
 }
 
-/// Counts a bid. `outcome` is `accepted`, a rejection code or a problem code.
-pub(crate) fn record(shard: ShardId, outcome: &str, latency: Duration) {
+/// How a bid ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BidOutcome {
+    Accepted,
+    /// The auction's rules or the edge's checks rejected it.
+    Rejected,
+    /// It got no verdict because of the service: a timeout, load shedding or a missing leader.
+    Failed,
+}
+
+/// Counts a bid.
+pub(crate) fn record(shard: ShardId, outcome: BidOutcome, latency: Duration) {
     let total = match outcome {
-        "accepted" => &COUNTERS.accepted,
-        "timeout" | "unavailable" | "busy" | "disk_full" => &COUNTERS.failed,
-        _ => &COUNTERS.rejected,
+        BidOutcome::Accepted => &COUNTERS.accepted,
+        BidOutcome::Rejected => &COUNTERS.rejected,
+        BidOutcome::Failed => &COUNTERS.failed,
     };
     total.fetch_add(1, Relaxed);
     COUNTERS.latency[bucket_of(latency.as_micros() as u64)].fetch_add(1, Relaxed);

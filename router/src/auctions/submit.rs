@@ -6,6 +6,7 @@
 
 use crate::{
     account_store::AccountStore,
+    bid_stats::{self, BidOutcome},
     http::problem::{EdgeCode, Problem},
     metrics,
     options::Options,
@@ -65,6 +66,16 @@ pub(crate) struct CommandSubmitter {
     pub(crate) admission: AdmissionControl,
 }
 
+/// A bid's outcome, and the code that labels it in metrics and traces.
+fn classify(result: Result<&Verdict, &Problem>) -> (BidOutcome, &'static str) {
+    match result.map(|verdict| verdict.outcome) {
+        Ok(Ok(())) => (BidOutcome::Accepted, "accepted"),
+        Ok(Err(reason)) => (BidOutcome::Rejected, reason.code()),
+        Err(problem) if problem.status >= 500 => (BidOutcome::Failed, problem.code),
+        Err(problem) => (BidOutcome::Rejected, problem.code),
+    }
+}
+
 impl CommandSubmitter {
     /// Submits a bid from HTTP. Starts a trace, or continues `parent`.
     pub(crate) async fn bid(
@@ -93,37 +104,31 @@ impl CommandSubmitter {
         span: &Span,
         started: Instant,
     ) {
-        let outcome = match verdict {
-            Ok(Verdict { outcome: Ok(()), .. }) => "accepted",
-            Ok(Verdict {
-                outcome: Err(reason), ..
-            }) => reason.code(),
-            Err(problem) => problem.code,
-        };
-        if let Ok(Verdict { outcome: Ok(()), .. }) = verdict {
+        let (outcome, code) = classify(verdict.as_ref());
+        if outcome == BidOutcome::Accepted {
             self.accounts.index_auction(bidder, auction, account::Relations::BIDS);
         }
-        span.record("outcome", outcome);
-        self.count_bid(auction, outcome, started);
+        span.record("outcome", code);
+        self.count_bid(auction, outcome, code, started);
     }
 
-    fn count_bid(&self, auction: &AuctionId, outcome: &'static str, started: Instant) {
+    fn count_bid(&self, auction: &AuctionId, outcome: BidOutcome, code: &'static str, started: Instant) {
         let latency = started.elapsed();
-        metrics::bid(outcome, latency);
-        crate::bid_stats::record(self.routes.shard_of(auction), outcome, latency);
+        metrics::bid(code, latency);
+        bid_stats::record(self.routes.shard_of(auction), outcome, latency);
     }
 
     /// Returns a bid's verdict if this edge can already determine it. Under load, most bids are too low on arrival.
     pub(crate) fn local_verdict(&self, command: &Command) -> Option<Verdict> {
         let started = Instant::now();
         let verdict = self.final_verdict(command)?;
-        let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
-        if verdict.outcome.is_ok() {
+        let (outcome, code) = classify(Ok(&verdict));
+        if outcome == BidOutcome::Accepted {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
             self.accounts
                 .index_auction(&command.actor.id, &command.auction, account::Relations::BIDS);
         }
-        self.count_bid(&command.auction, outcome, started);
+        self.count_bid(&command.auction, outcome, code, started);
         Some(verdict)
     }
 
