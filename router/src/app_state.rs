@@ -112,13 +112,21 @@ pub struct Ports {
     /// Write queue of the archive, for audit entries below cluster version 6.
     pub journal: archive::Outbox,
     /// Store for item images and videos. `None` disables uploads and downloads on this node.
-    pub media_store: Option<goods::MediaStore>,
+    pub media_store: Option<media_store::MediaStore>,
 }
 
-/// Builds a state in an `Arc`. The fields before `;` are clones of the local variables of the same names.
+/// Builds a state in an `Arc` from three optional parts: `from owner(a, b)` clones those fields of `owner`, `: c, d`
+/// clones those local variables, and `; e: value` sets the remaining fields.
 macro_rules! wire {
-    ($state:ident: $($shared:ident),* $(; $($field:ident: $value:expr),*)?) => {
-        Arc::new($state { $($shared: $shared.clone(),)* $($($field: $value,)*)? })
+    (
+        $state:ident $(from $owner:ident($($taken:ident),+))* $(: $($local:ident),+)?
+        $(; $($field:ident: $value:expr),+)?
+    ) => {
+        Arc::new($state {
+            $($($taken: $owner.$taken.clone(),)+)*
+            $($($local: $local.clone(),)+)?
+            $($($field: $value,)+)?
+        })
     };
 }
 
@@ -170,12 +178,18 @@ fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks:
 
 impl Services {
     fn new(options: Options, ports: &Ports) -> Services {
-        let (chats, payments, redis) = (&ports.chats, &ports.payments, &ports.redis);
-        let (options, uptime) = (Arc::new(options), Uptime::start());
-        let [timeout, deadline] = [options.node_timeout_ms, options.deadline_ms].map(Duration::from_millis);
-        let (auctions, clocks) = (ports.auctions.clone(), ports.clocks.clone());
-        let routes = Arc::new(ShardRouter::new(auctions, clocks, &*ports.map, timeout, deadline));
-        let limits = Arc::new(RateLimits::new(&options, redis.is_configured()));
+        let options = Arc::new(options);
+        let uptime = Uptime::start();
+        let timeout = Duration::from_millis(options.node_timeout_ms);
+        let deadline = Duration::from_millis(options.deadline_ms);
+        let routes = Arc::new(ShardRouter::new(
+            ports.auctions.clone(),
+            ports.clocks.clone(),
+            &*ports.map,
+            timeout,
+            deadline,
+        ));
+        let limits = Arc::new(RateLimits::new(&options, ports.redis.is_configured()));
         let signer = Arc::new(Signer::new(&options));
         let capacity = CacheCapacity::of(options.cache_bytes);
         let accounts = wire!(AccountStore:
@@ -184,9 +198,8 @@ impl Services {
             index_queue: IndexQueue::new(capacity.index_updates));
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
         let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone()));
-        let cluster = wire!(RoutedCluster:
-            routes; records: ports.records.clone(), orders: ports.orders.clone(), accounts: ports.accounts.clone(),
-            marked_shards: Mutex::default());
+        let cluster = wire!(RoutedCluster from ports(records, orders, accounts):
+            routes; marked_shards: Mutex::default());
         let records = Arc::new(RecordStore {
             store: commerce::records::RecordStore::new(cluster.clone()),
         });
@@ -194,26 +207,25 @@ impl Services {
         let webhooks = wire!(Webhooks:
             routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
         let commerce = Arc::new(commerce(&options, ports, &push, &webhooks));
-        let rooms = wire!(Rooms:
-            options, routes, accounts, commerce, chats, redis, uptime; rooms: Default::default());
+        let rooms = wire!(Rooms from ports(chats, redis):
+            options, routes, accounts, commerce, uptime; rooms: Default::default());
         let attempts = limits.clone();
         let verifier = ApiTokenVerifier::new(records.clone(), Box::new(move |peer| attempts.check_api_token(peer)));
         let tokens = Arc::new(Tokens::new(&options));
         Services {
-            authorizer: wire!(Authorizer:
-                options, routes, tokens; accounts: ports.accounts.clone(), api_tokens: verifier),
+            authorizer: wire!(Authorizer from ports(accounts): options, routes, tokens; api_tokens: verifier),
             tokens,
             providers: Arc::new(login::providers(&options.providers)),
-            redis: redis.clone(),
+            redis: ports.redis.clone(),
             draining: watch::Sender::new(false),
             submitter: wire!(CommandSubmitter: options, routes, accounts, rooms, webhooks; admission: Default::default()),
             auction_lists: wire!(AuctionLists:
                 options, routes;
                 active_list: Default::default(), closed_pages: Default::default(),
                 page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
-            chat: wire!(ChatService: routes, limits, audit, chats, rooms),
-            legacy_orders: wire!(OrderService:
-                options, routes, records, webhooks, push, payments;
+            chat: wire!(ChatService from ports(chats): routes, limits, audit, rooms),
+            legacy_orders: wire!(OrderService from ports(payments):
+                options, routes, records, webhooks, push;
                 port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),
             options,
             routes,
@@ -261,54 +273,49 @@ pub(crate) struct Features {
 }
 
 fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
-    let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
-    let (auction_lists, archive, chats) = (&services.auction_lists, &ports.archive, &ports.chats);
-    wire!(SearchState:
-        options, routes, limits, auction_lists, archive, chats;
-        searches: Default::default(), active_cache: Default::default(),
-        scan_permits: Semaphore::new(1),
-        closed_bodies: Cache::new(CacheCapacity::of(options.cache_bytes).summaries))
+    wire!(SearchState from services(options, routes, limits, auction_lists) from ports(archive, chats);
+        searches: Default::default(), active_cache: Default::default(), scan_permits: Semaphore::new(1),
+        closed_bodies: Cache::new(CacheCapacity::of(services.options.cache_bytes).summaries))
 }
 
 fn public_pages_state(search: &Arc<SearchState>, show_directory: &Arc<ShowDirectory>) -> Arc<PublicPagesState> {
-    let ShowDirectory {
-        options,
-        routes,
-        accounts,
-        rooms,
-        item_media,
-        ..
-    } = &**show_directory;
-    wire!(PublicPagesState:
-        options, routes, accounts, rooms, item_media, search, show_directory;
+    wire!(PublicPagesState from show_directory(options, routes, accounts, rooms, item_media): search, show_directory;
         home: Default::default(), show_search: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY))
 }
 
 fn video_state(services: &Services, ports: &Ports) -> Arc<VideoState> {
-    let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
-    let (tokens, signer, authorizer) = (&services.tokens, &services.signer, &services.authorizer);
-    let (rooms, streams) = (&services.rooms, &ports.streams);
-    wire!(VideoState:
-        options, routes, limits, tokens, signer, authorizer, rooms, streams;
-        ice_servers: Arc::new(options.ice_servers.clone()).into())
+    wire!(VideoState from services(options, routes, limits, tokens, signer, authorizer, rooms) from ports(streams);
+        ice_servers: Arc::new(services.options.ice_servers.clone()).into())
 }
 
 fn after_sale_state(services: &Services) -> Arc<AfterSaleState> {
-    let (limits, audit, accounts, commerce) = (
-        &services.limits,
-        &services.audit,
-        &services.accounts,
-        &services.commerce,
-    );
-    wire!(AfterSaleState: limits, audit, accounts, commerce; reputations: SharedCache::new(ratings::CACHE_CAPACITY))
+    wire!(AfterSaleState from services(limits, audit, accounts, commerce);
+        reputations: SharedCache::new(ratings::CACHE_CAPACITY))
 }
 
 fn site_state(services: &Services) -> Arc<SiteState> {
-    let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
-    let (audit, accounts, commerce) = (&services.audit, &services.accounts, &services.commerce);
-    wire!(SiteState:
-        options, routes, limits, audit, accounts, commerce;
+    wire!(SiteState from services(options, routes, limits, audit, accounts, commerce);
         logos: Default::default(), documents: Default::default())
+}
+
+fn item_media_state(services: &Services, ports: &Ports) -> Arc<ItemMediaState> {
+    wire!(ItemMediaState from services(options, routes, limits, signer, audit, rooms, commerce);
+        jobs: ports.media_jobs.clone(), store: ports.media_store.clone(), suspects: Default::default(),
+        galleries: SharedCache::new(gallery::CAPACITY), sources: SharedCache::new(gallery::CAPACITY))
+}
+
+fn socket_state(services: &Services, ports: &Ports, show_directory: &Arc<ShowDirectory>) -> Arc<SocketState> {
+    let live_updates = wire!(LiveUpdates
+        from services(options, routes, accounts, records, commerce) from show_directory(item_media);
+        legacy: services.legacy_orders.clone(),
+        topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
+    let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
+    wire!(SocketState
+        from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, draining)
+        from ports(streams): live_updates, show_feeds;
+        sockets: AtomicUsize::new(0), address_sockets: Mutex::default(),
+        refusal_log: RateLimiter::new(6, 6, 1, false),
+        bids: BidDispatcher::new(services.submitter.clone()))
 }
 
 /// The axum router's state. Cheap to clone.
@@ -318,64 +325,51 @@ pub(crate) struct AppState(Arc<Features>);
 impl AppState {
     pub(crate) fn new(options: Options, ports: Ports) -> AppState {
         let services = Services::new(options, &ports);
-        let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
-        let (tokens, signer, providers) = (&services.tokens, &services.signer, &services.providers);
-        let (audit, redis, uptime) = (&services.audit, &services.redis, &services.uptime);
-        let (draining, accounts, records) = (&services.draining, &services.accounts, &services.records);
-        let (rooms, submitter) = (&services.rooms, &services.submitter);
-        let (auction_lists, chat, commerce) = (&services.auction_lists, &services.chat, &services.commerce);
-        let (admin, archive, chats, store) = (&ports.admin, &ports.archive, &ports.chats, &ports.media_store);
-        let (jobs, recordings, streams) = (&ports.media_jobs, &ports.recordings, &ports.streams);
-        let (authorizer, legacy) = (&services.authorizer, &services.legacy_orders);
-        let auctions = wire!(AuctionsState:
-            options, routes, limits, audit, accounts, submitter, auction_lists, commerce, chats, admin);
-        let social = wire!(Social:
-            options, routes, limits, audit, accounts, records, commerce; images: Default::default());
-        let history = wire!(HistoryState: routes, limits, audit, accounts, archive, chats);
-        let orders = wire!(OrdersState:
-            routes, limits, tokens, audit, accounts, records, history, commerce, legacy;
-            frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
-        let (search, site) = (search_state(&services, &ports), site_state(&services));
-        let item_media = wire!(ItemMediaState:
-            options, routes, limits, signer, audit, rooms, commerce, jobs, store; suspects: Default::default(),
-            galleries: SharedCache::new(gallery::CAPACITY), sources: SharedCache::new(gallery::CAPACITY));
-        let live_updates = wire!(LiveUpdates:
-            options, routes, accounts, records, item_media, commerce, legacy;
-            topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
-        let show_directory = wire!(ShowDirectory: options, routes, accounts, rooms, item_media, commerce);
-        let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
+        let auctions = wire!(AuctionsState
+            from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
+            from ports(chats, admin));
+        let social = wire!(Social from services(options, routes, limits, audit, accounts, records, commerce);
+            images: Default::default());
+        let history = wire!(HistoryState from services(routes, limits, audit, accounts) from ports(archive, chats));
+        let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, records, commerce):
+            history; legacy: services.legacy_orders.clone(), frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
+        let search = search_state(&services, &ports);
+        let site = site_state(&services);
+        let item_media = item_media_state(&services, &ports);
+        let show_directory = wire!(ShowDirectory from services(options, routes, accounts, rooms, commerce): item_media);
         AppState(Arc::new(Features {
-            accounts: wire!(AccountsState:
-                options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce,
-                auctions, social),
-            admin: wire!(AdminState:
-                options, routes, admin, audit, authorizer; restore_permits: Semaphore::new(1),
-                api_tokens: wire!(ApiTokens: records, audit)),
+            accounts: wire!(AccountsState from services(
+                options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce
+            ): auctions, social),
+            admin: wire!(AdminState from services(options, routes, audit, authorizer) from ports(admin);
+                restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens from services(records, audit))),
             after_sale: after_sale_state(&services),
-            bidders: wire!(BiddersState: auctions, tokens),
-            consistency: wire!(ConsistencyCheck: limits, commerce, audit),
-            export: wire!(ExportState: options, routes, accounts, orders, auction_lists, search, history, social),
+            bidders: wire!(BiddersState from services(tokens): auctions),
+            consistency: wire!(ConsistencyCheck from services(limits, commerce, audit)),
+            export: wire!(ExportState from services(options, routes, accounts, auction_lists):
+                orders, search, history, social),
             extractors: ExtractorConfig {
-                proxies: options.proxies.clone(),
-                body_max: options.body_max,
+                proxies: services.options.proxies.clone(),
+                body_max: services.options.body_max,
             },
-            hls: Arc::new(HlsState::new(options, rooms.clone(), streams.clone())),
+            hls: Arc::new(HlsState::new(
+                &services.options,
+                services.rooms.clone(),
+                ports.streams.clone(),
+            )),
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
-            my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
-            payments: wire!(PaymentsState: limits, commerce),
-            probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
+            my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
+            payments: wire!(PaymentsState from services(limits, commerce)),
+            probe: wire!(DependencyProbe from services(providers);
+                store: ports.media_store.clone(), warnings: Mutex::default()),
             public_pages: public_pages_state(&search, &show_directory),
-            recordings: wire!(RecordingsState: routes, rooms, recordings, commerce; cache: Default::default()),
-            redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
-            shows: wire!(ShowsState: auctions, commerce, show_directory),
+            recordings: wire!(RecordingsState from services(routes, rooms, commerce) from ports(recordings);
+                cache: Default::default()),
+            redis_sync: wire!(RedisSync from services(redis, routes, limits, tokens, rooms)),
+            shows: wire!(ShowsState from services(commerce): auctions, show_directory),
             video: video_state(&services, &ports),
-            ws: wire!(SocketState:
-                options, routes, limits, tokens, authorizer, uptime, rooms, live_updates, show_feeds, submitter, chat,
-                streams, draining;
-                sockets: AtomicUsize::new(0), address_sockets: Mutex::default(),
-                refusal_log: RateLimiter::new(6, 6, 1, false),
-                bids: BidDispatcher::new(submitter.clone())),
+            ws: socket_state(&services, &ports, &show_directory),
             auctions,
             history,
             item_media,
