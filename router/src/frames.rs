@@ -139,9 +139,11 @@ pub(crate) enum ServerFrame<'a> {
         cseq: u64,
     },
     /// The chat's moderation settings.
-    House {
+    #[serde(rename = "house")]
+    ChatSettings {
         a: &'a str,
-        house: ChatSettingsBody,
+        #[serde(rename = "house")]
+        settings: ChatSettingsBody,
     },
     Counts {
         a: &'a str,

@@ -194,17 +194,17 @@ pub fn own_chat_message(auction: &AuctionId, message: &ChatMessage) -> Option<Re
 }
 
 /// The text of a moderation action's audit entry. The chat's seller and its own moderators get none.
-pub(crate) fn moderation_audit_text(order: &ChatCommand, house: &ChatModeration) -> Option<String> {
-    let is_staff = !house.is_seller_or_moderator(&order.actor().id);
+pub(crate) fn moderation_audit_text(order: &ChatCommand, settings: &ChatModeration) -> Option<String> {
+    let is_staff = !settings.is_seller_or_moderator(&order.actor().id);
     is_staff.then(|| format!("chat of {}: {}", order.auction(), json(&ModerationAction::from(order))))
 }
 
 /// The moderation log record. Below cluster version 6 also the audit entry, which the edge writes from then on.
 #[must_use]
-pub fn moderation(order: &ChatCommand, house: &ChatModeration, at_ms: u64, cluster_version: u32) -> Vec<Record> {
+pub fn moderation(order: &ChatCommand, settings: &ChatModeration, at_ms: u64, cluster_version: u32) -> Vec<Record> {
     let (auction, actor) = (order.auction(), order.actor());
     let request = json(&ModerationAction::from(order));
-    let what = moderation_audit_text(order, house).filter(|_| cluster_version < OUTBOX_VERSION);
+    let what = moderation_audit_text(order, settings).filter(|_| cluster_version < OUTBOX_VERSION);
     let mut notes = Vec::from_iter(what.map(|what| audit_entry(at_ms, actor.id.as_str(), &what, None)));
     if let Ok(order) = RawValue::from_string(request) {
         let by = (&actor.id).into();

@@ -170,12 +170,12 @@ pub(super) fn publish_chat(room: &Room, message: &ChatMessage) {
         room.fanout.wake();
         return;
     }
-    if let Some(ChatEvent::Settings(house)) = &message.event {
-        let frame = room.encode(&ServerFrame::House {
+    if let Some(ChatEvent::Settings(settings)) = &message.event {
+        let frame = room.encode(&ServerFrame::ChatSettings {
             a: room.id.as_str(),
-            house: ChatSettingsBody::from(&**house),
+            settings: ChatSettingsBody::from(&**settings),
         });
-        room.chat_filter.lock().moderators.clone_from(&house.moderators);
+        room.chat_filter.lock().moderators.clone_from(&settings.moderators);
         room.buffers.lock().frames.set(Topic::Settings, frame);
         room.fanout.wake();
         return;
