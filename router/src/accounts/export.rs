@@ -152,7 +152,7 @@ pub(crate) struct WaitingPreBid {
 }
 
 /// Export all data of the caller's account.
-#[utoipa::path(get, path = "/api/v1/me/export",
+#[utoipa::path(get, path = "/api/v1/me/export", tag = "export",
     responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn export(

@@ -48,7 +48,7 @@ const NAMES: [&str; 16] = [
 ];
 
 /// Issue a guest token. A request with a valid guest token renews it for the same guest.
-#[utoipa::path(post, path = "/api/v1/auth/guest", request_body = Guest,
+#[utoipa::path(post, path = "/api/v1/auth/guest", tag = "signin", request_body = Guest,
     responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn guest(
     State(state): State<Arc<AccountsState>>,

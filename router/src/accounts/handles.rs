@@ -61,7 +61,7 @@ pub(crate) struct HandleBody {
 }
 
 /// Claim a handle and release the previous one. Returns 409 `handle_taken` if it is in use.
-#[utoipa::path(put, path = "/api/v1/me/handle", operation_id = "take_handle", request_body = HandleRequest,
+#[utoipa::path(put, path = "/api/v1/me/handle", tag = "handles", request_body = HandleRequest,
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn take(
@@ -125,7 +125,7 @@ async fn try_point_to(state: &AccountsState, record: &Id, who: &Id, from: Option
 }
 
 /// Look up the owner of a handle.
-#[utoipa::path(get, path = "/api/v1/handles/{id}", operation_id = "handle", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/handles/{id}", tag = "handles", params(("id" = String, Path)),
     responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn find(
     State(state): State<Arc<AccountsState>>,

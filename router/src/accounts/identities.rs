@@ -53,7 +53,7 @@ pub(crate) struct Ticket {
 
 /// Start linking an identity. `/auth/{provider}?link={ticket}` then redirects the browser to the provider and back,
 /// with `#linked=PROOF`.
-#[utoipa::path(post, path = "/api/v1/me/identities/ticket",
+#[utoipa::path(post, path = "/api/v1/me/identities/ticket", tag = "identities",
     responses((status = 200, body = Ticket), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn create_ticket(
@@ -76,7 +76,7 @@ pub(crate) struct Proof {
 
 /// Link an identity to the caller's account. Returns `identity_taken` if the identity has its own account with
 /// activity.
-#[utoipa::path(post, path = "/api/v1/me/identities", request_body = Proof,
+#[utoipa::path(post, path = "/api/v1/me/identities", tag = "identities", request_body = Proof,
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn add(
@@ -106,7 +106,7 @@ pub(crate) async fn add(
 
 /// Unlink an identity, other than the one that created the account. Sessions stay valid. Returns `blocked` if an
 /// operator has banned the account or removed its bidder or seller role.
-#[utoipa::path(delete, path = "/api/v1/me/identities/{id}", params(("id" = String, Path)),
+#[utoipa::path(delete, path = "/api/v1/me/identities/{id}", tag = "identities", params(("id" = String, Path)),
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn remove(

@@ -7,7 +7,7 @@
 use super::{AccountsState, guest::display_name, home};
 use crate::{
     auth::{
-        VerifiedToken, granted_rights,
+        JsonWebKeySet, VerifiedToken, granted_rights,
         login::{
             LoginError, ProviderEntry, VerifiedIdentity,
             flow_state::{FLOW_TTL_MS, LoginFlow},
@@ -58,7 +58,8 @@ pub(crate) struct ProviderBody {
 }
 
 /// List the identity providers.
-#[utoipa::path(get, path = "/api/v1/auth/providers", responses((status = 200, body = Vec<ProviderBody>)))]
+#[utoipa::path(get, path = "/api/v1/auth/providers", tag = "signin",
+    responses((status = 200, body = Vec<ProviderBody>)))]
 pub(crate) async fn providers(State(state): State<Arc<AccountsState>>) -> axum::Json<Vec<ProviderBody>> {
     let to_body = |entry: &ProviderEntry| ProviderBody {
         id: entry.id.clone(),
@@ -69,8 +70,9 @@ pub(crate) async fn providers(State(state): State<Arc<AccountsState>>) -> axum::
 }
 
 /// Get the public keys that verify the cluster's tokens (RFC 7517).
-#[utoipa::path(get, path = "/.well-known/jwks.json", responses((status = 200, body = serde_json::Value)))]
-pub(crate) async fn jwks(State(state): State<Arc<AccountsState>>) -> axum::Json<serde_json::Value> {
+#[utoipa::path(get, path = "/.well-known/jwks.json", tag = "signin",
+    responses((status = 200, body = JsonWebKeySet)))]
+pub(crate) async fn jwks(State(state): State<Arc<AccountsState>>) -> axum::Json<JsonWebKeySet> {
     axum::Json(state.tokens.jwks())
 }
 
@@ -86,7 +88,8 @@ pub(crate) struct LoginQuery {
 }
 
 /// Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`.
-#[utoipa::path(get, path = "/auth/{provider}", params(("provider" = String, Path), ("back" = Option<String>, Query),
+#[utoipa::path(get, path = "/auth/{provider}", tag = "signin",
+    params(("provider" = String, Path), ("back" = Option<String>, Query),
     ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn begin(
@@ -152,7 +155,8 @@ pub(crate) struct CallbackQuery {
 
 /// Finish a login. Redirects (303) to the original page with `#signed-in=KEY` for `/api/v1/auth/refresh`,
 /// `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
-#[utoipa::path(get, path = "/auth/{provider}/callback", params(("provider" = String, Path), ("code" = Option<String>, Query),
+#[utoipa::path(get, path = "/auth/{provider}/callback", tag = "signin",
+    params(("provider" = String, Path), ("code" = Option<String>, Query),
     ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn callback(
@@ -313,7 +317,7 @@ with_standard_names! {
 
 /// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
 /// within 30 seconds, so that a lost response can be retried.
-#[utoipa::path(post, path = "/api/v1/auth/refresh", request_body = RefreshRequest,
+#[utoipa::path(post, path = "/api/v1/auth/refresh", tag = "signin", request_body = RefreshRequest,
     responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 429, body = Problem)))]
 pub(crate) async fn refresh(
@@ -362,7 +366,7 @@ async fn token(state: &AccountsState, account: &Account) -> Result<(String, Veri
 
 /// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
 /// expire within minutes.
-#[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = RefreshRequest,
+#[utoipa::path(post, path = "/api/v1/auth/sign-out", tag = "signin", request_body = RefreshRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn sign_out(
     State(state): State<Arc<AccountsState>>,

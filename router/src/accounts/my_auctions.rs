@@ -79,7 +79,7 @@ pub(crate) struct MyAuctionPage {
 }
 
 /// List the caller's auctions.
-#[utoipa::path(get, path = "/api/v1/me/auctions", params(MyAuctionsQuery),
+#[utoipa::path(get, path = "/api/v1/me/auctions", tag = "watchlist", params(MyAuctionsQuery),
     responses((status = 200, body = MyAuctionPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn list(
@@ -176,7 +176,8 @@ pub(crate) struct Watch {
 }
 
 /// Add an auction to the caller's watch list, or remove it.
-#[utoipa::path(put, path = "/api/v1/me/auctions/{id}", params(("id" = String, Path)), request_body = Watch,
+#[utoipa::path(put, path = "/api/v1/me/auctions/{id}", tag = "watchlist",
+    params(("id" = String, Path)), request_body = Watch,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn watch(
     State(state): State<Arc<MyAuctionsState>>,

@@ -87,7 +87,7 @@ impl From<&Account> for AccountBody {
 }
 
 /// Get the caller's account.
-#[utoipa::path(get, path = "/api/v1/me",
+#[utoipa::path(get, path = "/api/v1/me", tag = "me",
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn get(
@@ -112,7 +112,7 @@ pub(crate) struct RenameRequest {
 }
 
 /// Change the caller's display name. Existing tokens keep the old name until they expire.
-#[utoipa::path(put, path = "/api/v1/me", request_body = RenameRequest,
+#[utoipa::path(put, path = "/api/v1/me", tag = "me", request_body = RenameRequest,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn change(
@@ -129,7 +129,7 @@ pub(crate) async fn change(
 
 /// Delete the caller's account and end its sessions and shows. Bids and chat messages remain under an anonymous id.
 /// Refused while the account has a scheduled or running auction, an unfinished sale, or a charge in progress.
-#[utoipa::path(delete, path = "/api/v1/me",
+#[utoipa::path(delete, path = "/api/v1/me", tag = "me",
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem)))]
 pub(crate) async fn erase(
@@ -170,7 +170,7 @@ pub(crate) struct Names {
 }
 
 /// Look up display names. `id` takes up to 50 comma-separated account ids.
-#[utoipa::path(get, path = "/api/v1/users", params(("id" = String, Query)),
+#[utoipa::path(get, path = "/api/v1/users", tag = "me", params(("id" = String, Query)),
     responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn names(
     State(state): State<Arc<AccountsState>>,
@@ -187,7 +187,7 @@ pub(crate) async fn names(
 }
 
 /// Get any account. For operators and auditors.
-#[utoipa::path(get, path = "/api/v1/admin/users/{id}", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/admin/users/{id}", tag = "me", params(("id" = String, Path)),
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn get_any(
@@ -217,7 +217,8 @@ pub(crate) struct AdministerRequest {
 }
 
 /// Set an account's roles or ban it. For operators. Recorded in the audit log.
-#[utoipa::path(put, path = "/api/v1/admin/users/{id}", params(("id" = String, Path)), request_body = AdministerRequest,
+#[utoipa::path(put, path = "/api/v1/admin/users/{id}", tag = "me",
+    params(("id" = String, Path)), request_body = AdministerRequest,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn administer(

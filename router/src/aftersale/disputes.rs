@@ -33,7 +33,7 @@ pub(crate) struct DisputeQueue {
 }
 
 /// List the open disputes of all sellers, including chargebacks. For operators and auditors.
-#[utoipa::path(get, path = "/api/v1/admin/disputes", tag = "after_sale", operation_id = "list_disputes", params(PageQuery),
+#[utoipa::path(get, path = "/api/v1/admin/disputes", tag = "after_sale", params(PageQuery),
     responses((status = 200, body = DisputeQueue), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(

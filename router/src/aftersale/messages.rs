@@ -52,7 +52,7 @@ pub(crate) struct OrderMessagePage {
 }
 
 /// List an order's messages. For its buyer, its seller and operators, whose reads are recorded in the audit log.
-#[utoipa::path(get, path = "/api/v1/orders/{id}/messages", tag = "after_sale", operation_id = "list_order_messages",
+#[utoipa::path(get, path = "/api/v1/orders/{id}/messages", tag = "after_sale",
     params(("id" = String, Path), OfferQuery, PageQuery),
     responses((status = 200, body = OrderMessagePage), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
@@ -113,7 +113,7 @@ pub(crate) struct NewOrderMessage {
 
 /// Send a message about an order. With an `Idempotency-Key`, a repeat returns the original message. Once a lot has
 /// several offers, the seller and operators must name one.
-#[utoipa::path(post, path = "/api/v1/orders/{id}/messages", tag = "after_sale", operation_id = "send_order_message",
+#[utoipa::path(post, path = "/api/v1/orders/{id}/messages", tag = "after_sale",
     request_body = NewOrderMessage, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderMessage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
@@ -145,7 +145,7 @@ pub(crate) struct NewOrderProblem {
 
 /// Report a problem with an order. One commit opens a dispute, which holds the payout, and adds the description to the
 /// thread. With an `Idempotency-Key`, a repeat changes nothing, even after the dispute has ended.
-#[utoipa::path(post, path = "/api/v1/orders/{id}/problems", tag = "after_sale", operation_id = "report_order_problem",
+#[utoipa::path(post, path = "/api/v1/orders/{id}/problems", tag = "after_sale",
     request_body = NewOrderProblem, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderMessage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
@@ -174,7 +174,7 @@ pub(crate) struct ReadPosition {
 }
 
 /// Mark an order's messages as read. It has no effect for operators.
-#[utoipa::path(put, path = "/api/v1/orders/{id}/messages/read", tag = "after_sale", operation_id = "mark_order_messages_read",
+#[utoipa::path(put, path = "/api/v1/orders/{id}/messages/read", tag = "after_sale",
     request_body = ReadPosition, params(("id" = String, Path), OfferQuery),
     responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
@@ -205,7 +205,7 @@ pub(crate) struct UnreadOrders {
 }
 
 /// List the caller's purchases and sales that have unread messages.
-#[utoipa::path(get, path = "/api/v1/me/unread-orders", tag = "after_sale", operation_id = "list_unread_orders",
+#[utoipa::path(get, path = "/api/v1/me/unread-orders", tag = "after_sale",
     responses((status = 200, body = UnreadOrders), (status = 401, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list_unread(
     State(state): State<Arc<AfterSaleState>>,

@@ -97,7 +97,7 @@ impl AfterSaleState {
 }
 
 /// Get a seller's sold count and average rating, by account or guest id. It may be ten seconds old.
-#[utoipa::path(get, path = "/api/v1/sellers/{id}/reputation", tag = "after_sale", operation_id = "get_seller_reputation",
+#[utoipa::path(get, path = "/api/v1/sellers/{id}/reputation", tag = "after_sale",
     params(("id" = String, Path)),
     responses((status = 200, body = SellerReputation), (status = 304), (status = 404, body = Problem), (status = 429, body = Problem),
         (status = 503, body = Problem)))]
@@ -111,7 +111,7 @@ pub(crate) async fn reputation(
 }
 
 /// List a seller's latest ratings, by account or guest id. The list may be ten seconds old.
-#[utoipa::path(get, path = "/api/v1/sellers/{id}/ratings", tag = "after_sale", operation_id = "list_seller_ratings",
+#[utoipa::path(get, path = "/api/v1/sellers/{id}/ratings", tag = "after_sale",
     params(("id" = String, Path)),
     responses((status = 200, body = SellerRatings), (status = 304), (status = 404, body = Problem), (status = 429, body = Problem),
         (status = 503, body = Problem)))]
@@ -137,7 +137,7 @@ pub(crate) struct NewRating {
 }
 
 /// Rate a delivered order, or change the rating within 30 days. For the buyer. The lots of one order share a rating.
-#[utoipa::path(put, path = "/api/v1/orders/{id}/rating", tag = "after_sale", operation_id = "rate_order",
+#[utoipa::path(put, path = "/api/v1/orders/{id}/rating", tag = "after_sale",
     request_body = NewRating, params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = OrderRating), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
@@ -157,7 +157,7 @@ pub(crate) async fn rate(
 
 /// Remove an order's rating. The buyer cannot give another. For operators who are not a party to the order. Idempotent,
 /// and recorded in the audit log.
-#[utoipa::path(delete, path = "/api/v1/admin/orders/{id}/rating", tag = "after_sale", operation_id = "remove_rating",
+#[utoipa::path(delete, path = "/api/v1/admin/orders/{id}/rating", tag = "after_sale",
     params(("id" = String, Path), OfferQuery),
     responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]

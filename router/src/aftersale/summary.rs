@@ -38,7 +38,7 @@ pub(crate) struct AfterSale {
 }
 
 /// Get the state of an order's thread, dispute and rating. For its buyer, its seller and operators.
-#[utoipa::path(get, path = "/api/v1/orders/{id}/after-sale", tag = "after_sale", operation_id = "get_after_sale",
+#[utoipa::path(get, path = "/api/v1/orders/{id}/after-sale", tag = "after_sale",
     params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = AfterSale), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]

@@ -1,9 +1,9 @@
 //! The names from release 0.1.0 that have a standard replacement: routes, fields, tag values and schemas.
 //!
-//! Both spellings work. This module mounts the old routes and lists every old name in the OpenAPI document as
-//! deprecated. The types themselves accept old names with `serde(alias)` and send both with `with_standard_names!`.
+//! Both spellings work. The route table mounts the old routes, and this module lists every old name in the OpenAPI
+//! document as deprecated. The types themselves accept old names with `serde(alias)` and send both with
+//! `with_standard_names!`.
 
-use axum::{Router, routing::MethodRouter};
 use serde_json::{Value, json};
 
 /// Standard path and old path. CDNs cache `/goods/` URLs forever, so those routes can never be removed.
@@ -42,6 +42,7 @@ const FIELDS: &[(&str, &str, &str)] = &[
     ("ServerFrame", "capabilities", "hears"),
     ("ServerFrame", "unique_viewers", "came"),
     ("Session", "refresh_token", "key"),
+    ("ShardRecovery", "drop_unreadable", "give_up_unreadable"),
     ("Verdict", "min_next_bid", "least"),
 ];
 
@@ -100,19 +101,9 @@ pub(super) const SCHEMAS: &[(&str, &str)] = &[
     ("StreamLocation", "StreamBody"),
 ];
 
-/// Adds [`Self::renamed_route`] to axum's router.
-pub(super) trait RenamedRoute<S> {
-    /// Like [`Router::route`], but also mounts the handlers at the route's old path.
-    fn renamed_route(self, path: &str, methods: MethodRouter<S>) -> Self;
-}
-
-impl<S: Clone + Send + Sync + 'static> RenamedRoute<S> for Router<S> {
-    fn renamed_route(mut self, path: &str, methods: MethodRouter<S>) -> Self {
-        if let Some((_, old)) = ROUTES.iter().find(|(new, _)| *new == path) {
-            self = self.route(old, methods.clone());
-        }
-        self.route(path, methods)
-    }
+/// The old path of a renamed route.
+pub(super) fn old_path(path: &str) -> Option<&'static str> {
+    ROUTES.iter().find(|(new, _)| *new == path).map(|(_, old)| *old)
 }
 
 /// Copies each renamed route's operations to its old path. `x-replaced-by` holds the standard path.

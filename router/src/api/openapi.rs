@@ -1,36 +1,7 @@
-//! Generates the OpenAPI document from the handlers' annotations.
-//!
-//! utoipa tags each operation with the module name written in `paths(...)`. Generated clients depend on the tags, so
-//! the imports below alias modules to their published tags.
+//! Generates the OpenAPI document from the annotations of the handlers in the route table.
 
-use super::{asyncapi::ClientFrame, deprecated, problem_catalog as problems};
-use crate::{
-    accounts::{export, guest as people, handles, identities, login as signin, my_auctions as mine, profile as me},
-    admin::{backup as copies, cluster, consistency, handlers as admin, tokens},
-    aftersale::{disputes, messages, ratings, summary as after_sale},
-    auctions::{bidders, commands as auctions, pre_bids, queries as read, standing},
-    bidders_api::{guest_bans, standing as bidder_standing},
-    chat::moderation as house,
-    frames::ServerFrame,
-    history::handlers as notes,
-    hls::handlers as hls,
-    item_media::{handlers as goods, jobs as work, tus as uploads},
-    orders::{
-        actions as order_actions, checkout, details as order_details, export as order_export, guests as order_guests,
-        handlers as orders, ledger, lists as order_lists, offers,
-        parcels::{list as parcel_list, recap as show_recap, sheet as parcel_sheet},
-        settings as seller_settings,
-    },
-    payments_api::{payout_account, reconciliation, site as payments, wallet, webhook as payment_webhook},
-    public_pages::{home, show_search, snapshot},
-    push::handlers as push,
-    recordings::{handlers as recordings, receipt},
-    search::handlers as search,
-    shows::{handlers as shows, lot_details, lots, stage},
-    site::{applications, consents, documents, logo, settings as site_settings, summary as site_summary},
-    social::{follows, images, notifications, profiles, reminders, reports, user_directory},
-    video::{gateway, stream_key, whip_whep as media},
-};
+use super::{asyncapi::ClientFrame, deprecated, routes::RouteTable, tags};
+use crate::frames::ServerFrame;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use utoipa::{
@@ -41,55 +12,6 @@ use utoipa::{
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Rushroom", description = "Live auctions in which bids shorten the countdown. docs/api/websocket.md describes the WebSocket API."),
-    paths(
-        people::guest,
-        signin::providers, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,
-        me::get, me::change, export::export, me::erase, me::names, me::get_any, me::administer, mine::list, mine::watch, search::search, search::history,
-        goods::list, goods::arrange, goods::delete, goods::cover, goods::file, goods::signed_file,
-        uploads::create, uploads::offset, uploads::append, uploads::terminate, uploads::method_override, uploads::presign,
-        push::key, push::subscribe, handles::take, handles::find,
-        site_summary::get, site_settings::get, site_settings::put, logo::get, logo::put, logo::delete,
-        documents::get, documents::publish, documents::withdraw, consents::own, consents::accept, consents::of_user,
-        applications::own, applications::submit, applications::list, applications::decide,
-        profiles::get, profiles::set, follows::list, follows::follow, follows::unfollow, notifications::list,
-        reports::create, reports::list, reports::resolve, user_directory::search, standing::get,
-        identities::create_ticket, identities::add, identities::remove,
-        orders::order, orders::advance, notes::chat, notes::moderation_log, order_lists::first_api_list, notes::audit,
-        order_details::get_order, checkout::quote, checkout::check_out, order_actions::act, order_actions::mark_paid,
-        order_lists::purchases, order_lists::sales, order_export::sales_csv, order_export::sales_xlsx,
-        parcel_list::list_parcels, parcel_sheet::shipping_list, show_recap::show_recap,
-        order_details::history, offers::next, offers::create, offers::sale_terms, ledger::get,
-        crate::orders::staff::search::all_orders, crate::orders::staff::report::get, order_guests::claim,
-        crate::orders::staff::export::orders_csv, crate::orders::staff::export::orders_xlsx,
-        seller_settings::get_settings, seller_settings::put_settings, seller_settings::shipping_rates,
-        payments::get, payment_webhook::receive, reconciliation::get, payout_account::get, payout_account::start_onboarding,
-        wallet::get, wallet::put_address, wallet::delete_address, wallet::delete_card, wallet::start_card_setup,
-        after_sale::get, messages::list, messages::send, messages::mark_read, messages::report_problem, messages::list_unread,
-        disputes::list, ratings::rate, ratings::remove, ratings::reputation, ratings::recent,
-        home::home, snapshot::snapshot, show_search::search,
-        reminders::list, reminders::set, reminders::delete, images::get, images::set, images::delete, images::take_down,
-        read::list, read::get, read::events, read::export, read::chat, house::moderate, house::settings,
-        auctions::create, auctions::edit, auctions::delete, auctions::schedule, auctions::start, auctions::resume, auctions::pause,
-        auctions::extend, auctions::cancel, auctions::bid,
-        pre_bids::get, pre_bids::place, pre_bids::withdraw, lot_details::get,
-        bidders::list, bidders::request_approval, bidders::set_status,
-        bidder_standing::rules, bidder_standing::own_record, bidder_standing::any_record, bidder_standing::clear_strikes,
-        guest_bans::ban, guest_bans::unban,
-        shows::create, shows::get, shows::of_auction, shows::list, shows::edit, shows::end,
-        lots::add, lots::reorder, lots::remove, lots::skip, lots::requeue, lots::relist, lots::next,
-        crate::shows::batches::add,
-        stage::create_stream_key, stage::encoder_status, stage::chat, stage::chat_settings, stage::moderate, stage::set_bidder_status,
-        media::publish, media::watch, media::patch, media::select_layer, media::end,
-        media::get_whip, media::get_whep, media::get_session,
-        stream_key::create, crate::video::encoder::status, gateway::authorize_client, hls::index, hls::file,
-        recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
-        cluster::status, cluster::activity, cluster::add, cluster::start, cluster::stop,
-        admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
-        consistency::check_consistency, consistency::repair_consistency,
-        tokens::access, tokens::list, tokens::create, tokens::revoke,
-        copies::download, copies::restore, copies::recover,
-        work::list, work::retry, problems::list,
-    ),
     components(schemas(ServerFrame, ClientFrame)),
     modifiers(&Bearer)
 )]
@@ -291,16 +213,19 @@ fn mark_unsigned(schema: &mut Value) {
     }
 }
 
-/// Marks binary bodies, which utoipa describes as arrays of numbers.
+/// Marks binary bodies, which utoipa describes as arrays of numbers, or not at all if only their media type is given.
 fn mark_binary(operation: &mut Value) {
-    for body in ["/requestBody/content", "/responses/200/content"] {
+    for body in [
+        "/requestBody/content",
+        "/responses/200/content",
+        "/responses/206/content",
+    ] {
         let kinds = operation.pointer_mut(body).and_then(Value::as_object_mut);
-        for (_, content) in kinds
-            .into_iter()
-            .flatten()
-            .filter(|(kind, _)| kind.ends_with("octet-stream") || kind.ends_with("spreadsheetml.sheet"))
-        {
-            content["schema"] = json!({"type": "string", "format": "binary"});
+        for (kind, content) in kinds.into_iter().flatten() {
+            let is_bytes = kind.ends_with("octet-stream") || kind.ends_with("spreadsheetml.sheet");
+            if is_bytes || (content.get("schema").is_none() && !kind.ends_with("json")) {
+                content["schema"] = json!({"type": "string", "format": "binary"});
+            }
         }
     }
 }
@@ -362,10 +287,13 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
 
 /// The OpenAPI document. Its schemas include the WebSocket frames.
 pub(super) fn document() -> Value {
-    let mut api = serde_json::to_value(Api::openapi()).unwrap_or_default();
+    let mut description = Api::openapi();
+    RouteTable::new().describe(&mut description);
+    let mut api = serde_json::to_value(description).unwrap_or_default();
     for response in ["Event", "MutedUser", "Order", "Session", "User", "Verdict"] {
         require_fields(&mut api["components"]["schemas"][response]);
     }
+    tags::document(&mut api);
     deprecated::document_routes(&mut api["paths"]);
     inline_join_variant(&mut api["components"]["schemas"]);
     postprocess(&mut api);
@@ -392,7 +320,8 @@ pub(super) async fn serve() -> impl axum::response::IntoResponse {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::auctions::commands::bounds;
+    use crate::auctions::{bidders, commands::bounds};
+    use ::api::admin::MapChangeRequest;
 
     /// Makes API changes visible in diffs. `OPENAPI=write cargo test -p router openapi` regenerates the files.
     #[test]
@@ -419,13 +348,13 @@ mod tests {
             (r#""status": "barred""#, is_accepted::<bidders::StatusBody>),
             (r#""step": "settle""#, is_accepted::<::api::OrderAction>),
             (r#""kind": "slow", "s": 5"#, is_accepted::<::api::ModerationAction>),
-            (r#""change": {"kind": "go"}"#, is_accepted::<admin::ChangeRequest>),
+            (r#""change": {"kind": "go"}"#, is_accepted::<MapChangeRequest>),
         ];
         for (json, is_accepted) in table {
             assert!(is_accepted(&format!("{{{json}}}")), "{json}");
             assert!(!is_accepted(&format!("{{{json}, \"more\": 1}}")), "{json}");
         }
-        assert!(!is_accepted::<admin::ChangeRequest>(
+        assert!(!is_accepted::<MapChangeRequest>(
             r#"{"change": {"kind": "go", "more": 1}}"#
         ));
     }
@@ -503,7 +432,7 @@ mod tests {
         let change = json!({"kind": "join", "id": 4, "zone": "a", "region": "r", "grpc": "g", "http": "h"});
         let schema = json!({"$ref": "#/components/schemas/MapChange", "components": document()["components"]});
         assert!(jsonschema::is_valid(&schema, &change));
-        assert!(serde_json::from_value::<admin::ChangeRequest>(json!({"change": change})).is_ok());
+        assert!(serde_json::from_value::<MapChangeRequest>(json!({"change": change})).is_ok());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use crate::http::problem::ProblemCode;
 
 /// List all error codes.
-#[utoipa::path(get, path = "/api/v1/problems", responses((status = 200, body = Vec<ProblemCode>)))]
+#[utoipa::path(get, path = "/api/v1/problems", tag = "problems", responses((status = 200, body = Vec<ProblemCode>)))]
 pub(crate) async fn list() -> axum::Json<Vec<ProblemCode>> {
     axum::Json(ProblemCode::all())
 }

@@ -88,7 +88,7 @@ async fn visible_bidders(
 
 /// List bidders with an approval status. The seller, moderators and operators see all of them, and others see only
 /// themselves.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", tag = "bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<AuctionsState>>,
@@ -99,7 +99,7 @@ pub(crate) async fn list(
 }
 
 /// Request approval to bid.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", tag = "bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn request_approval(
@@ -154,7 +154,7 @@ impl TryFrom<Map<String, Value>> for StatusBody {
 }
 
 /// Approve or ban a bidder. Earlier bids stay valid.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", request_body = StatusRequest,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", tag = "bidders", request_body = StatusRequest,
     params(("id" = String, Path), ("who" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]

@@ -309,7 +309,7 @@ pub(crate) fn require_seller(user: &User) -> Result<(), Problem> {
 }
 
 /// Create a draft auction.
-#[utoipa::path(post, path = "/api/v1/auctions", request_body = AuctionInput, params(ShardQuery),
+#[utoipa::path(post, path = "/api/v1/auctions", tag = "auctions", request_body = AuctionInput, params(ShardQuery),
     responses((status = 201, body = AuctionBody), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn create(
@@ -338,7 +338,7 @@ pub(crate) async fn create(
 }
 
 /// Replace the definition of an auction that is not yet live.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}", request_body = AuctionEdit,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}", tag = "auctions", request_body = AuctionEdit,
     params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem),
         (status = 412, body = Problem), (status = 428, body = Problem)))]
@@ -382,7 +382,8 @@ fn as_precondition_failure(tag: Option<u32>, problem: Problem) -> Problem {
 }
 
 /// Delete a draft with its images and videos. Returns 404 if it does not exist or is already deleted.
-#[utoipa::path(delete, path = "/api/v1/auctions/{id}", params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
+#[utoipa::path(delete, path = "/api/v1/auctions/{id}", tag = "auctions",
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 412, body = Problem)))]
 pub(crate) async fn delete(
@@ -438,7 +439,8 @@ pub(crate) struct ScheduleInput {
 }
 
 /// Schedule an auction's start.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/schedule", params(("id" = String, Path)), request_body = ScheduleInput,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/schedule", tag = "auctions",
+    params(("id" = String, Path)), request_body = ScheduleInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn schedule(
     State(state): State<Arc<AuctionsState>>,
@@ -463,7 +465,7 @@ pub(crate) async fn schedule(
 }
 
 /// Start an auction now.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/start", params(("id" = String, Path)),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/start", tag = "auctions", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn start(
     State(state): State<Arc<AuctionsState>>,
@@ -477,7 +479,7 @@ pub(crate) async fn start(
 }
 
 /// Resume a paused auction.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/resume", params(("id" = String, Path)),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/resume", tag = "auctions", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn resume(
     State(state): State<Arc<AuctionsState>>,
@@ -497,7 +499,8 @@ pub(crate) struct PauseInput {
 }
 
 /// Pause the countdown.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/pause", params(("id" = String, Path)), request_body = PauseInput,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/pause", tag = "auctions",
+    params(("id" = String, Path)), request_body = PauseInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn pause(
     State(state): State<Arc<AuctionsState>>,
@@ -518,7 +521,8 @@ pub(crate) struct ExtendInput {
 }
 
 /// Extend the deadline.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/extend", params(("id" = String, Path)), request_body = ExtendInput,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/extend", tag = "auctions",
+    params(("id" = String, Path)), request_body = ExtendInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn extend(
     State(state): State<Arc<AuctionsState>>,
@@ -539,7 +543,8 @@ pub(crate) struct CancelInput {
 }
 
 /// Cancel an auction.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/cancel", params(("id" = String, Path)), request_body = CancelInput,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/cancel", tag = "auctions",
+    params(("id" = String, Path)), request_body = CancelInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cancel(
     State(state): State<Arc<AuctionsState>>,
@@ -567,7 +572,7 @@ pub(crate) struct BidInput {
 }
 
 /// Place a bid. Repeating the idempotency key returns the same verdict.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/bids", request_body = BidInput,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/bids", tag = "auctions", request_body = BidInput,
     params(("id" = String, Path), ("Idempotency-Key" = String, Header)),
     responses((status = 200, body = VerdictBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),

@@ -46,7 +46,7 @@ pub(crate) struct NewPreBid {
 }
 
 /// Get the caller's pre-bid.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/pre-bid", operation_id = "get_pre_bid", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions", params(("id" = String, Path)),
     responses((status = 200, body = PreBidBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn get(
@@ -62,7 +62,7 @@ pub(crate) async fn get(
 }
 
 /// Place or replace a pre-bid on a show's waiting lot, or on a scheduled auction.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}/pre-bid", operation_id = "place_pre_bid", request_body = NewPreBid,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions", request_body = NewPreBid,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = PreBidBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
@@ -113,7 +113,7 @@ pub(crate) async fn place(
 }
 
 /// Withdraw the caller's pre-bid, if there is one. That is possible until the auction opens.
-#[utoipa::path(delete, path = "/api/v1/auctions/{id}/pre-bid", operation_id = "withdraw_pre_bid",
+#[utoipa::path(delete, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions",
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),

@@ -75,7 +75,7 @@ const GROUPS: [&str; 4] = ["live", "scheduled", "draft", "closed"];
 const SCAN: usize = 200;
 
 /// List auctions: live first, then scheduled, then closed.
-#[utoipa::path(get, path = "/api/v1/auctions", params(ListQuery),
+#[utoipa::path(get, path = "/api/v1/auctions", tag = "auctions", params(ListQuery),
     responses((status = 200, body = Page), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<AuctionsState>>,
@@ -168,7 +168,7 @@ pub(crate) struct GetQuery {
 }
 
 /// Get an auction.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}", params(("id" = String, Path), GetQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}", tag = "auctions", params(("id" = String, Path), GetQuery),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-Match` of an edit, and `If-None-Match`"))),
         (status = 304), (status = 404, body = Problem)))]
 pub(crate) async fn get(
@@ -233,7 +233,7 @@ pub(crate) struct EventPage {
 }
 
 /// List an auction's events, oldest first.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/events", params(("id" = String, Path), EventsQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/events", tag = "auctions", params(("id" = String, Path), EventsQuery),
     responses((status = 200, body = EventPage), (status = 404, body = Problem)))]
 pub(crate) async fn events(
     State(state): State<Arc<AuctionsState>>,
@@ -266,7 +266,7 @@ pub(crate) struct ExportQuery {
 const EXPORT_PAGE: usize = 500;
 
 /// Export an auction for `rushroom verify`, as JSON Lines: the auction, followed by each event.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/export", params(("id" = String, Path), ExportQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/export", tag = "auctions", params(("id" = String, Path), ExportQuery),
     responses((status = 200, content_type = "application/jsonl"), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn export(
     State(state): State<Arc<AuctionsState>>,
@@ -397,12 +397,16 @@ impl Export {
 
 /// The trailer of a local export: the replica's node, term and applied index.
 async fn replica(state: &AuctionsState, me: NodeId, shard: ShardId) -> serde_json::Value {
-    let status = state.admin.status().await;
-    let of_shard = status["shards"]
-        .as_array()
-        .and_then(|all| all.iter().find(|s| s["id"] == shard.0));
-    let number = |key: &str| of_shard.map_or(serde_json::Value::Null, |s| s[key].clone());
-    serde_json::json!({"node": me.0, "shard": shard.0, "term": number("term"), "index": number("applied")})
+    let shards = state
+        .admin
+        .status()
+        .await
+        .map(|status| status.shards)
+        .unwrap_or_default();
+    let own = shards.iter().find(|one| one.id == shard.0);
+    let term = own.and_then(|own| own.term);
+    let index = own.and_then(|own| own.applied);
+    serde_json::json!({"node": me.0, "shard": shard.0, "term": term, "index": index})
 }
 
 fn line(value: &impl Serialize) -> Vec<u8> {
@@ -422,7 +426,7 @@ pub(crate) struct ChatPage {
 }
 
 /// Get the latest 50 messages of an auction's chat.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", tag = "chat", params(("id" = String, Path)),
     responses((status = 200, body = ChatPage), (status = 404, body = Problem)))]
 pub(crate) async fn chat(
     State(state): State<Arc<AuctionsState>>,

@@ -36,7 +36,7 @@ pub(crate) struct OwnStanding {
 }
 
 /// Get the caller's position in an auction, and their max bid.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/standing", operation_id = "get_standing", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/standing", tag = "standing", params(("id" = String, Path)),
     responses((status = 200, body = OwnStanding), (status = 401, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem)))]
 pub(crate) async fn get(

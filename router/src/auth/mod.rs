@@ -38,6 +38,7 @@ pub(crate) use extract::{AuthUser, Bidder, Caller, ConfirmedCaller, TokenUser};
 use jsonwebtoken::Algorithm;
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
+pub(crate) use signing_key::JsonWebKeySet;
 use signing_key::SigningKey;
 use std::sync::Arc;
 pub(crate) use stream_key::gateway_key;
@@ -271,10 +272,9 @@ impl Tokens {
     }
 
     /// The public keys as a JWK set (RFC 7517), newest first.
-    pub(crate) fn jwks(&self) -> serde_json::Value {
-        let key = |key: &SigningKey| serde_json::json!({"kty": "OKP", "crv": "Ed25519", "use": "sig", "alg": "EdDSA", "kid": key.kid, "x": key.public()});
-        let keys: Vec<_> = self.ring.load().keys.iter().map(key).collect();
-        serde_json::json!({ "keys": keys })
+    pub(crate) fn jwks(&self) -> JsonWebKeySet {
+        let keys = self.ring.load().keys.iter().map(SigningKey::jwk).collect();
+        JsonWebKeySet { keys }
     }
 
     /// Revokes a user's tokens that expire at or before `until_ms`.

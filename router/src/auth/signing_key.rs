@@ -10,6 +10,33 @@ use ring::{
     digest::{SHA256, digest},
     signature::{Ed25519KeyPair, KeyPair},
 };
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The public keys that verify the cluster's tokens (RFC 7517).
+#[derive(Serialize, ToSchema)]
+pub(crate) struct JsonWebKeySet {
+    /// Newest first.
+    pub(super) keys: Vec<JsonWebKey>,
+}
+
+/// An Ed25519 public key (RFC 8037).
+#[derive(Serialize, ToSchema)]
+pub(crate) struct JsonWebKey {
+    /// The algorithm: `EdDSA`.
+    alg: &'static str,
+    /// The curve: `Ed25519`.
+    crv: &'static str,
+    /// The key id in the header of the tokens that this key verifies.
+    kid: String,
+    /// The key type: `OKP`.
+    kty: &'static str,
+    /// The key's purpose: `sig`.
+    #[serde(rename = "use")]
+    purpose: &'static str,
+    /// The public key, in base64url.
+    x: String,
+}
 
 pub(super) struct SigningKey {
     /// The key id in each token's header.
@@ -32,6 +59,17 @@ impl SigningKey {
     /// The public key as the `x` of a JWK (RFC 8037).
     pub(super) fn public(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.pair.public_key())
+    }
+
+    pub(super) fn jwk(&self) -> JsonWebKey {
+        JsonWebKey {
+            alg: "EdDSA",
+            crv: "Ed25519",
+            kid: self.kid.clone(),
+            kty: "OKP",
+            purpose: "sig",
+            x: self.public(),
+        }
     }
 
     /// Builds a JWT from JSON claims.

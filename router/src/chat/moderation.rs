@@ -127,7 +127,8 @@ impl From<&ChatCommand> for api::ModerationAction {
 }
 
 /// Moderate an auction's chat. All viewers receive the resulting settings.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)), request_body = api::ModerationAction,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat",
+    params(("id" = String, Path)), request_body = api::ModerationAction,
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn moderate(
@@ -146,11 +147,11 @@ pub(crate) async fn moderate(
         .at_leader(shard, |node| chats.moderate(node, order.clone()))
         .await?;
     match result {
-        Ok(house) => {
-            if let Some(what) = moderation_audit_text(&order, &house).filter(|_| state.audit.is_replicated()) {
+        Ok(moderation) => {
+            if let Some(what) = moderation_audit_text(&order, &moderation).filter(|_| state.audit.is_replicated()) {
                 state.audit.record(&user, &what, None).await?;
             }
-            Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&moderation, wall_ms())))
         }
         // The message to delete does not exist.
         Err(Reason::Stale) => Err(Problem::edge(EdgeCode::MessageNotFound)),
@@ -162,7 +163,7 @@ pub(crate) async fn moderate(
 const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Get a chat's moderation settings, including banned words and muted users. For its moderators.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat", params(("id" = String, Path)),
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn settings(
     State(state): State<Arc<ChatService>>,
@@ -182,8 +183,8 @@ pub(crate) async fn settings(
         .ok()
         .flatten();
     match first.and_then(|line| line.event) {
-        Some(ChatEvent::Settings(house)) if house.may_moderate(&user.actor()) => {
-            Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
+        Some(ChatEvent::Settings(moderation)) if moderation.may_moderate(&user.actor()) => {
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&moderation, wall_ms())))
         }
         Some(ChatEvent::Settings(_)) => Err(Problem::reason(Reason::Auth)),
         _ => Err(Problem::reason(Reason::NotFound)),

@@ -114,7 +114,7 @@ pub(crate) struct ChatHistoryPage {
 }
 
 /// List an auction's full chat history.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", params(("id" = String, Path), PageQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", tag = "chat", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = ChatHistoryPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn chat(
     State(state): State<Arc<HistoryState>>,
@@ -151,7 +151,8 @@ pub(crate) struct ModerationPage {
 }
 
 /// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation-log", params(("id" = String, Path), PageQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation-log", tag = "chat",
+    params(("id" = String, Path), PageQuery),
     responses((status = 200, body = ModerationPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn moderation_log(
@@ -194,7 +195,7 @@ pub(crate) struct AuditQuery {
 
 /// List staff actions, and reads of other users' addresses and messages. For operators and auditors. It fails if a
 /// shard that holds part of the log is unavailable.
-#[utoipa::path(get, path = "/api/v1/admin/audit", params(AuditQuery),
+#[utoipa::path(get, path = "/api/v1/admin/audit", tag = "audit", params(AuditQuery),
     responses((status = 200, body = AuditPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn audit(

@@ -78,7 +78,7 @@ fn is_playlist(name: &str) -> bool {
 ///
 /// Credentials are ignored, so a draft is refused even to its seller. Load this playlist again when one of its URLs
 /// returns 404.
-#[utoipa::path(get, path = "/hls/{id}/index.m3u8", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/hls/{id}/index.m3u8", tag = "hls", params(("id" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn index(
@@ -96,7 +96,7 @@ pub(crate) async fn index(
 /// Get a media playlist, an initialization segment, a segment or a part of a live stream.
 ///
 /// A blocking playlist reload, or a request for a hinted part, is held for up to 10 s.
-#[utoipa::path(get, path = "/hls/{id}/{generation}/{file}",
+#[utoipa::path(get, path = "/hls/{id}/{generation}/{file}", tag = "hls",
     params(("id" = String, Path), ("generation" = String, Path), ("file" = String, Path), ReloadQuery),
     responses((status = 200, content((String = "application/vnd.apple.mpegurl"), ("video/mp4"))),
         (status = 400, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem),

@@ -55,7 +55,7 @@ impl Gallery {
 }
 
 /// List an item's images and videos. The seller also sees those that are not ready.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/media", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/media", tag = "item_media", params(("id" = String, Path)),
     responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<ItemMediaState>>,
@@ -84,7 +84,8 @@ pub(crate) struct ReorderRequest {
 }
 
 /// Reorder an item's images and videos. For the seller.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}/media", params(("id" = String, Path)), request_body = ReorderRequest,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/media", tag = "item_media",
+    params(("id" = String, Path)), request_body = ReorderRequest,
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn arrange(
@@ -105,7 +106,8 @@ pub(crate) async fn arrange(
 }
 
 /// Delete an image or video. For the seller, moderators and operators.
-#[utoipa::path(delete, path = "/api/v1/auctions/{id}/media/{media}", params(("id" = String, Path), ("media" = String, Path)),
+#[utoipa::path(delete, path = "/api/v1/auctions/{id}/media/{media}", tag = "item_media",
+    params(("id" = String, Path), ("media" = String, Path)),
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn delete(
     State(state): State<Arc<ItemMediaState>>,
@@ -139,7 +141,7 @@ pub(crate) async fn delete(
 }
 
 /// Redirect to an auction's cover image, which a copy of a lot shares with its original. Returns 204 if it has none.
-#[utoipa::path(get, path = "/item-media/{id}/cover", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/item-media/{id}/cover", tag = "item_media", params(("id" = String, Path)),
     responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cover(
     State(state): State<Arc<ItemMediaState>>,
@@ -166,7 +168,7 @@ pub(crate) async fn cover(
 }
 
 /// Get a file of an image or video.
-#[utoipa::path(get, path = "/item-media/{id}/{media}/{file}",
+#[utoipa::path(get, path = "/item-media/{id}/{media}/{file}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
@@ -182,7 +184,7 @@ pub(crate) async fn file(
 }
 
 /// Get a file of an image or video through a signed, expiring URL.
-#[utoipa::path(get, path = "/item-media/{id}/{media}/until/{signature}/{file}",
+#[utoipa::path(get, path = "/item-media/{id}/{media}/until/{signature}/{file}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path), ("signature" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
@@ -244,7 +246,7 @@ async fn send_one(
         || Id::parse(media).is_none()
         || !is_name(name)
         // The metadata stored next to the files is private.
-        || matches!(goods::content_type(name), "application/octet-stream" | "application/json")
+        || matches!(media_store::content_type(name), "application/octet-stream" | "application/json")
     {
         return Err(not_found());
     }
@@ -257,7 +259,7 @@ async fn send_one(
         .strip_prefix('w')
         .and_then(|rest| rest.strip_suffix(".jpg")?.parse().ok())
     {
-        match Box::pin(goods::ensure_jpeg(store, auction, media, width)).await {
+        match Box::pin(media_store::ensure_jpeg(store, auction, media, width)).await {
             Ok(true) => {}
             Ok(false) => return Err(not_found()),
             Err(_) => return Err(Problem::edge(EdgeCode::Unavailable).with_detail("cannot convert the image to JPEG")),
@@ -288,7 +290,13 @@ async fn send_one(
         .await
         .map_err(unavailable)?;
     Ok(with_cache_headers(
-        file_response(Body::from_stream(bytes), goods::content_type(name), size, range, part),
+        file_response(
+            Body::from_stream(bytes),
+            media_store::content_type(name),
+            size,
+            range,
+            part,
+        ),
         &etag,
         cache_control,
     ))

@@ -72,7 +72,7 @@ pub(crate) struct JobPage {
 }
 
 /// List unfinished and failed media jobs. For operators and auditors.
-#[utoipa::path(get, path = "/api/v1/admin/media-jobs", params(PageQuery),
+#[utoipa::path(get, path = "/api/v1/admin/media-jobs", tag = "media_jobs", params(PageQuery),
     responses((status = 200, body = JobPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn list(
@@ -105,7 +105,8 @@ pub(crate) async fn list(
 
 /// Retry a failed media job with a fresh attempt count. A job in progress is left alone. For operators. Recorded in the
 /// audit log.
-#[utoipa::path(post, path = "/api/v1/admin/media-jobs/{id}/{media}/retry", params(("id" = String, Path), ("media" = String, Path)),
+#[utoipa::path(post, path = "/api/v1/admin/media-jobs/{id}/{media}/retry", tag = "media_jobs",
+    params(("id" = String, Path), ("media" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn retry(
     State(state): State<Arc<ItemMediaState>>,

@@ -34,8 +34,8 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::{StreamExt, stream};
-use goods::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMeta, VIDEO_BYTES_MAX};
 use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, check_can_add};
+use media_store::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMeta, VIDEO_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
@@ -135,7 +135,7 @@ fn store_unavailable(why: object_store::Error) -> Problem {
 /// Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
 /// (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
 /// URL. It fails with `upload_quota` if the file does not fit in the seller's quota.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/media",
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/media", tag = "uploads",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
     responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 413, body = Problem)))]
@@ -218,7 +218,7 @@ async fn check_length(store: &MediaStore, upload: &str, meta: &UploadMeta, posit
 }
 
 /// Get the offset at which an upload resumes.
-#[utoipa::path(head, path = "/api/v1/uploads/{upload}", params(("upload" = String, Path)),
+#[utoipa::path(head, path = "/api/v1/uploads/{upload}", tag = "uploads", params(("upload" = String, Path)),
     responses((status = 200), (status = 401), (status = 404), (status = 413)))]
 pub(crate) async fn offset(
     State(state): State<Arc<ItemMediaState>>,
@@ -243,7 +243,7 @@ pub(crate) async fn offset(
 
 /// Append to an upload at `Upload-Offset`. Returns 409 if the offset is wrong. Processing starts when the upload is
 /// complete.
-#[utoipa::path(patch, path = "/api/v1/uploads/{upload}",
+#[utoipa::path(patch, path = "/api/v1/uploads/{upload}", tag = "uploads",
     params(("upload" = String, Path), ("upload-offset" = u64, Header)),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
     responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
@@ -311,7 +311,7 @@ async fn sniff_kind(
     meta: &UploadMeta,
 ) -> Result<MediaKind, Problem> {
     let first = store.magic_bytes(upload).await.map_err(store_unavailable)?;
-    let refused = match goods::sniff(&first) {
+    let refused = match media_store::sniff(&first) {
         Some(MediaKind::Image) if meta.bytes > IMAGE_BYTES_MAX => {
             Problem::edge(EdgeCode::TooLarge).with_detail(format!("an image may have at most {IMAGE_BYTES_MAX} bytes"))
         }
@@ -366,7 +366,7 @@ async fn complete(
 }
 
 /// Cancel an upload.
-#[utoipa::path(delete, path = "/api/v1/uploads/{upload}", params(("upload" = String, Path)),
+#[utoipa::path(delete, path = "/api/v1/uploads/{upload}", tag = "uploads", params(("upload" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn terminate(
     State(state): State<Arc<ItemMediaState>>,
@@ -380,7 +380,7 @@ pub(crate) async fn terminate(
 }
 
 /// Send `HEAD`, `PATCH` or `DELETE` through `X-HTTP-Method-Override`, for networks that allow only `GET` and `POST`.
-#[utoipa::path(post, path = "/api/v1/uploads/{upload}",
+#[utoipa::path(post, path = "/api/v1/uploads/{upload}", tag = "uploads",
     params(("upload" = String, Path), ("x-http-method-override" = String, Header, pattern = "^(HEAD|PATCH|DELETE)$")),
     responses((status = 200), (status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 405, body = Problem)))]
 pub(crate) async fn method_override(
@@ -416,7 +416,8 @@ pub(crate) struct PresignedUrl {
 }
 
 /// Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it.
-#[utoipa::path(post, path = "/api/v1/uploads/{upload}/presign", params(("upload" = String, Path)), request_body = ChunkRequest,
+#[utoipa::path(post, path = "/api/v1/uploads/{upload}/presign", tag = "uploads",
+    params(("upload" = String, Path)), request_body = ChunkRequest,
     responses((status = 200, body = PresignedUrl), (status = 401, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn presign(
     State(state): State<Arc<ItemMediaState>>,

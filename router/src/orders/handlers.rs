@@ -30,7 +30,7 @@ impl OrdersState {
 }
 
 /// Get an auction's order. For its buyer, its seller and operators.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/order", tag = "orders", params(("id" = String, Path)),
     responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn order(
     State(state): State<Arc<OrdersState>>,
@@ -41,7 +41,8 @@ pub(crate) async fn order(
 }
 
 /// Advance an order: pay, decline, offer, settle or refund.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = api::OrderAction,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", tag = "orders",
+    params(("id" = String, Path)), request_body = api::OrderAction,
     responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 402, body = Problem),
         (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn advance(

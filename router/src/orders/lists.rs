@@ -230,7 +230,7 @@ pub(crate) struct SalePage {
 }
 
 /// List sales and the state of their orders.
-#[utoipa::path(get, path = "/api/v1/orders", tag = "notes", params(SalesQuery),
+#[utoipa::path(get, path = "/api/v1/orders", tag = "orders", params(SalesQuery),
     responses((status = 200, body = SalePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn first_api_list(

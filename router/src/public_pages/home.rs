@@ -141,7 +141,7 @@ pub(crate) struct HomePage {
 }
 
 /// Get the home page's ranked list, up to a second old. A CDN may cache it for another second.
-#[utoipa::path(get, path = "/api/v1/home",
+#[utoipa::path(get, path = "/api/v1/home", tag = "home",
     responses((status = 200, body = HomePage, headers(("etag" = String, description = "For `If-None-Match`"))),
         (status = 304), (status = 503, body = Problem)))]
 pub(crate) async fn home(State(state): State<Arc<PublicPagesState>>, headers: HeaderMap) -> Result<Response, Problem> {

@@ -147,7 +147,7 @@ fn scan(catalog: &Catalog, params: &ShowSearchQuery) -> Matches {
 
 /// Search the live and upcoming shows, their queued lots, and descriptions. If nothing matches exactly, each word may
 /// have one typo. Results may be a few seconds old, and a CDN may cache them for another second.
-#[utoipa::path(get, path = "/api/v1/search/shows", tag = "search", operation_id = "search_shows",
+#[utoipa::path(get, path = "/api/v1/search/shows", tag = "search",
     params(ShowSearchQuery),
     responses((status = 200, body = ShowSearchResults), (status = 304), (status = 400, body = Problem),
         (status = 429, body = Problem), (status = 503, body = Problem)))]

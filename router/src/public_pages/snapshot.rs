@@ -24,7 +24,7 @@ type Snapshot = Result<Arc<PublicJson>, Problem>;
 pub(crate) type SnapshotCache = SharedCache<AuctionId, Snapshot, Problem>;
 
 /// Get an auction's public state, up to a second old. A CDN may cache it for another second.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/snapshot", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/snapshot", tag = "snapshot", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-None-Match`"))),
         (status = 304), (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn snapshot(

@@ -24,7 +24,7 @@ pub(crate) struct KeyBody {
 }
 
 /// Get the key for push subscriptions. Returns 404 if push is disabled.
-#[utoipa::path(get, path = "/api/v1/push", operation_id = "push_key",
+#[utoipa::path(get, path = "/api/v1/push", tag = "push",
     responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
 pub(crate) async fn key(State(state): State<Arc<PushService>>) -> Result<axum::Json<KeyBody>, Problem> {
     let key = state.sender.key().ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
@@ -59,7 +59,7 @@ pub(crate) struct SubscribeRequest {
 }
 
 /// Subscribe this session to push notifications about the caller's auctions, until it logs out.
-#[utoipa::path(put, path = "/api/v1/me/push", operation_id = "push", request_body = SubscribeRequest,
+#[utoipa::path(put, path = "/api/v1/me/push", tag = "push", request_body = SubscribeRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn subscribe(

@@ -96,7 +96,7 @@ pub(crate) struct RecordingList {
 }
 
 /// List an auction's recordings, from its opening until shortly after its close. The seller sees them in full.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", tag = "recordings", params(("id" = String, Path)),
     responses((status = 200, body = RecordingList), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<RecordingsState>>,
@@ -158,7 +158,7 @@ fn parse_auction_id(id: &str) -> Result<AuctionId, Problem> {
 }
 
 /// Get a recording's HLS playlist, which grows while the stream is live.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/index.m3u8",
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/index.m3u8", tag = "recordings",
     params(("id" = String, Path), ("stream" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
         (status = 404, body = Problem)))]
@@ -176,7 +176,7 @@ pub(crate) async fn playlist(
 }
 
 /// Get the HLS playlist of the clip of the close.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/sale.m3u8",
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/sale.m3u8", tag = "recordings",
     params(("id" = String, Path), ("stream" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
         (status = 404, body = Problem)))]
@@ -193,7 +193,7 @@ pub(crate) async fn sale(
 
 /// Get an immutable fragmented MP4 file from a playlist. `all.mp4` joins all segments.
 /// `sale.mp4` is the clip of the close, with the receipt as JSON in its comment tag.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/{file}",
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/{file}", tag = "recordings",
     params(("id" = String, Path), ("stream" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "video/mp4"), (status = 206, content_type = "video/mp4"), (status = 304),
         (status = 404, body = Problem), (status = 416, body = Problem)))]

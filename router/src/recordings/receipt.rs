@@ -164,7 +164,8 @@ fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> 
 }
 
 /// Get the receipt of a sale, with its final bids and a clip of the close.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", params(("id" = String, Path), ReceiptQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", tag = "receipt",
+    params(("id" = String, Path), ReceiptQuery),
     responses((status = 200, body = ReceiptBody), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn receipt(
     State(state): State<Arc<RecordingsState>>,

@@ -278,7 +278,7 @@ pub(crate) fn archive_unavailable() -> Problem {
 }
 
 /// Search auctions, newest first. All filters must match.
-#[utoipa::path(get, path = "/api/v1/search", params(SearchQuery),
+#[utoipa::path(get, path = "/api/v1/search", tag = "search", params(SearchQuery),
     responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn search(
     State(state): State<Arc<SearchState>>,
@@ -330,7 +330,7 @@ pub(crate) async fn latest_closed(state: &Arc<SearchState>, limit: u32) -> Resul
 }
 
 /// List all closed auctions that the caller bid on.
-#[utoipa::path(get, path = "/api/v1/me/history", params(PageQuery),
+#[utoipa::path(get, path = "/api/v1/me/history", tag = "search", params(PageQuery),
     responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn history(
     State(state): State<Arc<SearchState>>,

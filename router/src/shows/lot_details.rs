@@ -29,7 +29,7 @@ pub(crate) struct LotDetails {
 }
 
 /// Get a lot of a show, with its description, media and shipping fees. It need not have started.
-#[utoipa::path(get, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows", operation_id = "get_lot",
+#[utoipa::path(get, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = LotDetails), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn get(

@@ -43,7 +43,7 @@ pub(crate) struct FollowedSellers {
 }
 
 /// List the sellers that the caller follows.
-#[utoipa::path(get, path = "/api/v1/me/following", operation_id = "list_following",
+#[utoipa::path(get, path = "/api/v1/me/following", tag = "follows",
     responses((status = 200, body = FollowedSellers), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,
@@ -68,7 +68,7 @@ pub(crate) async fn followed_sellers(state: &Social, user: &Id) -> Result<Vec<Fo
 }
 
 /// Follow a seller, to be notified when they go live. A user can follow 500 sellers.
-#[utoipa::path(put, path = "/api/v1/me/following/{id}", params(("id" = String, Path)),
+#[utoipa::path(put, path = "/api/v1/me/following/{id}", tag = "follows", params(("id" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn follow(
@@ -98,7 +98,7 @@ pub(crate) async fn follow(
 }
 
 /// Stop following a seller.
-#[utoipa::path(delete, path = "/api/v1/me/following/{id}", params(("id" = String, Path)),
+#[utoipa::path(delete, path = "/api/v1/me/following/{id}", tag = "follows", params(("id" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn unfollow(
     State(state): State<Arc<Social>>,

@@ -138,7 +138,7 @@ async fn remove(state: &Social, user: &Id, kind: ImageKind) -> Result<(), Proble
 }
 
 /// Get a seller's photo (256x256) or banner (1280x320). Returns 204 if there is none. It may be 70 seconds old.
-#[utoipa::path(get, path = "/api/v1/sellers/{id}/images/{image}", tag = "profiles", operation_id = "get_seller_image",
+#[utoipa::path(get, path = "/api/v1/sellers/{id}/images/{image}", tag = "profiles",
     params(("id" = String, Path), ("image" = String, Path, pattern = "^(photo|banner)$")),
     responses((status = 200, content_type = "image/webp"), (status = 204), (status = 304),
         (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
@@ -175,7 +175,7 @@ fn unsupported() -> Problem {
     Problem::edge(EdgeCode::Unsupported).with_detail("send a JPEG, PNG, GIF or WebP image")
 }
 
-fn decode_problem(error: goods::ProcessError) -> Problem {
+fn decode_problem(error: media_store::ProcessError) -> Problem {
     match error.code.as_str() {
         "kind" => unsupported(),
         "too_large" => Problem::edge(EdgeCode::TooLarge).with_detail("the image has too many pixels"),
@@ -186,7 +186,7 @@ fn decode_problem(error: goods::ProcessError) -> Problem {
 
 /// Set the caller's photo or banner from a JPEG, PNG, GIF or WebP image of up to 2 MiB. It is cropped around its
 /// center, and its metadata is removed.
-#[utoipa::path(put, path = "/api/v1/me/images/{image}", tag = "profiles", operation_id = "set_profile_image",
+#[utoipa::path(put, path = "/api/v1/me/images/{image}", tag = "profiles",
     params(("image" = String, Path, pattern = "^(photo|banner)$")),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem),
@@ -205,7 +205,7 @@ pub(crate) async fn set(
         return Err(commerce::Error::NeedsVersion(OUTBOX_VERSION).into());
     }
     let bytes = body(request, UPLOAD_BYTES_MAX).await?;
-    if goods::sniff(&bytes) != Some(goods::MediaKind::Image) {
+    if media_store::sniff(&bytes) != Some(media_store::MediaKind::Image) {
         return Err(unsupported());
     }
     let images = &state.images;
@@ -214,7 +214,9 @@ pub(crate) async fn set(
         .take(&user.id, images.uptime.ms())
         .map_err(Problem::rate)?;
     let (width, height) = kind.size();
-    let webp = goods::thumbnail(bytes, width, height).await.map_err(decode_problem)?;
+    let webp = media_store::thumbnail(bytes, width, height)
+        .await
+        .map_err(decode_problem)?;
     let record = SellerImage {
         webp: STANDARD.encode(webp),
     };
@@ -224,7 +226,7 @@ pub(crate) async fn set(
 }
 
 /// Remove the caller's photo or banner. Idempotent.
-#[utoipa::path(delete, path = "/api/v1/me/images/{image}", tag = "profiles", operation_id = "delete_profile_image",
+#[utoipa::path(delete, path = "/api/v1/me/images/{image}", tag = "profiles",
     params(("image" = String, Path, pattern = "^(photo|banner)$")),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
@@ -239,7 +241,7 @@ pub(crate) async fn delete(
 }
 
 /// Remove a user's photo and banner. For moderators and operators. Idempotent, and recorded in the audit log.
-#[utoipa::path(delete, path = "/api/v1/admin/users/{id}/images", tag = "profiles", operation_id = "remove_user_images",
+#[utoipa::path(delete, path = "/api/v1/admin/users/{id}/images", tag = "profiles",
     params(("id" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 503, body = Problem)))]

@@ -51,7 +51,7 @@ pub(crate) struct Notifications {
 }
 
 /// List the followed sellers who went live in the last 24 hours, and the reminders that were sent.
-#[utoipa::path(get, path = "/api/v1/me/notifications", operation_id = "list_notifications",
+#[utoipa::path(get, path = "/api/v1/me/notifications", tag = "notifications",
     responses((status = 200, body = Notifications), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,

@@ -59,7 +59,7 @@ pub(crate) struct Seller {
 }
 
 /// Get a seller's profile by account id, guest id or handle.
-#[utoipa::path(get, path = "/api/v1/sellers/{id}", operation_id = "get_seller", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/sellers/{id}", tag = "profiles", params(("id" = String, Path)),
     responses((status = 200, body = Seller), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn get(
     State(state): State<Arc<Social>>,
@@ -115,7 +115,7 @@ pub(crate) async fn bio(state: &Social, account: &Id) -> Result<String, Problem>
 }
 
 /// Change the caller's public profile.
-#[utoipa::path(put, path = "/api/v1/me/profile", operation_id = "set_profile", request_body = Profile,
+#[utoipa::path(put, path = "/api/v1/me/profile", tag = "profiles", request_body = Profile,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn set(
     State(state): State<Arc<Social>>,

@@ -46,7 +46,7 @@ pub(crate) async fn of_user(records: &RecordStore, user: &Id) -> Result<Vec<LotR
 }
 
 /// List the caller's reminders for queued lots.
-#[utoipa::path(get, path = "/api/v1/me/reminders", tag = "shows", operation_id = "list_reminders",
+#[utoipa::path(get, path = "/api/v1/me/reminders", tag = "shows",
     responses((status = 200, body = LotReminders), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,
@@ -59,7 +59,7 @@ pub(crate) async fn list(
 
 /// Ask to be notified when a queued lot is next in its live show. A user has up to 200 reminders, and a further one
 /// replaces the oldest.
-#[utoipa::path(put, path = "/api/v1/me/reminders/{id}", tag = "shows", operation_id = "set_reminder",
+#[utoipa::path(put, path = "/api/v1/me/reminders/{id}", tag = "shows",
     params(("id" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
@@ -74,7 +74,7 @@ pub(crate) async fn set(
 }
 
 /// Delete the caller's reminder for a lot. Idempotent.
-#[utoipa::path(delete, path = "/api/v1/me/reminders/{id}", tag = "shows", operation_id = "delete_reminder",
+#[utoipa::path(delete, path = "/api/v1/me/reminders/{id}", tag = "shows",
     params(("id" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]

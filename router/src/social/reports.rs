@@ -170,7 +170,7 @@ pub(crate) struct ReportRequest {
 }
 
 /// Report a user, auction or show to the staff. A repeat replaces the caller's earlier report.
-#[utoipa::path(post, path = "/api/v1/reports", operation_id = "create_report", request_body = ReportRequest,
+#[utoipa::path(post, path = "/api/v1/reports", tag = "reports", request_body = ReportRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn create(
@@ -313,7 +313,7 @@ pub(crate) struct CasePage {
 }
 
 /// List reported users, auctions and shows. For moderators, auditors and operators.
-#[utoipa::path(get, path = "/api/v1/admin/reports", operation_id = "list_reports", params(CaseQuery),
+#[utoipa::path(get, path = "/api/v1/admin/reports", tag = "reports", params(CaseQuery),
     responses((status = 200, body = CasePage), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn list(
@@ -413,7 +413,7 @@ async fn end_show(state: &Social, user: &User, case: &Case, outcome: CaseOutcome
 
 /// Close a case. It bans nobody, and changes its subject only with `end_show`. For moderators and operators. Recorded
 /// in the audit log.
-#[utoipa::path(post, path = "/api/v1/admin/reports/{case}/resolve", operation_id = "resolve_report",
+#[utoipa::path(post, path = "/api/v1/admin/reports/{case}/resolve", tag = "reports",
     params(("case" = String, Path)), request_body = ResolveRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]

@@ -112,7 +112,7 @@ pub(crate) struct UserMatches {
 }
 
 /// Search the accounts that have signed in since cluster version 5. For operators and auditors.
-#[utoipa::path(get, path = "/api/v1/admin/users", operation_id = "search_users", params(UserQuery),
+#[utoipa::path(get, path = "/api/v1/admin/users", tag = "user_directory", params(UserQuery),
     responses((status = 200, body = UserMatches), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn search(

@@ -65,7 +65,7 @@ impl From<EncoderStatus> for EncoderBody {
 }
 
 /// Check the encoder settings of the live stream. For the seller. Poll it: a long keyframe interval takes seconds to show.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/encoder", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/encoder", tag = "encoder", params(("id" = String, Path)),
     responses((status = 200, body = EncoderBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),
         (status = 503, body = Problem)))]

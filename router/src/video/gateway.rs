@@ -78,7 +78,7 @@ fn key_problem(why: TokenError) -> Problem {
 }
 
 /// Authorize an RTMP or SRT encoder. For the ingest gateway.
-#[utoipa::path(post, path = "/api/v1/gateway/authorize", request_body = GatewayRequest,
+#[utoipa::path(post, path = "/api/v1/gateway/authorize", tag = "gateway", request_body = GatewayRequest,
     responses((status = 200, body = GatewayGrant), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn authorize_client(

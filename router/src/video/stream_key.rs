@@ -37,7 +37,7 @@ pub(crate) struct StreamKeyBody {
 }
 
 /// Create a stream key for an auction.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/stream-key", params(("id" = String, Path)),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/stream-key", tag = "stream_key", params(("id" = String, Path)),
     responses((status = 200, body = StreamKeyBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn create(

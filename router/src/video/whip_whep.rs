@@ -223,7 +223,7 @@ pub(super) fn to_problem(error: PortError) -> Problem {
 }
 
 /// Publish the seller's stream (WHIP).
-#[utoipa::path(post, path = "/whip/{id}", params(("id" = String, Path), OfferQuery),
+#[utoipa::path(post, path = "/whip/{id}", tag = "media", params(("id" = String, Path), OfferQuery),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 415, body = Problem)))]
@@ -238,7 +238,7 @@ pub(crate) async fn publish(
 }
 
 /// Watch a stream (WHEP).
-#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path), OfferQuery, ViewerQuery),
+#[utoipa::path(post, path = "/whep/{id}", tag = "media", params(("id" = String, Path), OfferQuery, ViewerQuery),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
         (status = 415, body = Problem), (status = 503, body = Problem)))]
@@ -253,19 +253,20 @@ pub(crate) async fn watch(
 }
 
 /// Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1).
-#[utoipa::path(get, path = "/whip/{id}", params(("id" = String, Path)), responses((status = 204)))]
+#[utoipa::path(get, path = "/whip/{id}", tag = "media", params(("id" = String, Path)), responses((status = 204)))]
 pub(crate) async fn get_whip(_: AuctionPath) -> StatusCode {
     StatusCode::NO_CONTENT
 }
 
 /// Check the WHEP endpoint. It has no representation.
-#[utoipa::path(get, path = "/whep/{id}", params(("id" = String, Path)), responses((status = 204)))]
+#[utoipa::path(get, path = "/whep/{id}", tag = "media", params(("id" = String, Path)), responses((status = 204)))]
 pub(crate) async fn get_whep(_: AuctionPath) -> StatusCode {
     StatusCode::NO_CONTENT
 }
 
 /// Check a session URL. It has no representation, and the response does not reveal whether the session exists.
-#[utoipa::path(get, path = "/media/{session}", params(("session" = String, Path)), responses((status = 204)))]
+#[utoipa::path(get, path = "/media/{session}", tag = "media",
+    params(("session" = String, Path)), responses((status = 204)))]
 pub(crate) async fn get_session() -> StatusCode {
     StatusCode::NO_CONTENT
 }
@@ -299,7 +300,8 @@ fn session(text: &str) -> Result<&str, Problem> {
 }
 
 /// Trickle ICE candidates or restart ICE, for the ICE session that `If-Match` names.
-#[utoipa::path(patch, path = "/media/{session}", params(("session" = String, Path), ("If-Match" = String, Header)),
+#[utoipa::path(patch, path = "/media/{session}", tag = "media",
+    params(("session" = String, Path), ("If-Match" = String, Header)),
     request_body(content = String, content_type = "application/trickle-ice-sdpfrag"),
     responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
         (status = 428, body = Problem)))]
@@ -342,7 +344,8 @@ pub(crate) struct LayerChoice {
 }
 
 /// Select a simulcast layer.
-#[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
+#[utoipa::path(put, path = "/media/{session}/layer", tag = "media",
+    params(("session" = String, Path)), request_body = LayerChoice,
     responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn select_layer(
     State(state): State<Arc<VideoState>>,
@@ -363,7 +366,7 @@ pub(crate) async fn select_layer(
 }
 
 /// End a media session.
-#[utoipa::path(delete, path = "/media/{session}", params(("session" = String, Path)),
+#[utoipa::path(delete, path = "/media/{session}", tag = "media", params(("session" = String, Path)),
     responses((status = 200), (status = 404, body = Problem)))]
 pub(crate) async fn end(State(state): State<Arc<VideoState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
     state.streams.end(session(&id)?).await.map_err(to_problem)?;

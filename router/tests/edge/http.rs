@@ -5,7 +5,10 @@ use auction::Rights;
 use reqwest::Method;
 use router::Options;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 use testkit::timing;
 
 #[tokio::test]
@@ -556,38 +559,23 @@ async fn paths_of_the_page_get_the_page_and_paths_of_the_api_get_problems() {
     );
 }
 
-#[test]
-fn openapi_lists_every_route() {
+/// No route supports `TRACE`, so the response lists a path's methods in `Allow` without running a handler.
+#[tokio::test]
+async fn each_described_path_has_exactly_its_described_methods() {
+    let kit = TestEdge::new().await;
     let api: Value = serde_json::from_str(&router::openapi()).unwrap();
-    let paths: Vec<_> = api["paths"].as_object().unwrap().keys().map(String::as_str).collect();
-    for path in [
-        "/api/v1/auth/guest",
-        "/api/v1/auctions",
-        "/api/v1/auctions/{id}",
-        "/api/v1/auctions/{id}/bids",
-        "/api/v1/auctions/{id}/cancel",
-        "/api/v1/auctions/{id}/chat",
-        "/api/v1/auctions/{id}/events",
-        "/api/v1/auctions/{id}/export",
-        "/api/v1/auctions/{id}/extend",
-        "/api/v1/auctions/{id}/pause",
-        "/api/v1/auctions/{id}/resume",
-        "/api/v1/auctions/{id}/schedule",
-        "/api/v1/auctions/{id}/start",
-        "/api/v1/auctions/{id}/stream-key",
-        "/api/v1/cluster",
-        "/api/v1/admin/nodes/{id}/stop",
-        "/api/v1/admin/changes",
-        "/api/v1/admin/versions",
-        "/api/v1/admin/shards/{id}/image",
-        "/api/v1/admin/shards/{id}/restore",
-        "/api/v1/admin/shards/{id}/unsafe-recover",
-        "/whip/{id}",
-        "/whep/{id}",
-        "/media/{session}",
-        "/media/{session}/layer",
-    ] {
-        assert!(paths.contains(&path), "{path} is missing");
+    let paths = api["paths"].as_object().unwrap();
+    assert!(paths.len() > 100, "{}", paths.len());
+    for (path, item) in paths {
+        let url = kit.url(&path.replace(['{', '}'], ""));
+        let response = kit.http.request(Method::TRACE, url).send().await.unwrap();
+        assert_eq!(response.status(), 405, "{path}");
+        let allow = response.headers()["allow"].to_str().unwrap().to_lowercase();
+        // `GET` implies `HEAD`, and the `OPTIONS` of tus and WHIP is not an operation.
+        let is_implied = |method: &str| method == "options" || (method == "head" && item.get("get").is_some());
+        let mounted: BTreeSet<&str> = allow.split(',').filter(|method| !is_implied(method)).collect();
+        let described: BTreeSet<&str> = item.as_object().unwrap().keys().map(String::as_str).collect();
+        assert_eq!(mounted, described, "{path}");
     }
 }
 
