@@ -45,7 +45,10 @@ pub(crate) fn spawn_encode(store: &MediaStore, auction: &str, media_id: &str, av
     tokio::spawn(async move {
         let (_queued, _permit) = (queued, ENCODE_SLOT.acquire().await);
         if let Err(error) = encode(&store, &auction, &media_id, avif_input).await {
-            tracing::debug!(target: "goods::avif", auction, media_id, %error, "AVIF encoding failed; the image is served as WebP");
+            tracing::debug!(
+                target: "goods::avif",
+                auction, media_id, %error, "AVIF encoding failed; the image is served as WebP"
+            );
         }
     });
 }

@@ -174,7 +174,10 @@ impl MediaStore {
                 _ => std::fs::remove_file(&path),
             };
             if let Err(error) = removed {
-                tracing::warn!(target: "goods::store", path = %path.display(), %error, "cannot delete leftover temporary files");
+                tracing::warn!(
+                    target: "goods::store",
+                    path = %path.display(), %error, "cannot delete leftover temporary files"
+                );
             }
         }
         Ok(MediaStore {
