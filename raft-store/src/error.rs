@@ -62,6 +62,67 @@ pub enum ReadError {
     Unavailable,
 }
 
+/// Why a membership change or a leadership transfer failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum GroupOpError {
+    /// The step was planned against an earlier membership.
+    #[error("the group's membership changed after this step was planned")]
+    MembershipChanged,
+    /// A transfer was requested as a membership change.
+    #[error("a leadership transfer is not a membership change")]
+    NotMembershipChange,
+    /// The leader could not renew its lease.
+    #[error("the leader cannot reach a quorum")]
+    NoQuorum,
+    /// The change did not commit in time, but still may.
+    #[error("the membership change timed out waiting for a quorum")]
+    CommitTimeout,
+    /// Only the leader can transfer leadership.
+    #[error("this replica is not the leader")]
+    NotLeader,
+    /// The caller ruled out every other voter.
+    #[error("no other voter is eligible to lead")]
+    NoEligibleVoter,
+    /// Every eligible voter lags.
+    #[error("no other voter has caught up with the log")]
+    NoCaughtUpVoter,
+    /// The transfer began, and may still complete.
+    #[error("the target replica did not take over in time")]
+    TakeoverTimeout,
+    /// The node is shutting down.
+    #[error("this node is stopping")]
+    Stopping,
+    /// The node has no open replica of the shard.
+    #[error("this node has no replica of the shard")]
+    NoLocalReplica,
+    /// The remote leader did not respond in time. The outcome is unknown.
+    #[error("the request timed out")]
+    RequestTimeout,
+    /// openraft refused the operation, or has stopped.
+    #[error("{0}")]
+    Raft(String),
+    /// The request to the remote leader failed.
+    #[error("{0}")]
+    Transport(String),
+    /// The remote leader refused. The `Moves` service carries only the message of its error.
+    #[error("{0}")]
+    Remote(String),
+}
+
+/// Why a node that has lost its data was not readmitted. Retrying is safe.
+#[derive(Debug, thiserror::Error)]
+pub enum RejoinError {
+    /// The peer lacks the `Rejoin` RPC.
+    #[error("the peer runs release 0.1.0, which cannot readmit a node: upgrade it")]
+    Unsupported,
+    /// The peer is unreachable, the meta shard has no quorum, or the cluster refuses.
+    #[error("{}", .0.message())]
+    Rpc(Box<tonic::Status>),
+    /// The peer did not respond in time.
+    #[error("the request timed out")]
+    Timeout,
+}
+
 /// A health problem that disqualifies a node from leading.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum HealthProblem {

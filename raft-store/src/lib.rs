@@ -46,7 +46,7 @@ pub mod types;
 
 pub use clock::HybridClock;
 pub use config::RaftOptions;
-pub use error::{DIVERGED, HealthProblem, OpenError, ReadError};
+pub use error::{DIVERGED, GroupOpError, HealthProblem, OpenError, ReadError, RejoinError};
 pub use group::BackupPosition;
 pub use host::{
     ArmError, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, LogBatch,

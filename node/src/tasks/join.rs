@@ -67,9 +67,7 @@ async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
                 .is_some_and(|Refused(refusal)| refusal.code == "taken") =>
         {
             let channel = connect(address, tls).await?;
-            raft_store::request_rejoin(channel, &me)
-                .await
-                .map_err(anyhow::Error::msg)
+            Ok(raft_store::request_rejoin(channel, &me).await?)
         }
         Err(error) => Err(error),
     }

@@ -1,7 +1,7 @@
 //! A local replica together with its proposer: the unit that the host opens and closes, and the ticker drives.
 
 use super::Group;
-use crate::proposer::ProposerHandle;
+use crate::{error::GroupOpError, proposer::ProposerHandle};
 use placement::NodeId;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ impl LocalReplica {
         &self,
         preferred: Option<NodeId>,
         is_eligible: impl Fn(NodeId) -> bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), GroupOpError> {
         let done = self
             .group
             .transfer_leadership(self.proposer.as_ref(), preferred, is_eligible)

@@ -8,6 +8,7 @@
 //! `placement::reconciler` decides what to change, and when.
 
 use crate::{
+    error::GroupOpError,
     group::Group,
     proposer::ProposerHandle,
     state::replicated_log::{Leadership, ReplicatedLog},
@@ -102,9 +103,9 @@ impl Group {
     /// Changes the membership, provided that its log id is still `expected_membership`.
     pub(crate) async fn change_membership(
         &self,
-        work: GroupOp,
+        op: GroupOp,
         expected_membership: Option<LogId>,
-    ) -> Result<(), String> {
+    ) -> Result<(), GroupOpError> {
         let current = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -114,9 +115,9 @@ impl Group {
             )
         };
         if current.0 != expected_membership {
-            return Err("the group's membership changed after this step was planned".into());
+            return Err(GroupOpError::MembershipChanged);
         }
-        let (change, retain) = match work {
+        let (change, retain) = match op {
             GroupOp::AddLearner(replica, node) => {
                 let nodes = BTreeMap::from([(replica.0, ReplicaNode(node.0))]);
                 (ChangeMembers::AddNodes(nodes), true)
@@ -129,19 +130,19 @@ impl Group {
             GroupOp::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
             // An empty change completes a joint configuration, leaving only its new voter set.
             GroupOp::LeaveJoint => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),
-            GroupOp::TransferLeadership(_) => return Err("a leadership transfer is not a membership change".into()),
+            GroupOp::TransferLeadership(_) => return Err(GroupOpError::NotMembershipChange),
         };
         let guard: Precondition<TypeConfig> = Precondition::LastMembershipLogId {
             last_membership_log_id: expected_membership,
         };
         if !self.renew_lease().await {
-            return Err("the leader cannot reach a quorum".into());
+            return Err(GroupOpError::NoQuorum);
         }
         let changed = self.raft.change_membership_if(change, retain, [guard]);
         match tokio::time::timeout(CHANGE_TIMEOUT, changed).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("the membership change timed out waiting for a quorum".into()),
+            Ok(Err(error)) => Err(GroupOpError::Raft(error.to_string())),
+            Err(_) => Err(GroupOpError::CommitTimeout),
         }
     }
 
@@ -152,20 +153,20 @@ impl Group {
         proposer: Option<&ProposerHandle>,
         preferred: Option<NodeId>,
         is_eligible: impl Fn(NodeId) -> bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), GroupOpError> {
         if !self.leadership().borrow().leading {
-            return Err("this replica is not the leader".into());
+            return Err(GroupOpError::NotLeader);
         }
         // Check for a candidate before pausing admission.
         if !self.has_eligible_voter(&is_eligible) {
-            return Err("no other voter is eligible to lead".into());
+            return Err(GroupOpError::NoEligibleVoter);
         }
         if let Some(proposer) = proposer {
             proposer.pause_and_drain().await;
         }
         let done = match self.choose_successor(preferred, is_eligible).await {
             Some(target) => self.start_transfer(target).await,
-            None => Err("no other voter has caught up with the log".into()),
+            None => Err(GroupOpError::NoCaughtUpVoter),
         };
         if let (Err(_), Some(proposer)) = (&done, proposer) {
             proposer.resume_admission();
@@ -237,7 +238,7 @@ impl Group {
         TRANSFER_TIMEOUT + self.loss_allowance()
     }
 
-    async fn start_transfer(&self, to: u64) -> Result<(), String> {
+    async fn start_transfer(&self, to: u64) -> Result<(), GroupOpError> {
         let mut leadership = self.leadership();
         // Record it first, because the caller may drop this future.
         *self.transfer.lock() = Some(LeaderTransfer {
@@ -249,11 +250,11 @@ impl Group {
             .trigger()
             .transfer_leader(to)
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| GroupOpError::Raft(error.to_string()))?;
         let stepped_down = leadership.wait_for(|leadership| !leadership.leading);
         match tokio::time::timeout(self.transfer_timeout(), stepped_down).await {
             Ok(_) => Ok(()),
-            Err(_) => Err("the target replica did not take over in time".into()),
+            Err(_) => Err(GroupOpError::TakeoverTimeout),
         }
     }
 

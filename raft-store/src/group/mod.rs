@@ -39,12 +39,12 @@ mod vote_log_hints;
 pub use backup_progress::BackupPosition;
 pub(crate) use backup_progress::{BackupPositions, BackupProgress};
 pub(crate) use local_replica::LocalReplica;
-pub(crate) use registry::GroupRegistry;
+pub(crate) use registry::{AccessError, GroupRegistry};
 
 use crate::{
     clock::cluster_time::ClusterTime,
     config::{RaftOptions, millis},
-    error::ReadError,
+    error::{GroupOpError, ReadError},
     group::{
         membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, stickiness::LeaderContact,
         vote_log_hints::VoteLogHints,
@@ -71,7 +71,7 @@ use bytes::Bytes;
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;
 use openraft::{
-    Config, ServerState, SnapshotPolicy,
+    Config, ConfigError, ServerState, SnapshotPolicy,
     async_runtime::watch::WatchReceiver,
     errors::ClientWriteError,
     metrics::RaftServerMetrics,
@@ -207,7 +207,7 @@ impl Group {
         let mut machine = machine.map_err(|error| error.to_string())?;
         machine.clock = context.cluster_time.hybrid.clone();
         let replica = machine.replica();
-        let config = Arc::new(openraft_config(&context.raft)?);
+        let config = Arc::new(openraft_config(&context.raft).map_err(|error| error.to_string())?);
         let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
         let vote_hints: Arc<VoteLogHints> = Arc::default();
         let network = GroupNetwork {
@@ -298,11 +298,19 @@ impl Group {
 
     /// Sets the initial membership, unless the group has one. Every initial member may call this with the same
     /// `members`.
-    pub(crate) async fn initialize(&self, members: BTreeMap<u64, ReplicaNode>) -> Result<(), String> {
-        if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
+    pub(crate) async fn initialize(&self, members: BTreeMap<u64, ReplicaNode>) -> Result<(), GroupOpError> {
+        if self
+            .raft
+            .is_initialized()
+            .await
+            .map_err(|error| GroupOpError::Raft(error.to_string()))?
+        {
             return Ok(());
         }
-        self.raft.initialize(members).await.map_err(|error| error.to_string())
+        self.raft
+            .initialize(members)
+            .await
+            .map_err(|error| GroupOpError::Raft(error.to_string()))
     }
 
     /// Renews the leader lease if necessary. For writes that bypass `write`. Returns `false` if it has expired.
@@ -489,7 +497,8 @@ async fn open_storage(
         }
         Err(error) => return Err(error.to_string().into()),
     };
-    let log = LogStore::open(shard.0, id, context.wal.clone(), recovered, &context.raft).await?;
+    let log = LogStore::open(shard.0, id, context.wal.clone(), recovered, &context.raft).await;
+    let log = log.map_err(|error| error.to_string())?;
     log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
     Ok((log, cold))
 }
@@ -554,7 +563,7 @@ pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: 
     }
 }
 
-fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
+fn openraft_config(options: &RaftOptions) -> Result<Config, ConfigError> {
     // These values cannot change while the group runs, so they are upper bounds. The timeouts that follow the round
     // trip are enforced in `network`, `forwarder` and `stickiness`.
     let longest_lease_ms = options.lease_ms(ALLOWANCE_MAX_MS);
@@ -585,7 +594,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
         api_batch_capacity: 256,
         ..Config::default()
     };
-    config.validate().map_err(|error| error.to_string())
+    config.validate()
 }
 
 /// Publishes leadership changes and the leader's job writes, and reports an unexpected stop to the host.

@@ -9,6 +9,38 @@ use placement::{NodeId, ShardId};
 use proto::raft::v1 as pb;
 use std::{collections::HashMap, sync::Arc};
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+/// Why a peer's message may not reach a local replica.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AccessError {
+    #[error("this node is starting")]
+    Starting,
+    #[error("[other_cluster] this node belongs to another cluster")]
+    OtherCluster,
+    #[error("this node has no replica of group {group}")]
+    NoReplica { group: u32 },
+    #[error("group {group}: this node has replica {local}, not {requested}")]
+    OtherReplica { group: u32, local: u64, requested: u64 },
+    #[error(
+        "[not_yours] replica {replica} of shard {shard} belongs to node {owner}, but the message came from node {sender}"
+    )]
+    ForeignReplica {
+        shard: u32,
+        replica: u64,
+        owner: u64,
+        sender: u64,
+    },
+}
+
+impl From<AccessError> for Status {
+    fn from(error: AccessError) -> Status {
+        match error {
+            AccessError::ForeignReplica { .. } => Status::permission_denied(error.to_string()),
+            _ => Status::failed_precondition(error.to_string()),
+        }
+    }
+}
 
 /// The open replicas, by group.
 #[derive(Clone, Default)]
@@ -48,7 +80,7 @@ impl GroupRegistry {
         peer: Option<PeerIdentity>,
         group: &Group,
         vote: Option<&pb::Vote>,
-    ) -> Result<(), String> {
+    ) -> Result<(), AccessError> {
         let (Some(PeerIdentity(node)), Some(vote)) = (peer, vote) else {
             return Ok(());
         };
@@ -63,10 +95,12 @@ impl GroupRegistry {
                     owner = owner.0,
                     "rejected a Raft message from a node that does not host the sending replica"
                 );
-                Err(format!(
-                    "[not_yours] replica {replica} of shard {} belongs to node {}, but the message came from node {}",
-                    group.shard.0, owner.0, node.0
-                ))
+                Err(AccessError::ForeignReplica {
+                    shard: group.shard.0,
+                    replica,
+                    owner: owner.0,
+                    sender: node.0,
+                })
             }
             _ => Ok(()),
         }
@@ -79,15 +113,16 @@ impl GroupRegistry {
     }
 
     /// The local replica of `group`, provided that its id is `replica`.
-    pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
+    pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, AccessError> {
         self.check_fence()?;
         match self.get(group) {
             Some(local) if local.id == replica => Ok(local),
-            Some(local) => Err(format!(
-                "group {group}: this node has replica {}, not {replica}",
-                local.id
-            )),
-            None => Err(format!("this node has no replica of group {group}")),
+            Some(local) => Err(AccessError::OtherReplica {
+                group,
+                local: local.id,
+                requested: replica,
+            }),
+            None => Err(AccessError::NoReplica { group }),
         }
     }
 }

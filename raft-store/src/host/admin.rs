@@ -12,6 +12,7 @@
 
 use super::{Host, replicas::HostHandle};
 use crate::{
+    error::GroupOpError,
     rebalance::{
         reconciler::wall_ms,
         rpc::{MoveClient, MovesService, NodeReport, StoreMapError},
@@ -250,7 +251,12 @@ impl Host {
     ///
     /// # Errors
     /// The reason why the transfer failed.
-    pub async fn transfer_leadership(&self, shard: ShardId, leader: NodeId, to: Option<NodeId>) -> Result<(), String> {
+    pub async fn transfer_leadership(
+        &self,
+        shard: ShardId,
+        leader: NodeId,
+        to: Option<NodeId>,
+    ) -> Result<(), GroupOpError> {
         self.move_client()
             .execute(leader, shard, GroupOp::TransferLeadership(to), None)
             .await

@@ -142,7 +142,7 @@ async fn rejoin(inner: &HostInner, me: &Node, members: &[NodeId]) -> Option<Repl
     let mut errors = Vec::new();
     for peer in members {
         let result = match inner.context.peers.channel(*peer, TrafficClass::Control) {
-            Ok(channel) => request_rejoin(channel, me).await,
+            Ok(channel) => request_rejoin(channel, me).await.map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
         match result {

@@ -114,7 +114,7 @@ async fn shed_leaderships(
         if let Err(reason) = done {
             tracing::debug!(
                 shard = local.group.shard.0,
-                reason,
+                %reason,
                 "failed to transfer leadership away from this unhealthy node"
             );
         }

@@ -226,9 +226,12 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
         Err(TryLockError::Error(source)) => return Err(io("locking")(source)),
     }
     claim_directory(&dir.join("node"), options.node)?;
-    cluster_version::check_data_dir(&AnyDisk::Os, dir)
-        .map_err(io("reading"))?
-        .map_err(OpenError::NewerVersion)?;
+    cluster_version::check_data_dir(&AnyDisk::Os, dir).map_err(|error| match error {
+        cluster_version::DataDirError::Io(source) => io("reading")(source),
+        newer @ (cluster_version::DataDirError::Newer(_) | cluster_version::DataDirError::Unparsable(_)) => {
+            OpenError::NewerVersion(newer.to_string())
+        }
+    })?;
     let wal_marker = dir.join("log-begun");
     if wal_marker.exists() && !wal::exists(&dir.join("wal")) {
         // With an empty log the replicas would open as if they had never voted.
@@ -493,7 +496,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 inner
                     .context
                     .failed
-                    .send_if_modified(|current| current.replace(reason).is_none());
+                    .send_if_modified(|current| current.replace(reason.to_string()).is_none());
             }
             inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
             inner.map.send_replace(map);

@@ -10,6 +10,7 @@
 
 use super::{HostInner, LocalReplica, open::open_replica};
 use crate::{
+    error::GroupOpError,
     group::GroupOpenError,
     rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
     state::{cluster_version, replicated_log::ReplicatedLog},
@@ -25,11 +26,23 @@ use futures_util::future::BoxFuture;
 use placement::{ClusterMap, GroupOp, NodeId, ReplicaId, ShardId};
 use std::{
     collections::BTreeMap,
+    io,
     sync::{Arc, Weak, atomic::Ordering},
 };
 
+/// Why the open replicas cannot match the map. It is fatal for the node.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReplicaSetError {
+    #[error("{0}")]
+    Open(String),
+    #[error("deleting a replica's log: {0}")]
+    DeleteLog(io::Error),
+    #[error("deleting a replica's snapshot and cold files: {0}")]
+    DeleteFiles(io::Error),
+}
+
 /// Reconciles the open replicas with the map.
-pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap) -> Result<(), String> {
+pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap) -> Result<(), ReplicaSetError> {
     let me = inner.options.node;
     let open: Vec<Arc<LocalReplica>> = inner.replicas();
     for local in open {
@@ -71,7 +84,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
         }
         match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
             Ok(_) => {}
-            Err(GroupOpenError::Fatal(reason)) => return Err(reason),
+            Err(GroupOpenError::Fatal(reason)) => return Err(ReplicaSetError::Open(reason)),
             Err(GroupOpenError::Corrupt(reason, closed_log)) => {
                 tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
                 inner
@@ -133,10 +146,10 @@ pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
     }
 }
 
-async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), String> {
+async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), ReplicaSetError> {
     LogStore::discard(shard.0, &inner.context.wal)
         .await
-        .map_err(|error| format!("deleting a replica's log: {error}"))?;
+        .map_err(ReplicaSetError::DeleteLog)?;
     let file = SnapshotFile::new(&inner.context.snapshots, shard.0);
     let (snapshots, cold_dir) = (inner.context.snapshots.clone(), inner.context.cold.clone());
     run_blocking(move || {
@@ -145,10 +158,10 @@ async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(
         cold::clear(&cold_dir.disk, &cold_dir.dir, shard.0)
     })
     .await
-    .map_err(|error| format!("deleting a replica's snapshot and cold files: {error}"))
+    .map_err(ReplicaSetError::DeleteFiles)
 }
 
-async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), String> {
+async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), ReplicaSetError> {
     let group = &local.group;
     stop_replica(inner, local).await;
     delete_replica_data(inner, group.shard).await?;
@@ -173,20 +186,20 @@ impl MoveHandler for HostHandle {
     fn execute(
         &self,
         shard: ShardId,
-        work: GroupOp,
+        op: GroupOp,
         expected_membership: Option<LogId>,
-    ) -> BoxFuture<'static, Result<(), String>> {
+    ) -> BoxFuture<'static, Result<(), GroupOpError>> {
         let inner = self.0.clone();
         Box::pin(async move {
-            let inner = inner.upgrade().ok_or("this node is stopping")?;
-            let local = inner.replica(shard).ok_or("this node has no replica of the shard")?;
-            match work {
+            let inner = inner.upgrade().ok_or(GroupOpError::Stopping)?;
+            let local = inner.replica(shard).ok_or(GroupOpError::NoLocalReplica)?;
+            match op {
                 GroupOp::TransferLeadership(to) => {
                     local
                         .transfer_leadership(to, |node| inner.liveness.can_lead(node))
                         .await
                 }
-                work => local.group.change_membership(work, expected_membership).await,
+                op => local.group.change_membership(op, expected_membership).await,
             }
         })
     }

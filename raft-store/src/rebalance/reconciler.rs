@@ -187,7 +187,7 @@ async fn reconcile(
                     shard = shard.0,
                     node = node.0,
                     work = op.as_str(),
-                    reason,
+                    %reason,
                     "move step failed; it will be retried"
                 );
             }

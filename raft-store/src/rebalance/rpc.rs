@@ -17,6 +17,7 @@ pub use admission::request_rejoin;
 
 use crate::{
     codec::{DecodeError, ProtoCodec},
+    error::GroupOpError,
     group::{BackupPosition, BackupPositions, membership::LedGroup},
     transport::peers::{CallError, PeerConnections, TrafficClass},
     types::{LeaderId, LogId},
@@ -70,7 +71,7 @@ pub(crate) trait MoveHandler: Send + Sync + 'static {
         shard: ShardId,
         op: GroupOp,
         expected_membership: Option<LogId>,
-    ) -> BoxFuture<'static, Result<(), String>>;
+    ) -> BoxFuture<'static, Result<(), GroupOpError>>;
     fn store_map(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), StoreMapError>>;
 }
 
@@ -118,19 +119,21 @@ impl MoveClient {
         shard: ShardId,
         op: GroupOp,
         expected_membership: Option<LogId>,
-    ) -> Result<(), String> {
+    ) -> Result<(), GroupOpError> {
         if node == self.me {
             return self.handler.execute(shard, op, expected_membership).await;
         }
-        let mut client = self.client(node).map_err(|error| error.to_string())?;
+        let mut client = self
+            .client(node)
+            .map_err(|error| GroupOpError::Transport(error.to_string()))?;
         let response = client.r#do(Request::new(op_to_proto(shard, op, expected_membership)));
         let response = tokio::time::timeout(COMMIT_TIMEOUT, response).await;
         let response = response
-            .map_err(|_| "the request timed out")?
-            .map_err(|status| status.message().to_owned())?;
+            .map_err(|_| GroupOpError::RequestTimeout)?
+            .map_err(|status| GroupOpError::Transport(status.message().to_owned()))?;
         match response.into_inner().refused {
             refused if refused.is_empty() => Ok(()),
-            refused => Err(refused),
+            refused => Err(GroupOpError::Remote(refused)),
         }
     }
 
@@ -187,7 +190,7 @@ impl Moves for MovesService {
         let (shard, op, expected_membership) = op_from_proto(request.into_inner()).map_err(bad)?;
         let done = self.handler.execute(shard, op, expected_membership).await;
         Ok(Response::new(pb::GroupOpReply {
-            refused: done.err().unwrap_or_default(),
+            refused: done.err().map(|error| error.to_string()).unwrap_or_default(),
         }))
     }
 

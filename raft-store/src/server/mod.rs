@@ -17,6 +17,7 @@
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
 //! who may connect.
 
+mod error;
 mod snapshot_receiver;
 
 use crate::{
@@ -26,6 +27,7 @@ use crate::{
     transport::connector::PeerIdentity,
     types::TypeConfig,
 };
+use error::RequestError;
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
@@ -121,7 +123,7 @@ impl Raft for RaftService {
                         "[not_yours] a node can only send its own heartbeats",
                     ));
                 }
-                self.groups.check_fence().map_err(Status::failed_precondition)?;
+                self.groups.check_fence().map_err(Status::from)?;
                 self.liveness.handle_heartbeat(heartbeat);
                 if stream_guard.as_ref().is_none_or(|stream_guard| stream_guard.1 != node) {
                     self.liveness.stream_opened(node);
@@ -191,7 +193,7 @@ async fn control(
                 let call = request.call;
                 let body = serve(&service, peer, request)
                     .await
-                    .unwrap_or_else(response::Body::Refused);
+                    .unwrap_or_else(RequestError::into_response);
                 // The send fails only if the peer has disconnected.
                 let _ = responses.send(pb::Response { call, body: Some(body) }).await;
                 drop(permit);
@@ -204,18 +206,18 @@ async fn serve(
     service: &RaftService,
     peer: Option<PeerIdentity>,
     request: pb::Request,
-) -> Result<response::Body, String> {
+) -> Result<response::Body, RequestError> {
     let group = service.groups.find(request.group, request.to)?;
     service.groups.authorize(peer, &group, vote_of(request.body.as_ref()))?;
     let raft = &group.raft;
     wake_or_reject(service, &group, request.body.as_ref())?;
-    Ok(match request.body.ok_or("the request has no body")? {
+    Ok(match request.body.ok_or(RequestError::NoBody)? {
         request::Body::Vote(vote) => {
-            let vote = raft_proto::vote_request_from(vote).map_err(|error| error.to_string())?;
+            let vote = raft_proto::vote_request_from(vote)?;
             let last = vote.last_log_id;
             let response = match group.reject_within_lease(&vote).await {
                 Some(rejection) => rejection,
-                None => raft.vote(vote).await.map_err(|error| error.to_string())?,
+                None => raft.vote(vote).await.map_err(RequestError::raft)?,
             };
             if response.vote_granted {
                 group.quiescence.reset_election_timer();
@@ -227,11 +229,11 @@ async fn serve(
             response::Body::Vote(raft_proto::vote_response_to(&response))
         }
         request::Body::PreVote(vote) => {
-            let vote = raft_proto::vote_request_from(vote).map_err(|bad| bad.to_string())?;
+            let vote = raft_proto::vote_request_from(vote)?;
             let last = vote.last_log_id;
             let response = match group.reject_within_lease(&vote).await {
                 Some(rejection) => rejection,
-                None => raft.pre_vote(vote).await.map_err(|error| error.to_string())?,
+                None => raft.pre_vote(vote).await.map_err(RequestError::raft)?,
             };
             // At a distance the logs usually differ, and waiting for this replica's turn would take two round trips.
             if last < response.last_log_id && group.member_allowance_ms() > 0 {
@@ -240,25 +242,25 @@ async fn serve(
             response::Body::PreVote(raft_proto::vote_response_to(&response))
         }
         request::Body::Append(append) => {
-            let append = raft_proto::append_from(append).map_err(|error| error.to_string())?;
+            let append = raft_proto::append_from(append)?;
             group.leader_contact.record(append.vote);
             let prev = append.prev_log_id;
             let last = append.entries.last().map(|entry| entry.log_id).or(prev);
-            let response = raft.append_entries(append).await.map_err(|error| error.to_string())?;
+            let response = raft.append_entries(append).await.map_err(RequestError::raft)?;
             if prev.is_none() && response.is_conflict() {
-                return Err("a conflict before the first entry".into());
+                return Err(RequestError::ConflictAtStart);
             }
             let result = response.into_stream_result(prev, last);
             note_leader_contact(&group, &result);
             response::Body::Append(raft_proto::appended_to(&result))
         }
         request::Body::Transfer(transfer) => {
-            let transfer = raft_proto::transfer_from(transfer).map_err(|error| error.to_string())?;
+            let transfer = raft_proto::transfer_from(transfer)?;
             let transfer = group.without_met_condition(transfer);
             let response = tokio::time::timeout(group.lease(), raft.handle_transfer_leader(transfer))
                 .await
-                .map_err(|_| "this replica did not receive the leader's last entry in time")?
-                .map_err(|error| error.to_string())?;
+                .map_err(|_| RequestError::BehindLeader)?
+                .map_err(RequestError::raft)?;
             response::Body::Transfer(raft_proto::transferred_to(&response))
         }
     })
@@ -274,19 +276,19 @@ fn vote_of(body: Option<&request::Body>) -> Option<&pb::Vote> {
 }
 
 /// Wakes the group, or rejects the request before it reaches openraft.
-fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>) -> Result<(), String> {
+fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>) -> Result<(), RequestError> {
     match body {
         Some(request::Body::Vote(vote) | request::Body::PreVote(vote)) if !vote.leadership_transfer => {
             if service.liveness.rejects_vote(group) {
-                return Err("vote rejected: the current leader is alive".into());
+                return Err(RequestError::LeaderAlive);
             }
         }
         // A replica that is shutting down must not accept a leadership transfer.
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.liveness.is_leaving() => {
-            return Err("this node is shutting down".into());
+            return Err(RequestError::ShuttingDown);
         }
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.liveness.is_healthy() => {
-            return Err("this node is too unhealthy to lead".into());
+            return Err(RequestError::Unhealthy);
         }
         // A message from the leader, or a campaign that it requested.
         _ => {
@@ -333,7 +335,7 @@ async fn append(
                 && responses
                     .send(pb::Response {
                         call,
-                        body: Some(response::Body::Refused(reason)),
+                        body: Some(reason.into_response()),
                     })
                     .await
                     .is_err()
@@ -351,9 +353,9 @@ async fn dispatch_append(
     sessions: &mut HashMap<u32, AppendSession>,
     request: pb::Request,
     responses: &ResponseSender,
-) -> Result<(), String> {
+) -> Result<(), RequestError> {
     let Some(request::Body::Append(append)) = request.body else {
-        return Err("not an append".into());
+        return Err(RequestError::NotAppend);
     };
     let is_current = sessions
         .get(&request.group)
@@ -378,9 +380,9 @@ async fn dispatch_append(
         Some(session) => {
             session.group.quiescence.wake_with_live_leader();
             let sent = session.requests.send((request.call, append)).await;
-            sent.map_err(|_| "the append session has ended".into())
+            sent.map_err(|_| RequestError::SessionEnded)
         }
-        None => Err("the append session has ended".into()),
+        None => Err(RequestError::SessionEnded),
     }
 }
 
@@ -418,7 +420,7 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
     }
     let left: Vec<u64> = calls.lock().drain(..).collect();
     for call in left {
-        let body = Some(response::Body::Refused("the append session has ended".into()));
+        let body = Some(RequestError::SessionEnded.into_response());
         if responses.send(pb::Response { call, body }).await.is_err() {
             return;
         }

@@ -57,9 +57,8 @@ async fn open(
     peer: Option<PeerIdentity>,
     head: &pb::SnapshotHead,
 ) -> Result<(Arc<Group>, IncomingSnapshot<AnyDisk>), Status> {
-    let group = groups.find(head.group, head.to).map_err(Status::failed_precondition)?;
-    let allowed = groups.authorize(peer, &group, head.vote.as_ref());
-    allowed.map_err(Status::permission_denied)?;
+    let group = groups.find(head.group, head.to)?;
+    groups.authorize(peer, &group, head.vote.as_ref())?;
     group.quiescence.wake();
     let last = head.meta.as_ref().and_then(|meta| meta.last_log_id.as_ref());
     let id = SnapshotId {

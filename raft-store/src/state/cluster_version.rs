@@ -29,7 +29,7 @@ use placement::NodeId;
 use std::{
     collections::BTreeSet,
     io,
-    path::Path,
+    path::{Path, PathBuf},
     sync::atomic::{AtomicU32, Ordering},
 };
 use tokio::sync::watch;
@@ -125,24 +125,33 @@ impl ClusterVersion {
     }
 }
 
+/// Why this build cannot use a data directory.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DataDirError {
+    #[error(transparent)]
+    Io(io::Error),
+    #[error(
+        "[version_newer] the data directory is at cluster version {0}; this build supports up to {max}",
+        max = MAX_CLUSTER_VERSION
+    )]
+    Newer(u32),
+    #[error("[version_newer] {} does not contain a version number", .0.display())]
+    Unparsable(PathBuf),
+}
+
 /// Rejects a data directory that was written at a cluster version newer than this build supports.
-pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> io::Result<Result<(), String>> {
-    let bytes = match disk.read(&dir.join("format")) {
+pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> Result<(), DataDirError> {
+    let path = dir.join("format");
+    let bytes = match disk.read(&path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Ok(())),
-        Err(error) => return Err(error),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(DataDirError::Io(error)),
     };
-    let text = String::from_utf8_lossy(&bytes);
-    Ok(match text.trim().parse::<u32>() {
+    match String::from_utf8_lossy(&bytes).trim().parse::<u32>() {
         Ok(found) if found <= MAX_CLUSTER_VERSION => Ok(()),
-        Ok(found) => Err(format!(
-            "[version_newer] the data directory is at cluster version {found}; this build supports up to {MAX_CLUSTER_VERSION}"
-        )),
-        Err(_) => Err(format!(
-            "[version_newer] {} does not contain a version number",
-            dir.join("format").display()
-        )),
-    })
+        Ok(found) => Err(DataDirError::Newer(found)),
+        Err(_) => Err(DataDirError::Unparsable(path)),
+    }
 }
 
 /// Durably records `version` in the data directory. Must precede any write that uses that version.
@@ -162,12 +171,12 @@ mod tests {
     #[test]
     fn data_dir_of_a_newer_version_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(check_data_dir(&OsDisk, dir.path()).unwrap(), Ok(()), "no version file");
+        assert!(check_data_dir(&OsDisk, dir.path()).is_ok(), "no version file");
         for (version, fits) in [(1, true), (MAX_CLUSTER_VERSION, true), (MAX_CLUSTER_VERSION + 1, false)] {
             mark_data_dir(&OsDisk, dir.path(), version).unwrap();
-            let checked = check_data_dir(&OsDisk, dir.path()).unwrap();
+            let checked = check_data_dir(&OsDisk, dir.path());
             assert_eq!(checked.is_ok(), fits, "{version}: {checked:?}");
-            assert!(fits || checked.unwrap_err().starts_with("[version_newer]"));
+            assert!(fits || checked.unwrap_err().to_string().starts_with("[version_newer]"));
         }
     }
 

@@ -4,7 +4,7 @@
 //! with the same replica ids as before. If the old cluster had grown, its other nodes still address those ids. A
 //! cluster of one node has no peers, so any Raft message that arrives must come from another cluster, and is refused.
 
-use super::GroupRegistry;
+use super::{AccessError, GroupRegistry};
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use placement::ShardId;
@@ -39,18 +39,18 @@ impl GroupRegistry {
         recent.then(|| FOREIGN_CLUSTER.to_owned())
     }
 
-    pub(crate) fn check_fence(&self) -> Result<(), String> {
+    pub(crate) fn check_fence(&self) -> Result<(), AccessError> {
         if !self.fence.armed.load(Ordering::Acquire) {
             return Ok(());
         }
         match self.known_nodes() {
-            0 => Err("this node is starting".into()),
+            0 => Err(AccessError::Starting),
             1 => {
                 if self.foreign_cluster().is_none() {
                     tracing::error!("{FOREIGN_CLUSTER}");
                 }
                 *self.fence.last_refusal.lock() = Some(Instant::now());
-                Err("[other_cluster] this node belongs to another cluster".into())
+                Err(AccessError::OtherCluster)
             }
             _ => {
                 self.fence.armed.store(false, Ordering::Release);

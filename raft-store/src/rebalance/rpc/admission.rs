@@ -3,7 +3,10 @@
 //! `bootstrap` explains the protocol.
 
 use super::{MoveClient, STATUS_TIMEOUT};
-use crate::{bootstrap::DiskState, codec::ProtoCodec, state::cluster_version, transport::connector::PeerIdentity};
+use crate::{
+    bootstrap::DiskState, codec::ProtoCodec, error::RejoinError, state::cluster_version,
+    transport::connector::PeerIdentity,
+};
 use futures_util::future::BoxFuture;
 use placement::{Node, NodeId, ReplicaId};
 use proto::cluster::v1::{self as pb, moves_client::MovesClient};
@@ -51,7 +54,7 @@ impl MoveClient {
 ///
 /// # Errors
 /// If the peer is unreachable, the meta shard has no quorum, or the cluster refuses. Retrying is safe.
-pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, String> {
+pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, RejoinError> {
     let mut client = MovesClient::new(channel);
     let exchange = async {
         let identity = client.identify(pb::IdentifyRequest { node: node.id.0 }).await?;
@@ -64,11 +67,9 @@ pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, 
     };
     match tokio::time::timeout(REJOIN_TIMEOUT, exchange).await {
         Ok(Ok(reply)) => Ok(ReplicaId(reply.into_inner().meta_replica)),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => {
-            Err("the peer runs release 0.1.0, which cannot readmit a node: upgrade it".into())
-        }
-        Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err("the request timed out".into()),
+        Ok(Err(status)) if status.code() == Code::Unimplemented => Err(RejoinError::Unsupported),
+        Ok(Err(status)) => Err(RejoinError::Rpc(Box::new(status))),
+        Err(_) => Err(RejoinError::Timeout),
     }
 }
 

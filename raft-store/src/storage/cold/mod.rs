@@ -102,13 +102,13 @@ impl IndexEntry {
     }
 
     /// Decodes `record` and verifies it against this index entry.
-    fn decode_verified(&self, number: u64, record: &[u8]) -> Result<FinalizedAuction, String> {
-        let (finalized, header) = record::decode(record).map_err(|error| error.to_string())?;
+    fn decode_verified(&self, number: u64, record: &[u8]) -> Result<FinalizedAuction, record::VerifyError> {
+        let (finalized, header) = record::decode(record)?;
         if header != self.header_len || crc32c::crc32c(&record[..header as usize]) != self.header_crc32c {
-            return Err("header checksum mismatch".into());
+            return Err(record::VerifyError::HeaderChecksum);
         }
         if finalized.number() != number || *finalized.digest() != self.digest {
-            return Err("digest mismatch".into());
+            return Err(record::VerifyError::Digest);
         }
         Ok(finalized)
     }
@@ -694,7 +694,7 @@ where
         let bytes = bytes.map_err(|error| self.classify_read_error(number, error))?;
         let finalized = entry
             .decode_verified(number, &bytes)
-            .map_err(|message| self.corrupt_record(number, message))?;
+            .map_err(|error| self.corrupt_record(number, error))?;
         Ok((bytes, finalized))
     }
 }

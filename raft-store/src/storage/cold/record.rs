@@ -166,3 +166,14 @@ pub(super) fn decode(record: &[u8]) -> io::Result<(FinalizedAuction, u32)> {
     let finalized = FinalizedAuction::from_snapshot(parts).map_err(|error| corrupt(error.0))?;
     Ok((finalized, header))
 }
+
+/// Why a stored record is not the one that its index entry describes.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum VerifyError {
+    #[error(transparent)]
+    Undecodable(#[from] io::Error),
+    #[error("header checksum mismatch")]
+    HeaderChecksum,
+    #[error("digest mismatch")]
+    Digest,
+}

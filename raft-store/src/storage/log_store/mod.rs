@@ -19,7 +19,7 @@ mod tests;
 
 use crate::{
     config::RaftOptions,
-    storage::wal::{RecordKind, Wal, WalRecord, WriteOp, payload},
+    storage::wal::{PayloadError, RecordKind, Wal, WalRecord, WriteOp, payload},
     types::{LogEntry, LogId, LogPayload, TypeConfig, Vote},
 };
 use bytes::Bytes;
@@ -37,6 +37,17 @@ use std::{
     sync::Arc,
     time::Instant,
 };
+
+/// Why a replica's log cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LogOpenError {
+    #[error(
+        "group {group}: the log of replica {replica} is corrupt ({reason}); it must be rebuilt under a new replica id"
+    )]
+    Corrupt { group: u32, replica: u64, reason: String },
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
 
 /// An injected bug: the write (vote or truncation) that a test or simulation makes this log skip.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,7 +89,7 @@ pub(crate) struct RecoveredLog {
 
 impl RecoveredLog {
     /// Replays one record. Records must arrive in WAL order.
-    pub(crate) fn replay(&mut self, kind: RecordKind, payload: Bytes) -> Result<(), String> {
+    pub(crate) fn replay(&mut self, kind: RecordKind, payload: Bytes) -> Result<(), PayloadError> {
         match kind {
             RecordKind::Entry => {
                 let entry = payload::read_entry(payload)?;
@@ -257,11 +268,13 @@ impl LogStore {
         wal: Wal,
         recovered: Option<RecoveredLog>,
         options: &RaftOptions,
-    ) -> Result<LogStore, String> {
+    ) -> Result<LogStore, LogOpenError> {
         if let Some(reason) = recovered.as_ref().and_then(|recovered| recovered.corruption(replica)) {
-            return Err(format!(
-                "group {group}: the log of replica {replica} is corrupt ({reason}); it must be rebuilt under a new replica id"
-            ));
+            return Err(LogOpenError::Corrupt {
+                group,
+                replica,
+                reason: reason.to_owned(),
+            });
         }
         let recovered = match recovered {
             Some(recovered) if recovered.owner == Some(replica) => recovered,
@@ -272,7 +285,7 @@ impl LogStore {
                     payload::write_replica_id(replica),
                     Bytes::new(),
                 );
-                wal.write(vec![created]).await.map_err(|error| error.to_string())?;
+                wal.write(vec![created]).await?;
                 RecoveredLog::default()
             }
         };

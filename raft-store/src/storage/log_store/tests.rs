@@ -290,7 +290,10 @@ async fn corrupt_replica_stays_offline_and_a_new_id_opens() {
         "entries after a gap are unusable"
     );
     let refused = LogStore::open(GROUP, REPLICA, wal.clone(), Some(found), &RaftOptions::default()).await;
-    assert!(refused.is_err_and(|reason| reason.contains("new replica id")));
+    assert!(matches!(
+        refused,
+        Err(super::LogOpenError::Corrupt { replica: REPLICA, .. })
+    ));
     wal.close();
     let mut log = reopen(dir.path(), REPLICA + 1).await;
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, None);

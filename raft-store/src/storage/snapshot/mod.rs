@@ -100,7 +100,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         let size = file.len()?;
         let mut head = [0; HEADER_LEN];
         read_exact_at(&file, &mut head, 0).map_err(|_| invalid("the file is shorter than its header".into()))?;
-        let parts = FileHeader::parse(&head, size).map_err(invalid)?;
+        let parts = FileHeader::parse(&head, size).map_err(|error| invalid(error.to_string()))?;
         let mut meta = vec![0; parts.meta as usize];
         read_exact_at(&file, &mut meta, HEADER_LEN as u64)?;
         let head_crc32c = crc32c::crc32c_append(crc32c::crc32c(&head[..24]), &meta);
@@ -332,19 +332,30 @@ struct FileHeader {
     crc32c: u32,
 }
 
+/// Why a file's header is invalid.
+#[derive(Debug, thiserror::Error)]
+enum HeaderError {
+    #[error("not a snapshot file")]
+    Magic,
+    #[error("unsupported snapshot version {0}")]
+    Version(u32),
+    #[error("the file size does not match its header")]
+    Size,
+}
+
 impl FileHeader {
     /// Reads the header of a file of `size` bytes.
-    fn parse(head: &[u8; HEADER_LEN], size: u64) -> Result<FileHeader, String> {
+    fn parse(head: &[u8; HEADER_LEN], size: u64) -> Result<FileHeader, HeaderError> {
         let word = |at: usize| {
             head[at..]
                 .first_chunk::<4>()
                 .map_or(0, |bytes| u32::from_le_bytes(*bytes))
         };
         if head[..8] != MAGIC {
-            return Err("not a snapshot file".into());
+            return Err(HeaderError::Magic);
         }
         if word(8) != VERSION {
-            return Err(format!("unsupported snapshot version {}", word(8)));
+            return Err(HeaderError::Version(word(8)));
         }
         let (meta, crc32c) = (word(12), word(24));
         let body = head[16..]
@@ -352,7 +363,7 @@ impl FileHeader {
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let expected = (HEADER_LEN as u64 + u64::from(meta)).checked_add(body);
         if meta > MAX_META_LEN || expected != Some(size) {
-            return Err("the file size does not match its header".into());
+            return Err(HeaderError::Size);
         }
         Ok(FileHeader { meta, crc32c })
     }

@@ -1,7 +1,7 @@
 //! Entry points to the WAL's private encoders and parsers, for the fuzz targets in `chaos/fuzz`. Not a stable API.
 
 use super::{
-    Wal, WalError, WalOptions, WriteOp, payload,
+    PayloadError, Wal, WalError, WalOptions, WriteOp, payload,
     record::{self, RecordKind, SegmentHeader, WalRecord},
     writer::Batch,
 };
@@ -80,7 +80,7 @@ pub fn reencode_segment(file: &[u8]) -> Vec<(usize, Vec<u8>)> {
 }
 
 /// Decodes an entry record's payload into domain types and encodes those again.
-pub fn reencode_entry(bytes: &[u8]) -> Result<Vec<u8>, String> {
+pub fn reencode_entry(bytes: &[u8]) -> Result<Vec<u8>, PayloadError> {
     let mut entry = payload::read_entry(Bytes::copy_from_slice(bytes))?;
     if let LogPayload::Normal(encoded) = &mut entry.payload {
         *encoded = EncodedPayload::encode(encoded.payload().clone());

@@ -14,6 +14,7 @@
 //! starts with one, so an older segment is needed only for its live entries. This module does no I/O.
 
 use super::{
+    PayloadError,
     mutants::{self, WalMutant},
     record::{MAX_COUNTER, RecordKind, SegmentFormat, WalRecord},
 };
@@ -185,11 +186,12 @@ fn payload(record: &WalRecord) -> Vec<u8> {
 }
 
 /// Parses the payload of a tally.
-pub(super) fn parse_tally(payload: &[u8]) -> Result<Vec<TallyRow>, String> {
-    let bad = || "malformed tally record".to_owned();
-    let (count, rest) = payload.split_first_chunk::<8>().ok_or_else(bad)?;
+pub(super) fn parse_tally(payload: &[u8]) -> Result<Vec<TallyRow>, PayloadError> {
+    let (count, rest) = payload
+        .split_first_chunk::<8>()
+        .ok_or(PayloadError::Malformed("tally"))?;
     if (rest.len() % TALLY_ROW_LEN, (rest.len() / TALLY_ROW_LEN) as u64) != (0, u64::from_le_bytes(*count)) {
-        return Err(bad());
+        return Err(PayloadError::Malformed("tally"));
     }
     let rows = rest.chunks_exact(TALLY_ROW_LEN).map(|row| {
         let word = |at: usize| {
@@ -203,7 +205,7 @@ pub(super) fn parse_tally(payload: &[u8]) -> Result<Vec<TallyRow>, String> {
             end: word(20),
         };
         if row.first > row.end || row.last_seq.max(row.end) > MAX_COUNTER {
-            return Err(format!("the tally of shard {} is out of range", row.group));
+            return Err(PayloadError::TallyOutOfRange(row.group));
         }
         Ok(row)
     });

@@ -53,7 +53,7 @@ mod tests;
 mod writer;
 
 pub use disk_status::DiskPressure;
-pub use error::WalError;
+pub use error::{PayloadError, WalError};
 pub(crate) use record::{RecordKind, WalRecord};
 pub(crate) use recover::RecordVisitor;
 

@@ -13,9 +13,10 @@
 //!
 //! `log_store` and `inspect` use it. The writer and recovery read nothing of a payload but its first u64.
 
+use super::PayloadError;
 use super::record::{MAX_COUNTER, RecordKind, WalRecord};
 use crate::{
-    codec::raft_proto,
+    codec::{DecodeError, raft_proto},
     types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote},
 };
 use bytes::{Buf, Bytes};
@@ -54,19 +55,19 @@ pub(crate) fn entry_record(group: u32, entry: &LogEntry) -> WalRecord {
     WalRecord::new(group, RecordKind::Entry, prefix, body)
 }
 
-pub(crate) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, String> {
+pub(crate) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, PayloadError> {
     let log_id = take_log_id(&mut bytes)?;
-    let payload_type = bytes.try_get_u8().map_err(|_| malformed("entry"))?;
+    let payload_type = bytes.try_get_u8().map_err(|_| PayloadError::Malformed("entry"))?;
+    let index = log_id.index;
+    let invalid = |error| PayloadError::Entry { index, error };
     let payload = match payload_type {
         BLANK => LogPayload::Blank,
-        NORMAL => {
-            LogPayload::Normal(EncodedPayload::decode(bytes).map_err(|bad| format!("entry {}: {bad}", log_id.index))?)
-        }
+        NORMAL => LogPayload::Normal(EncodedPayload::decode(bytes).map_err(invalid)?),
         MEMBERSHIP => {
-            let membership = proto::raft::v1::Membership::decode(bytes).map_err(|bad| bad.to_string())?;
-            LogPayload::Membership(raft_proto::membership_from(membership).map_err(|bad| bad.to_string())?)
+            let membership = proto::raft::v1::Membership::decode(bytes).map_err(DecodeError::from);
+            LogPayload::Membership(membership.and_then(raft_proto::membership_from).map_err(invalid)?)
         }
-        other => return Err(format!("entry {}: payload type {other} is unknown", log_id.index)),
+        _ => return Err(PayloadError::UnknownType { index, payload_type }),
     };
     Ok(LogEntry { log_id, payload })
 }
@@ -76,15 +77,15 @@ pub(crate) fn write_log_id(id: &LogId) -> Vec<u8> {
     words.iter().flat_map(|word| word.to_le_bytes()).collect()
 }
 
-pub(crate) fn read_log_id(bytes: &Bytes) -> Result<LogId, String> {
+pub(crate) fn read_log_id(bytes: &Bytes) -> Result<LogId, PayloadError> {
     take_log_id(&mut bytes.clone())
 }
 
-fn take_log_id(bytes: &mut Bytes) -> Result<LogId, String> {
-    let mut word = || bytes.try_get_u64_le().map_err(|_| malformed("log id"));
+fn take_log_id(bytes: &mut Bytes) -> Result<LogId, PayloadError> {
+    let mut word = || bytes.try_get_u64_le().map_err(|_| PayloadError::Malformed("log id"));
     let (index, term, replica) = (word()?, word()?, word()?);
     if index > MAX_COUNTER {
-        return Err(format!("log index {index} is out of range"));
+        return Err(PayloadError::IndexOutOfRange(index));
     }
     Ok(LogId {
         leader_id: LeaderId::new(term, replica),
@@ -100,14 +101,14 @@ pub(crate) fn write_vote(vote: &Vote) -> Vec<u8> {
     out
 }
 
-pub(crate) fn read_vote(bytes: &Bytes) -> Result<Vote, String> {
+pub(crate) fn read_vote(bytes: &Bytes) -> Result<Vote, PayloadError> {
     let mut bytes = bytes.clone();
-    let mut word = || bytes.try_get_u64_le().map_err(|_| malformed("vote"));
+    let mut word = || bytes.try_get_u64_le().map_err(|_| PayloadError::Malformed("vote"));
     let leader_id = LeaderId::new(word()?, word()?);
     let committed = match bytes.try_get_u8() {
         Ok(0) => false,
         Ok(1) => true,
-        _ => return Err(malformed("vote")),
+        _ => return Err(PayloadError::Malformed("vote")),
     };
     Ok(Vote { leader_id, committed })
 }
@@ -116,16 +117,22 @@ pub(crate) fn write_truncate(from: u64) -> Vec<u8> {
     from.to_le_bytes().to_vec()
 }
 
-pub(crate) fn read_truncate(bytes: &Bytes) -> Result<u64, String> {
-    bytes.clone().try_get_u64_le().map_err(|_| malformed("truncate"))
+pub(crate) fn read_truncate(bytes: &Bytes) -> Result<u64, PayloadError> {
+    bytes
+        .clone()
+        .try_get_u64_le()
+        .map_err(|_| PayloadError::Malformed("truncate"))
 }
 
 pub(crate) fn write_replica_id(replica: u64) -> Vec<u8> {
     replica.to_le_bytes().to_vec()
 }
 
-pub(crate) fn read_replica_id(bytes: &Bytes) -> Result<u64, String> {
-    bytes.clone().try_get_u64_le().map_err(|_| malformed("replica id"))
+pub(crate) fn read_replica_id(bytes: &Bytes) -> Result<u64, PayloadError> {
+    bytes
+        .clone()
+        .try_get_u64_le()
+        .map_err(|_| PayloadError::Malformed("replica id"))
 }
 
 /// Describes a record for operators. An entry shows only its log id, type and size, never user data.
@@ -158,9 +165,5 @@ pub(super) fn describe(kind: RecordKind, payload: &Bytes) -> String {
         RecordKind::TornTail => Ok("torn write truncated".to_owned()),
         RecordKind::Corrupt => Ok(String::from_utf8_lossy(payload).escape_debug().to_string()),
     };
-    description.unwrap_or_else(|bad| bad)
-}
-
-fn malformed(kind: &str) -> String {
-    format!("malformed {kind} record")
+    description.unwrap_or_else(|error| error.to_string())
 }

@@ -20,7 +20,7 @@
 //! Recovery repairs nothing. A corrupt replica is rebuilt from its peers.
 
 use super::{
-    WalError,
+    PayloadError, WalError,
     group_index::{self, GroupIndex},
     integrity::IntegrityCheck,
     mutants::{self, WalMutant},
@@ -37,7 +37,7 @@ use std::{
 };
 
 /// Receives each group record as (group, kind, payload), and finally a `Corrupt` for each group affected by corruption.
-pub(crate) type RecordVisitor<'a> = dyn FnMut(u32, RecordKind, Bytes) -> Result<(), String> + 'a;
+pub(crate) type RecordVisitor<'a> = dyn FnMut(u32, RecordKind, Bytes) -> Result<(), PayloadError> + 'a;
 
 /// The recovered state from which the writer starts.
 pub(super) struct RecoveredWal<F> {
@@ -105,7 +105,7 @@ pub(super) fn recover<D: Disk>(
     for (group, reason) in &read.corrupt {
         tracing::error!(group, %reason, "WAL corruption affects this group; its replica stays offline until it is rebuilt");
         let reason = Bytes::from(reason.clone().into_bytes());
-        visit(*group, RecordKind::Corrupt, reason).map_err(|what| corruption_error(dir, 0, what))?;
+        visit(*group, RecordKind::Corrupt, reason).map_err(|error| corruption_error(dir, 0, error.to_string()))?;
     }
     let known = read.group_index.groups.values().filter(|state| state.is_corrupt());
     crate::metrics::wal_corrupt_shards(known.count() + read.corrupt.len());
@@ -362,8 +362,8 @@ impl Replay<'_, '_> {
     fn record(&mut self, seq: u64, path: &Path, file: &Bytes, found: ParsedRecord) -> Result<(), WalError> {
         let payload = file.slice(found.payload_start..found.payload_end);
         if found.kind == RecordKind::Tally {
-            let rows =
-                group_index::parse_tally(&payload).map_err(|what| corruption_error(path, found.payload_start, what))?;
+            let rows = group_index::parse_tally(&payload)
+                .map_err(|error| corruption_error(path, found.payload_start, error.to_string()))?;
             return self.integrity.check_tally(&mut self.out.group_index, &rows);
         }
         let record = WalRecord::new(found.group, found.kind, Vec::new(), payload.clone());
@@ -379,7 +379,7 @@ impl Replay<'_, '_> {
             RecordKind::Footer | RecordKind::TornTail | RecordKind::Tally => Ok(()),
             // Copy the payload: a slice would keep the whole segment in memory as long as one entry is live.
             kind => (self.visit)(found.group, kind, Bytes::copy_from_slice(&payload))
-                .map_err(|what| corruption_error(path, found.payload_start, what)),
+                .map_err(|error| corruption_error(path, found.payload_start, error.to_string())),
         }
     }
 }
