@@ -512,12 +512,12 @@ impl DelayedCommit {
         let urgency = match (self.sent_commit, held.request.leader_commit) {
             (Some(sent), Some(commit)) if commit.index > sent => entries.between(sent, commit.index),
             // The request opens the session or probes the follower.
-            _ => Urgency::Everybody,
+            _ => Urgency::AllReplicas,
         };
         let delay = match urgency {
-            Urgency::Nobody => TICK_NOTIFY_DELAY,
+            Urgency::NoReplicas => TICK_NOTIFY_DELAY,
             Urgency::Feeds if self.has_no_feeds => UNWATCHED_NOTIFY_DELAY,
-            Urgency::Feeds | Urgency::Everybody => Duration::ZERO,
+            Urgency::Feeds | Urgency::AllReplicas => Duration::ZERO,
         };
         held.until = held.since + delay;
         if now < held.until { None } else { self.flush() }

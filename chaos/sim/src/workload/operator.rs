@@ -23,12 +23,12 @@ pub(crate) fn has_converged(hosts: &[Host]) -> bool {
     let Some(map) = maps.max_by_key(|map| map.rebalance.version) else {
         return false;
     };
-    let steering = &map.rebalance;
-    let quiet = steering.target.is_empty() && steering.moves.is_empty() && !steering.paused;
+    let rebalance = &map.rebalance;
+    let quiet = rebalance.target.is_empty() && rebalance.moves.is_empty() && !rebalance.paused;
     quiet
         && hosts.iter().all(|host| {
             let hosted: BTreeSet<ShardId> = host.status().iter().map(|group| group.shard).collect();
-            let assigned: BTreeSet<ShardId> = map.assigned_replicas(host.node()).map(|seat| seat.0).collect();
+            let assigned: BTreeSet<ShardId> = map.assigned_replicas(host.node()).map(|replica| replica.0).collect();
             hosted == assigned && *host.map().borrow() == map && map.node_state(host.node()) == NodeState::Active
         })
 }

@@ -152,8 +152,8 @@ const COMMAND_TABLE: [[Option<Reason>; 5]; 19] = [
     /* cancel    */ [OK,             OK,              OK,              OK,              no(Closed)],
     /* stream up */ [OK,             OK,              OK,              OK,              OK],
     /* stream dn */ [OK,             OK,              OK,              OK,              OK],
-    /* ask in    */ [no(NotOpen),    OK,              OK,              OK,              no(Closed)],
-    /* stand     */ [OK,             OK,              OK,              OK,              no(Closed)],
+    /* request   */ [no(NotOpen),    OK,              OK,              OK,              no(Closed)],
+    /* approve   */ [OK,             OK,              OK,              OK,              no(Closed)],
     /* freeze    */ [no(WrongPhase), no(WrongPhase),  OK,              OK,              no(Closed)],
     /* delete    */ [OK,             no(WrongPhase),  no(WrongPhase),  no(WrongPhase),  no(Closed)],
     /* pre-bid   */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
@@ -179,8 +179,8 @@ pub enum Access {
 const ACCESS_TABLE: [[Option<Reason>; 5]; 4] = [
     /* publish   */ [OK,             OK,              OK,              OK,              no(Closed)],
     /* watch     */ [no(NotOpen),    OK,              OK,              OK,              no(Closed)],
-    /* goods     */ [OK,             OK,              OK,              OK,              no(Closed)],
-    /* house     */ [OK,             OK,              OK,              OK,              no(Closed)],
+    /* media     */ [OK,             OK,              OK,              OK,              no(Closed)],
+    /* moderate  */ [OK,             OK,              OK,              OK,              no(Closed)],
 ];
 
 fn column(phase: Phase) -> usize {

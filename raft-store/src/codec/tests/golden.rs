@@ -290,7 +290,7 @@ fn rules_2_scenario() -> Vec<Payload> {
     );
     first_sent(opened, &[2, 3, 5, 6], 900);
     // Rules 1 ignore the first-sent time, so a retry whose rejection has expired is executed again.
-    let anew = scenario.entry(
+    let retried = scenario.entry(
         610_000,
         &[
             (602_000, "lamp", "bob", "b2", bid(2_000)),
@@ -300,8 +300,8 @@ fn rules_2_scenario() -> Vec<Payload> {
             (607_000, "lamp", "ann", "b3", bid(3_000)),
         ],
     );
-    first_sent(anew, &[0, 2], 900);
-    first_sent(anew, &[4], 606_900);
+    first_sent(retried, &[0, 2], 900);
+    first_sent(retried, &[4], 606_900);
     scenario.payloads.push(Payload::Rules(2));
     let late = scenario.entry(
         1_250_000,

@@ -69,10 +69,10 @@ fn commit_notification_waits_longer_only_if_no_reader_needs_it() {
         ..request
     };
     for (urgency, has_no_feeds, expected) in [
-        (Some(Urgency::Nobody), false, TICK_NOTIFY_DELAY),
+        (Some(Urgency::NoReplicas), false, TICK_NOTIFY_DELAY),
         (Some(Urgency::Feeds), true, UNWATCHED_NOTIFY_DELAY),
         (Some(Urgency::Feeds), false, COMMIT_NOTIFY_DELAY),
-        (Some(Urgency::Everybody), true, COMMIT_NOTIFY_DELAY),
+        (Some(Urgency::AllReplicas), true, COMMIT_NOTIFY_DELAY),
         (None, true, COMMIT_NOTIFY_DELAY),
     ] {
         let (entries, began) = (CommitUrgency::default(), Instant::now());

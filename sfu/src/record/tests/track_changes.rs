@@ -6,7 +6,7 @@ use mp4_atom::Codec as SampleEntry;
 const SECOND: u64 = 1_000_000;
 /// Both tracks have a frame every 20 ms.
 const FRAME_US: u64 = 20_000;
-const SOUND: [u8; 4] = [0xf8, 1, 2, 3];
+const AUDIO_FRAME: [u8; 4] = [0xf8, 1, 2, 3];
 
 fn frame(ticks: u64, key: bool, data: &[u8]) -> Frame {
     Frame {
@@ -38,7 +38,7 @@ fn record_arrivals(video: impl Fn(u64) -> u64, audio: impl Fn(u64) -> u64) -> Ve
             arrived_us,
         };
         let cut = match is_audio {
-            true => segmenter.audio(frame(at * 48 / 1_000, true, &SOUND), time),
+            true => segmenter.audio(frame(at * 48 / 1_000, true, &AUDIO_FRAME), time),
             false => segmenter.video(frame(at * 90 / 1_000, at % SECOND == 0, &key[..16]), time, &sets),
         };
         segments.extend(cut.unwrap());
@@ -57,7 +57,7 @@ fn audio_runs(segments: &[Segment]) -> Vec<(u64, u64, bool)> {
         let Some(traf) = moof.traf.get(1) else { continue };
         let mut at = traf.tfdt.as_ref().unwrap().base_media_decode_time / 48;
         for entry in &traf.trun[0].samples {
-            let is_silence = entry.size != Some(SOUND.len() as u32);
+            let is_silence = entry.size != Some(AUDIO_FRAME.len() as u32);
             match runs.last_mut() {
                 Some(run) if (run.1, run.2) == (at, is_silence) => run.1 += 20,
                 _ => runs.push((at, at + 20, is_silence)),
@@ -156,7 +156,9 @@ fn a_joined_init_describes_all_earlier_segments() {
                 .unwrap(),
         );
         if second > 0 {
-            segmenter.audio(frame(second * 48_000, true, &SOUND), time).unwrap();
+            segmenter
+                .audio(frame(second * 48_000, true, &AUDIO_FRAME), time)
+                .unwrap();
         }
     }
     segments.extend(segmenter.finish().unwrap());

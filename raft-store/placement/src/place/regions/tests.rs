@@ -309,7 +309,7 @@ fn a_lost_home_region_is_repaired_in_the_others_until_it_resumes() {
 #[test]
 fn overrides_and_manual_moves_respect_the_policy() {
     let map = apply(&cluster(4, &[3, 3]), &lead_from("ap", Survival::Zone));
-    let wish = |constraint| {
+    let set_override = |constraint| {
         MapChange::Override(Override {
             shard: SHARD,
             constraint,
@@ -318,7 +318,7 @@ fn overrides_and_manual_moves_respect_the_policy() {
         })
     };
     for constraint in [Constraint::Pin(NodeId(4)), Constraint::Exclude(NodeId(1))] {
-        let planned = try_plan(&map, &wish(constraint)).unwrap();
+        let planned = try_plan(&map, &set_override(constraint)).unwrap();
         let ignored = "shard 1: pins and exclusions are ignored: they conflict with the region policy";
         assert!(planned.moves.is_empty());
         assert_eq!(planned.warnings, [ignored]);
@@ -339,7 +339,7 @@ fn overrides_and_manual_moves_respect_the_policy() {
     // Node 5's zone has the name of node 2's.
     assert_eq!(try_plan(&map, &move_to(5)).unwrap_err().code(), "breaks_policy");
     let spare = apply(&map, &MapChange::Join(node(7, "ap", 0)));
-    let pinned = apply(&spare, &wish(Constraint::Pin(NodeId(1))));
+    let pinned = apply(&spare, &set_override(Constraint::Pin(NodeId(1))));
     assert_meets(&apply(&pinned, &move_to(7)), Survival::Zone);
 }
 

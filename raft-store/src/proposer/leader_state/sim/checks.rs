@@ -106,7 +106,10 @@ impl Simulation {
             let known = shard.lookup_command(&key.auction, &key.actor, &key.id, body);
             let executed = matches!(&known, Some(DedupResult::Duplicate(verdict)) if verdict.outcome.is_ok());
             if outcomes.iter().any(|outcome| outcome.is_ok() != executed) {
-                self.violation("once", format!("{key:?} was told {outcomes:?}, the log says {known:?}"));
+                self.violation(
+                    "once",
+                    format!("{key:?} received {outcomes:?}, but the log has {known:?}"),
+                );
             }
         }
         for auction in &self.auctions.clone() {
