@@ -105,10 +105,10 @@ mod tests {
 
     #[test]
     fn forks_differ_and_leave_their_parent_alone() {
-        let rng = SeededRng::new(11);
-        assert_ne!(rng.fork(1).next_u64(), rng.fork(2).next_u64());
-        let mut again = rng.clone();
-        assert_eq!(rng.fork(9).next_u64(), again.fork(9).next_u64());
-        assert_ne!(again.next_u64(), 0);
+        let mut parent = SeededRng::new(11);
+        let mut never_forked = parent.clone();
+        assert_ne!(parent.fork(1).next_u64(), parent.fork(2).next_u64());
+        assert_eq!(parent.fork(9).next_u64(), parent.fork(9).next_u64());
+        assert_eq!(parent.next_u64(), never_forked.next_u64());
     }
 }
