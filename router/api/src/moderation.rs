@@ -72,6 +72,31 @@ pub enum ModerationAction {
     },
 }
 
+/// Constructors under the standard names. The variants keep their released names, because callers match on them and
+/// Rust cannot alias a variant.
+impl ModerationAction {
+    /// Mutes a user for some minutes. 0 unmutes.
+    #[must_use]
+    pub fn mute(user: &str, minutes: u32) -> ModerationAction {
+        let who = user.to_owned();
+        ModerationAction::Quiet { who, minutes }
+    }
+
+    /// Adds or removes a chat moderator.
+    #[must_use]
+    pub fn set_moderator(user: &str, enabled: bool) -> ModerationAction {
+        let who = user.to_owned();
+        ModerationAction::Host { who, is: enabled }
+    }
+
+    /// Bans or unbans a word.
+    #[must_use]
+    pub fn ban_word(word: &str, banned: bool) -> ModerationAction {
+        let word = word.to_owned();
+        ModerationAction::Word { word, is: banned }
+    }
+}
+
 /// A muted user.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
