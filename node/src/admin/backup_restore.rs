@@ -8,18 +8,19 @@
 //! (`Host::arm_captures`). Any replica with a capture can then serve its shard.
 
 use super::grpc::{force_reason, spawn_restore};
-use super::{NodeAdmin, json as admin_json};
+use super::rejection::{self, Rejection, RejectionCode};
+use super::{NodeAdmin, responses};
 use crate::metrics;
 use futures_util::future::join_all;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::outbox::OUTBOX_VERSION;
-use placement::{NodeId, ShardId};
+use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
 use raft_store::{BackupError, ReadError, RecoveryError, RecoveryPlan, RestoreSource};
-use router::ports::{AdminProgress, RestoreRequest, ShardBackup};
-use serde_json::{Value, json};
+use router::ports::{AdminProgress, RestoreRequest, ShardBackup, admin_api as api};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -34,57 +35,58 @@ const PROGRESS_CAPACITY: usize = 8;
 /// Poll interval for a restore's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-fn refused(code: &str, why: String, may_be_forced: bool) -> pb::Rejection {
-    pb::Rejection {
-        code: code.to_owned(),
-        why,
-        may_be_forced,
-    }
-}
+/// The replicas of a shard in an unsafe recovery. `None` in a restore.
+type Survivors = Option<Vec<api::ReplicaReport>>;
 
-/// Converts a restore or recovery error to a rejection.
-fn restore_refusal(error: &RecoveryError) -> pb::Rejection {
-    let forceable = match error {
+fn rejected_recovery(error: &RecoveryError, replicas: Survivors) -> api::RejectedRecovery {
+    let may_be_forced = match error {
         RecoveryError::NotEmpty(_) => true,
         RecoveryError::MapChange {
             what: raft_store::ChangeError::Refused(refusal),
         } => refusal.may_be_forced(),
         _ => false,
     };
-    refused(error.code(), error.to_string(), forceable)
+    api::RejectedRecovery {
+        refused: Rejection {
+            may_be_forced,
+            ..Rejection::new(error.code(), error.to_string())
+        },
+        replicas: Some(replicas),
+        lost: match error {
+            RecoveryError::Unreadable(lost) => Some(responses::lost(lost)),
+            _ => None,
+        },
+    }
 }
 
-fn refusal_json(error: &RecoveryError, replicas: Value) -> Value {
-    let mut value = admin_json::refusal_json(&restore_refusal(error));
-    value["left"] = replicas;
-    if let RecoveryError::Unreadable(lost) = error {
-        value["lost"] = admin_json::lost(lost);
+/// The backup or surviving replicas, and the auctions that would be lost.
+fn describe_plan(shard: ShardId, node: NodeId, plan: &RecoveryPlan, replicas: Survivors) -> api::RecoveryPlan {
+    let backup = plan.backup.as_ref().map(|summary| api::BackupSummary {
+        index: summary.index,
+        auctions: summary.auctions,
+        events: summary.events,
+    });
+    api::RecoveryPlan {
+        step: api::RecoveryStep::Planned,
+        shard: shard.0,
+        node: node.0,
+        backup,
+        replicas,
+        lost: (!plan.lost.is_empty()).then(|| responses::lost(&plan.lost)),
+        done: None,
     }
-    value
-}
-
-/// The recovery plan as JSON: the backup or surviving replicas, and the auctions that would be lost.
-fn plan_json(shard: ShardId, node: NodeId, plan: &RecoveryPlan, replicas: Value) -> Value {
-    let image = plan.backup.as_ref();
-    let image =
-        image.map(|summary| json!({"index": summary.index, "auctions": summary.auctions, "events": summary.events}));
-    let mut about = json!({"step": "weighed", "shard": shard.0, "node": node.0, "image": image, "left": replicas});
-    if !plan.lost.is_empty() {
-        about["lost"] = admin_json::lost(&plan.lost);
-    }
-    about
 }
 
 impl NodeAdmin {
     /// The cluster version and each node's build.
     pub(crate) async fn versions(&self) -> pb::VersionsReply {
         let nodes = self.host.node_versions().await.into_iter().map(|one| {
-            let (build, newest) = one.build.clone().unwrap_or_default();
+            let (build, max_cluster_version) = one.build.clone().unwrap_or_default();
             pb::NodeVersion {
                 node: one.node.0,
-                answers: one.build.is_some(),
+                reachable: one.build.is_some(),
                 build,
-                newest,
+                max_cluster_version,
             }
         });
         pb::VersionsReply {
@@ -97,9 +99,11 @@ impl NodeAdmin {
     pub(crate) async fn begin_backup(&self) -> Result<u64, Status> {
         // Older builds put no timestamps on their log entries.
         if self.map.borrow().cluster_version() < OUTBOX_VERSION {
-            return Err(Status::invalid_argument(format!(
-                "[needs_version] a consistent backup needs cluster version {OUTBOX_VERSION}; run `admin cluster upgrade`"
-            )));
+            let why =
+                format!("a consistent backup needs cluster version {OUTBOX_VERSION}; run `admin cluster upgrade`");
+            return Err(Status::invalid_argument(
+                RejectionCode::NeedsVersion.because(why).to_string(),
+            ));
         }
         let at_ms = self.host.timestamp_us() / 1_000 + ARMING_LEAD_MS;
         for action in [Action::Arm, Action::Renew] {
@@ -153,16 +157,16 @@ impl NodeAdmin {
         at_ms: Option<u64>,
         who: &str,
         dry_run: bool,
-    ) -> Result<(pb::BackupHeader, bytes::Bytes), pb::Rejection> {
+    ) -> Result<(pb::BackupHeader, bytes::Bytes), Rejection> {
         let map = self.map.borrow().clone();
         if !map.placement.contains_key(&shard) {
             let unknown = placement::ChangeRejection::UnknownShard(shard);
-            return Err(refused(unknown.code(), unknown.to_string(), false));
+            return Err(rejection::from_placement(&unknown));
         }
         if !dry_run {
             self.audit_backup(who)
                 .await
-                .map_err(|why| refused("unavailable", why.message().to_owned(), false))?;
+                .map_err(|why| RejectionCode::Unavailable.because(why.to_string()))?;
         }
         let backup = match at_ms {
             Some(at_ms) => self.host.backup_as_of(shard, at_ms).await,
@@ -175,16 +179,16 @@ impl NodeAdmin {
                     "this replica of shard {} has not kept its state at the time of the backup; start a new backup",
                     shard.0
                 );
-                return Err(refused("not_captured", why, false));
+                return Err(RejectionCode::NotCaptured.because(why));
             }
             Err(BackupError::Read(ReadError::NoLocalReplica | ReadError::NotLeader { .. })) => {
                 let leader = self.leader(shard).await.filter(|node| *node != self.shards.me);
                 let who = leader.map_or("unknown".to_owned(), |node| format!("node {}", node.0));
                 let why = format!("this node does not lead shard {}; its leader is {who}", shard.0);
-                return Err(refused("not_leader", why, false));
+                return Err(RejectionCode::NotLeader.because(why));
             }
-            Err(error @ BackupError::Read(_)) => return Err(refused("unavailable", error.to_string(), false)),
-            Err(error @ BackupError::Invalid(_)) => return Err(refused("image_unsound", error.to_string(), false)),
+            Err(error @ BackupError::Read(_)) => return Err(RejectionCode::Unavailable.because(error.to_string())),
+            Err(error @ BackupError::Invalid(_)) => return Err(RejectionCode::InvalidBackup.because(error.to_string())),
         };
         let head = pb::BackupHeader {
             shard: shard.0,
@@ -204,29 +208,35 @@ impl NodeAdmin {
         Ok((head, body))
     }
 
-    /// Like `backup`, but with JSON results for the HTTP API. A `not_leader` error includes the leader's URL.
-    pub(crate) async fn backup_for_http(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
+    /// Like `backup`, but for the HTTP API. A `not_leader` error includes the leader's URL.
+    pub(crate) async fn backup_for_http(
+        &self,
+        shard: ShardId,
+        who: &str,
+        dry_run: bool,
+    ) -> Result<ShardBackup, Rejection> {
         match self.backup(shard, None, who, dry_run).await {
             Ok((head, body)) => Ok(ShardBackup {
-                metadata: admin_json::backup_header(&head),
+                metadata: responses::backup_metadata(&head),
                 body: (!dry_run).then_some(body),
             }),
-            Err(why) => {
-                let mut value = admin_json::refusal_json(&why);
-                if why.code == "not_leader" {
+            Err(mut why) => {
+                if RejectionCode::NotLeader.matches(&why) {
                     let map = self.map.borrow().clone();
                     let leader = self.leader(shard).await.and_then(|node| map.nodes.get(&node).cloned());
-                    value["refused"]["leader"] =
-                        json!(leader.map(|node| json!({"node": node.id.0, "http": node.http})));
+                    why.leader = Some(leader.map(|node| api::LeaderAddress {
+                        node: node.id.0,
+                        http: node.http,
+                    }));
                 }
-                Err(value)
+                Err(why)
             }
         }
     }
 
     /// Runs a restore or unsafe recovery, and streams its progress.
     pub(crate) fn run_restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
-        let (steps, value) = mpsc::channel(PROGRESS_CAPACITY);
+        let (steps, progress) = mpsc::channel(PROGRESS_CAPACITY);
         let (host, me, map) = (self.host.clone(), self.shards.me, self.map.clone());
         let replicas = self.surviving_replicas(request.shard);
         let RestoreRequest {
@@ -234,22 +244,22 @@ impl NodeAdmin {
             who,
             force,
             dry_run,
-            backup: image,
-            drop_unreadable: give_up_unreadable,
+            backup,
+            drop_unreadable,
         } = request;
-        let local_source = if give_up_unreadable {
+        let local_source = if drop_unreadable {
             RestoreSource::PartialSurvivor
         } else {
             RestoreSource::Survivor
         };
-        let source = image.map_or(local_source, RestoreSource::Backup);
+        let source = backup.map_or(local_source, RestoreSource::Backup);
         tokio::spawn(async move {
             // Send errors are ignored, so that the restore continues if the client disconnects.
             let survivors = match source {
-                RestoreSource::Survivor | RestoreSource::PartialSurvivor => replicas.await,
-                RestoreSource::Backup(_) => Value::Null,
+                RestoreSource::Survivor | RestoreSource::PartialSurvivor => Some(replicas.await),
+                RestoreSource::Backup(_) => None,
             };
-            let refused = |error: &RecoveryError| AdminProgress::Refused(refusal_json(error, survivors.clone()));
+            let refused = |error: &RecoveryError| AdminProgress::Refused(rejected_recovery(error, survivors.clone()));
             let plan = match host.plan_recovery(shard, &source, force_reason(force.as_deref())).await {
                 Ok(plan) => plan,
                 Err(error) => {
@@ -258,79 +268,102 @@ impl NodeAdmin {
                     return;
                 }
             };
-            let about = plan_json(shard, me, &plan, survivors.clone());
+            let mut planned = describe_plan(shard, me, &plan, survivors.clone());
             if dry_run {
                 metrics::admin_change("shown".into(), force.is_some());
-                let mut value = about;
-                value["done"] = json!(false);
-                let _ = steps.send(AdminProgress::Done(value)).await;
+                planned.done = Some(false);
+                let _ = steps
+                    .send(AdminProgress::Done(api::RecoveryResult::Planned(planned)))
+                    .await;
                 return;
             }
-            let _ = steps.send(AdminProgress::Running(about)).await;
+            let _ = steps
+                .send(AdminProgress::Running(api::RecoveryProgress::Planned(planned)))
+                .await;
             // Free the uploaded bytes: `plan` holds everything that the restore needs.
             drop(source);
-            let mut done = spawn_restore(host, shard, plan, who, force);
-            let mut is_fenced = false;
-            let done = loop {
-                tokio::select! {
-                    done = &mut done => break done,
-                    () = tokio::time::sleep(POLL_INTERVAL) => {
-                        if !is_fenced && map.borrow().is_fenced(shard) {
-                            is_fenced = true;
-                            let _ = steps.send(AdminProgress::Running(json!({"step": "closed", "shard": shard.0}))).await;
-                        }
-                    }
-                }
+            let mut recovery = spawn_restore(host, shard, plan, who, force);
+            let done = tokio::select! {
+                done = &mut recovery => done,
+                () = report_fence(&map, shard, &steps) => recovery.await,
             };
             let last = match done {
-                Ok(Ok(new)) => AdminProgress::Done(admin_json::restored(shard, me, &new)),
+                Ok(Ok(new)) => AdminProgress::Done(api::RecoveryResult::Done(responses::recovered(shard, me, &new))),
                 Ok(Err(error)) => refused(&error),
                 Err(error) => refused(&RecoveryError::Unavailable(error.to_string())),
             };
             let _ = steps.send(last).await;
         });
-        ReceiverStream::new(value).boxed()
+        ReceiverStream::new(progress).boxed()
     }
 
     /// Queries the state of each replica of `shard`, to show which ones survive.
-    fn surviving_replicas(&self, shard: ShardId) -> impl Future<Output = Value> + Send + 'static {
+    fn surviving_replicas(&self, shard: ShardId) -> impl Future<Output = Vec<api::ReplicaReport>> + Send + 'static {
         let map = self.map.borrow().clone();
         let (peers, host, me) = (self.peers.clone(), self.host.clone(), self.shards.me);
         async move {
             let rows = map.replicas_of(shard).iter().map(|(node, _)| {
                 let (peers, host, http) = (&peers, &host, map.nodes.get(node).map(|known| known.http.clone()));
                 async move {
-                    let has = if *node == me {
+                    let response = if *node == me {
                         Some(local_replica(host, shard))
                     } else {
                         remote_replica(peers, *node, shard).await
                     };
-                    let (answers, has) = (has.is_some(), has.flatten());
-                    json!({
-                        "node": node.0, "http": http, "answers": answers, "role": has.as_ref().map(|has| has.0.clone()),
-                        "applied": has.as_ref().map(|has| has.1), "last": has.as_ref().map(|has| has.2),
-                    })
+                    let (reachable, log) = (response.is_some(), response.flatten());
+                    api::ReplicaReport {
+                        node: node.0,
+                        http,
+                        reachable,
+                        applied: log.as_ref().map(|log| log.applied),
+                        last_index: log.as_ref().map(|log| log.last_index),
+                        role: log.map(|log| log.role),
+                    }
                 }
             });
-            Value::Array(join_all(rows).await)
+            join_all(rows).await
         }
     }
 }
 
-/// The role, applied index and last log index of the local replica, if it is open.
-fn local_replica(host: &raft_store::Host, shard: ShardId) -> Option<(String, u64, u64)> {
-    let own = host.status().into_iter().find(|status| status.shard == shard)?;
-    Some((own.role.as_str().to_string(), own.applied, own.last_log))
+/// Sends a progress update once the shard is fenced.
+async fn report_fence(map: &watch::Receiver<Arc<ClusterMap>>, shard: ShardId, steps: &mpsc::Sender<AdminProgress>) {
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        if map.borrow().is_fenced(shard) {
+            break;
+        }
+    }
+    let (step, shard) = (api::RecoveryStep::Fenced, shard.0);
+    let _ = steps
+        .send(AdminProgress::Running(api::RecoveryProgress::Step { step, shard }))
+        .await;
 }
 
-/// Like `local_replica`, for a peer's replica. The outer `None` means that the peer did not respond.
-async fn remote_replica(
-    peers: &crate::grpc::PeerPool,
-    node: NodeId,
-    shard: ShardId,
-) -> Option<Option<(String, u64, u64)>> {
+/// The Raft role and log position of an open replica.
+struct ReplicaLog {
+    role: String,
+    applied: u64,
+    last_index: u64,
+}
+
+fn local_replica(host: &raft_store::Host, shard: ShardId) -> Option<ReplicaLog> {
+    let own = host.status().into_iter().find(|status| status.shard == shard)?;
+    Some(ReplicaLog {
+        role: own.role.as_str().to_string(),
+        applied: own.applied,
+        last_index: own.last_log,
+    })
+}
+
+/// The outer `None` means that the peer did not respond.
+async fn remote_replica(peers: &crate::grpc::PeerPool, node: NodeId, shard: ShardId) -> Option<Option<ReplicaLog>> {
     let peer = peers.get(node).ok()?;
     let status = tokio::time::timeout(PEER_TIMEOUT, peer.status()).await.ok()?.ok()?;
     let replica = status.replicas.into_iter().find(|replica| replica.shard == shard.0);
-    Some(replica.map(|replica| (replica.role, replica.applied, replica.last)))
+    Some(replica.map(|replica| ReplicaLog {
+        role: replica.role,
+        applied: replica.applied,
+        last_index: replica.last,
+    }))
 }

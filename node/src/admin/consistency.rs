@@ -22,7 +22,7 @@ fn encode(page: ConsistencyPage) -> Response<pb::ConsistencyReply> {
         code: violation.code,
         object: violation.object,
         description: violation.description,
-        outcome: violation.outcome,
+        outcome: violation.outcome.as_str().to_owned(),
         action: violation.action,
     };
     Response::new(pb::ConsistencyReply {

@@ -34,7 +34,7 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         shard: shard.0,
         node: node.0,
     });
-    let waits = overview.blocked.iter().map(|(shard, why)| pb::WaitingShard {
+    let blocked = overview.blocked.iter().map(|(shard, why)| pb::WaitingShard {
         shard: shard.0,
         why: why.clone(),
     });
@@ -43,8 +43,8 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         map: Some(overview.map.to_proto()),
         alive: overview.alive.iter().map(|node| node.0).collect(),
         leaders: leaders.collect(),
-        waits: waits.collect(),
-        may_be_old: overview.may_be_stale,
+        blocked: blocked.collect(),
+        may_be_stale: overview.may_be_stale,
         warnings: overview.warnings.clone(),
         roster: overview.roster.members.values().map(encode_member).collect(),
         backup: Some(overview.backup.clone()),
@@ -63,8 +63,8 @@ pub(crate) fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOvervie
             .iter()
             .map(|l| (ShardId(l.shard), NodeId(l.node)))
             .collect(),
-        blocked: proto.waits.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
-        may_be_stale: proto.may_be_old,
+        blocked: proto.blocked.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
+        may_be_stale: proto.may_be_stale,
         warnings: proto.warnings,
         backup: proto.backup.unwrap_or_default(),
     })
@@ -88,7 +88,7 @@ pub(crate) fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, Stri
             to: to.0,
         }),
         MapChange::Override(o) => Pb::Override(o.to_proto()),
-        MapChange::ClearOverride(shard, node) => Pb::Lift(pb::ClearOverride {
+        MapChange::ClearOverride(shard, node) => Pb::ClearOverride(pb::ClearOverride {
             shard: shard.0,
             node: node.0,
         }),
@@ -99,7 +99,7 @@ pub(crate) fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, Stri
             shard: shard.map(|shard| shard.0),
         }),
         MapChange::PauseRebalance => Pb::Pause(pb::Empty {}),
-        MapChange::ResumeRebalance => Pb::Go(pb::Empty {}),
+        MapChange::ResumeRebalance => Pb::ResumeRebalance(pb::Empty {}),
         MapChange::Upgrade(to) => Pb::Upgrade(*to),
         MapChange::Restart(node) => Pb::Restart(node.0),
         MapChange::MarkLost(_)
@@ -133,13 +133,13 @@ pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeErr
             owner: who.to_owned(),
             ..placement::Override::from_proto(o)?
         }),
-        Pb::Lift(l) => MapChange::ClearOverride(ShardId(l.shard), NodeId(l.node)),
+        Pb::ClearOverride(l) => MapChange::ClearOverride(ShardId(l.shard), NodeId(l.node)),
         Pb::SetRegions(policy) => MapChange::Regions(Some(placement::RegionPolicy::from_proto(policy)?)),
         Pb::ClearRegions(_) => MapChange::Regions(None),
         Pb::Rebalance(_) => MapChange::Rebalance,
         Pb::Cancel(c) => MapChange::Cancel(c.shard.map(ShardId)),
         Pb::Pause(_) => MapChange::PauseRebalance,
-        Pb::Go(_) => MapChange::ResumeRebalance,
+        Pb::ResumeRebalance(_) => MapChange::ResumeRebalance,
         Pb::Upgrade(to) => MapChange::Upgrade(to),
         Pb::Restart(node) => MapChange::Restart(NodeId(node)),
     })
@@ -164,16 +164,5 @@ pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {
         moves: moves.collect(),
         leaders: leaders.collect(),
         warnings: plan.warnings.clone(),
-    }
-}
-
-pub(crate) fn refusal_reply(code: &str, why: String, may_be_forced: bool) -> pb::ChangeReply {
-    pb::ChangeReply {
-        refused: Some(pb::Rejection {
-            code: code.to_owned(),
-            why,
-            may_be_forced,
-        }),
-        ..pb::ChangeReply::default()
     }
 }

@@ -5,12 +5,12 @@
 
 use super::NodeAdmin;
 use super::convert::decode_change;
-use super::json::refusal;
+use super::rejection::{Rejection, RejectionCode};
 use archive::{Archive, ArchiveError, Record};
 use async_trait::async_trait;
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_call_request::Call, forwarding_server::Forwarding};
-use router::ports::{Admin, AdminChange, AdminTransfer};
+use router::ports::{Admin, AdminChange, AdminTransfer, admin_api::RejectedRequest};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -23,31 +23,35 @@ pub(crate) struct ForwardingService {
 }
 
 impl ForwardingService {
-    async fn execute(&self, call: Call) -> Result<Value, Value> {
+    /// Returns the body of the HTTP response. That of a transfer is only the new leader's id.
+    async fn execute(&self, call: Call) -> Result<Value, Rejection> {
         let admin: &dyn Admin = &*self.admin;
         match call {
-            Call::Status(_) => Ok(admin.status().await),
-            Call::Overview(_) => Ok(admin.overview().await),
-            Call::Versions(_) => Ok(admin.versions().await),
-            Call::Explain(shard) => Ok(admin.explain(ShardId(shard)).await.unwrap_or_default()),
+            Call::Status(_) => admin.status().await.map(|body| json!(body)),
+            Call::Overview(_) => admin.overview().await.map(|body| json!(body)),
+            Call::Versions(_) => admin.versions().await.map(|body| json!(body)),
+            Call::Explain(shard) => admin.explain(ShardId(shard)).await.map(|body| json!(body)),
             Call::Change(_) | Call::Transfer(_) if !self.allows_changes => {
                 let me = self.admin.shards.me.0;
                 let why =
                     format!("shard node {me} accepts no changes over HTTP; set admin.http on the shard nodes too");
-                Err(refusal("not_allowed", why))
+                Err(RejectionCode::NotAllowed.because(why))
             }
             Call::Change(request) => {
-                let change = request.change.ok_or_else(|| refusal("invalid", "no change".into()))?;
-                let change = decode_change(change, &request.who).map_err(|bad| refusal("invalid", bad.to_string()))?;
+                let change = request
+                    .change
+                    .ok_or_else(|| RejectionCode::Invalid.because("no change"))?;
+                let change = decode_change(change, &request.who)
+                    .map_err(|bad| RejectionCode::Invalid.because(bad.to_string()))?;
                 let change = AdminChange {
                     change,
                     who: request.who,
                     force: request.force,
                     version: request.version,
                     dry_run: request.dry_run,
-                    max_cluster_version: request.newest,
+                    max_cluster_version: request.max_cluster_version,
                 };
-                admin.change(change).await
+                admin.change(change).await.map(|body| json!(body))
             }
             Call::Transfer(request) => {
                 let options = AdminTransfer {
@@ -70,7 +74,9 @@ impl Forwarding for ForwardingService {
         let result = self.execute(call).await;
         Ok(Response::new(pb::AdminCallReply {
             refused: result.is_err(),
-            json: result.unwrap_or_else(|refusal| refusal).to_string(),
+            json: result
+                .unwrap_or_else(|refused| json!(RejectedRequest { refused }))
+                .to_string(),
         }))
     }
 

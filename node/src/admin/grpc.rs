@@ -4,17 +4,16 @@
 //! certificate's identity next to the name that the caller claims. Without TLS it has only the claimed name. A node
 //! certificate may request only the node's own join or address change. The edge authorizes admin requests over HTTP.
 
-use super::convert::{decode_change, encode_overview, encode_plan, refusal_reply};
+use super::convert::{decode_change, encode_overview, encode_plan};
 use super::node_admin::{NodeAdmin, TransferOptions};
+use super::rejection::{self, Rejection, RejectionCode};
 use crate::metrics;
 use crate::tls::{Caller, Identity};
 use async_trait::async_trait;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use placement::{MapChange, NodeId, ShardId};
+use placement::{MapChange, NodeId, Plan, ShardId};
 use proto::cluster::v1::{self as pb, admin_server::Admin};
-use raft_store::{
-    ChangeError, ChangeRequest, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _,
-};
+use raft_store::{ChangeRequest, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _};
 use std::{sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 
@@ -32,7 +31,13 @@ pub(crate) struct AdminService(pub(crate) Arc<NodeAdmin>);
 /// Plans and commits a cluster change. A rejection is part of the reply, not a gRPC error.
 pub(crate) async fn apply_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> pb::ChangeReply {
     let (dry_run, forced) = (request.dry_run, request.force.is_some());
-    let reply = submit_change(admin, request).await;
+    let reply = match submit_change(admin, request).await {
+        Ok(plan) => encode_plan(&plan),
+        Err(why) => pb::ChangeReply {
+            refused: Some(rejection::encode(why)),
+            ..pb::ChangeReply::default()
+        },
+    };
     let outcome = match &reply.refused {
         Some(refused) => refused.code.clone(),
         None if dry_run => "shown".into(),
@@ -74,23 +79,20 @@ pub(crate) fn force_reason(force: Option<&str>) -> Option<&str> {
     force.filter(|why| !why.trim().is_empty())
 }
 
-async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> pb::ChangeReply {
+async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<Plan, Rejection> {
     let Some(change) = request.change else {
-        return refusal_reply("invalid", "the request names no change".into(), false);
+        return Err(RejectionCode::Invalid.because("the request names no change"));
     };
-    let change = match decode_change(change, &request.who) {
-        Ok(change) => change,
-        Err(bad) => return refusal_reply("invalid", bad.to_string(), false),
-    };
+    let change = decode_change(change, &request.who).map_err(|bad| RejectionCode::Invalid.because(bad.to_string()))?;
     if let MapChange::Upgrade(to) = change
-        && let Err(rejection) = admin.hub.check_upgrade(to)
+        && let Err(why) = admin.hub.check_upgrade(to)
     {
-        return refusal_reply(rejection.code(), rejection.to_string(), rejection.may_be_forced());
+        return Err(rejection::from_placement(&why));
     }
     let host = &admin.host;
     let map = host.map().borrow().clone();
     if let Some(why) = super::wildcard::refusal(&change, &map, host.node()).await {
-        return refusal_reply("invalid", why, false);
+        return Err(RejectionCode::Invalid.because(why));
     }
     let change_request = ChangeRequest {
         change,
@@ -98,29 +100,10 @@ async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> pb::Cha
         force: request.force,
         version: request.version,
         dry_run: request.dry_run,
-        max_cluster_version: request.newest,
+        max_cluster_version: request.max_cluster_version,
     };
-    match host.apply_change(change_request).await {
-        Ok(plan) => encode_plan(&plan),
-        Err(error) => pb::ChangeReply {
-            refused: Some(to_refusal(&error)),
-            ..pb::ChangeReply::default()
-        },
-    }
-}
-
-/// Converts a `ChangeError` to a rejection with an error code.
-pub(crate) fn to_refusal(error: &ChangeError) -> pb::Rejection {
-    let (code, may_be_forced) = match error {
-        ChangeError::Refused(refusal) => (refusal.code(), refusal.may_be_forced()),
-        ChangeError::Unavailable(_) => ("unavailable", false),
-        ChangeError::Unknown(_) => ("unknown", false),
-    };
-    pb::Rejection {
-        code: code.to_owned(),
-        why: error.to_string(),
-        may_be_forced,
-    }
+    let applied = host.apply_change(change_request).await;
+    applied.map_err(|error| rejection::from_change_error(&error))
 }
 
 pub(super) fn caller<T>(request: &Request<T>) -> Option<Identity> {
@@ -150,8 +133,10 @@ fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> R
         let own = matches!(&request.change, Some(Join(who) | Address(who)) if who.id == *node);
         if !own {
             crate::metrics::unauthorized_call();
-            let why = format!("[not_allowed] node {node} may request only its own join or address change");
-            return Err(Status::permission_denied(why));
+            let why = format!("node {node} may request only its own join or address change");
+            return Err(Status::permission_denied(
+                RejectionCode::NotAllowed.because(why).to_string(),
+            ));
         }
     }
     Ok(audit_name(caller, &request.who))
@@ -161,12 +146,12 @@ fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> R
 async fn read_restore_request(
     mut chunks: tonic::Streaming<pb::RestoreChunk>,
 ) -> Result<(pb::RestoreHeader, RestoreSource), Status> {
-    let bad = |what: &str| Status::invalid_argument(format!("[invalid] {what}"));
+    let bad = |what: &str| Status::invalid_argument(RejectionCode::Invalid.because(what).to_string());
     let Some(pb::restore_chunk::Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
         return Err(bad("the first message must be the header"));
     };
     let Some(size) = head.size else {
-        let source = if head.give_up_unreadable {
+        let source = if head.drop_unreadable {
             RestoreSource::PartialSurvivor
         } else {
             RestoreSource::Survivor
@@ -201,8 +186,8 @@ impl Admin for AdminService {
     type WatchStream = BoxStream<'static, Result<pb::OverviewReply, Status>>;
 
     async fn overview(&self, request: Request<pb::OverviewRequest>) -> Result<Response<pb::OverviewReply>, Status> {
-        let own = request.into_inner().own;
-        Ok(Response::new(encode_overview(&self.0.overview(own).await)))
+        let local_only = request.into_inner().local_only;
+        Ok(Response::new(encode_overview(&self.0.overview(local_only).await)))
     }
 
     async fn watch(&self, _: Request<pb::OverviewRequest>) -> Result<Response<Self::WatchStream>, Status> {
@@ -254,10 +239,10 @@ impl Admin for AdminService {
         let pb::BackupRequest { shard, dry_run, at_ms } = request.into_inner();
         let backup = self.0.backup(ShardId(shard), at_ms, &who, dry_run);
         let (head, body) = backup.await.map_err(|why| {
-            let text = format!("[{}] {}", why.code, why.why);
-            match why.code.as_str() {
-                "unavailable" | "image_unsound" => Status::unavailable(text),
-                _ => Status::failed_precondition(text),
+            if RejectionCode::Unavailable.matches(&why) || RejectionCode::InvalidBackup.matches(&why) {
+                Status::unavailable(why.to_string())
+            } else {
+                Status::failed_precondition(why.to_string())
             }
         })?;
         let head = pb::backup_chunk::Part::Head(head);
@@ -334,7 +319,7 @@ impl Admin for AdminService {
                 leader: leader.0,
             },
             Err(error) => pb::TransferReply {
-                refused: Some(to_refusal(&error)),
+                refused: Some(rejection::encode(rejection::from_change_error(&error))),
                 leader: 0,
             },
         }))

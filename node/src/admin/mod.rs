@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Every shard node serves it, and a stateless edge forwards its HTTP requests to one (`stateless`, `forwarding`). The
-//! command line is in `crate::cli::admin`, and shares the protobuf conversions (`convert`) and the JSON output (`json`).
+//! command line is in `crate::cli::admin`, and shares the protobuf conversions (`convert`), the errors (`rejection`)
+//! and the JSON output (`responses`).
 
 mod activity;
 mod backup_restore;
@@ -15,11 +16,12 @@ mod consistency;
 pub(crate) mod convert;
 mod forwarding;
 mod grpc;
-pub(crate) mod json;
 mod leaders;
 mod media_files;
 mod node_admin;
 mod payments;
+pub(crate) mod rejection;
+pub(crate) mod responses;
 mod stateless;
 mod tokens;
 mod tunnel;

@@ -2,9 +2,10 @@
 
 use super::ActivityMonitor;
 use super::convert::{ClusterOverview, decode_overview, encode_change};
-use super::grpc::{apply_change, to_refusal};
-use super::json as admin_json;
+use super::grpc::apply_change;
 use super::leaders::ReplicaReports;
+use super::rejection::{self, Rejection, RejectionCode};
+use super::responses;
 use crate::adapters::ShardAdapter;
 use crate::grpc::PeerPool;
 use crate::observability::backup::BackupMonitor;
@@ -21,8 +22,8 @@ use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Str
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
     Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, ShardClocks as _,
+    admin_api as api,
 };
-use serde_json::{Value, json};
 use sfu::Media;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -116,14 +117,14 @@ fn change_request(change: placement::MapChange, who: &str, force: Option<String>
 }
 
 impl NodeAdmin {
-    /// This node's view of the cluster. Unless `own` is set, it fetches the latest map and the blocked moves from the
-    /// meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
-    pub(crate) async fn overview(&self, own: bool) -> ClusterOverview {
+    /// This node's view of the cluster. Unless `local_only` is set, it fetches the latest map and the blocked moves
+    /// from the meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
+    pub(crate) async fn overview(&self, local_only: bool) -> ClusterOverview {
         let mut map = self.map.borrow().clone();
         let mut blocked = self.host.move_blockers();
         let leader = self.shards.leader(ShardId::META);
         let mut may_be_stale = leader.is_none();
-        if let (false, Some(leader)) = (own, leader.filter(|leader| *leader != self.shards.me)) {
+        if let (false, Some(leader)) = (local_only, leader.filter(|leader| *leader != self.shards.me)) {
             let theirs = async {
                 let peer = self.peers.get(leader).ok()?;
                 let reply = tokio::time::timeout(self.peer_timeout(), peer.overview())
@@ -144,7 +145,7 @@ impl NodeAdmin {
         }
         let shards = map.placement.keys().copied();
         // A peer that asks for this node's own view waits only briefly, and wants the map rather than the leaders.
-        let reports = match own {
+        let reports = match local_only {
             true => ReplicaReports::default(),
             false => self.remote_reports(&map, shards.clone()).await,
         };
@@ -295,7 +296,7 @@ impl NodeAdmin {
 
     /// Records a backup in the audit log, once per operator and `BACKUP_AUDIT_WINDOW_MS`. Each shard's backup is also logged by
     /// the node that serves it.
-    pub(crate) async fn audit_backup(&self, who: &str) -> Result<(), tonic::Status> {
+    pub(crate) async fn audit_backup(&self, who: &str) -> Result<(), Rejection> {
         let what = placement::MapChange::Backup;
         let (text, now) = (what.to_string(), wall_ms());
         let is_recorded = |map: &ClusterMap| {
@@ -316,10 +317,7 @@ impl NodeAdmin {
                 tracing::warn!(target: "rushroom::audit", who, why, "cannot record a backup in the audit log; backing up anyway");
                 Ok(())
             }
-            Err(ChangeError::Refused(refusal)) => Err(tonic::Status::failed_precondition(format!(
-                "[{}] {refusal}",
-                refusal.code()
-            ))),
+            Err(ChangeError::Refused(why)) => Err(rejection::from_placement(&why)),
         }
     }
 
@@ -340,7 +338,7 @@ impl NodeAdmin {
                 leader: s.leader.map(|n| n.0),
                 applied: s.applied,
                 now: now.get(&s.shard).map(|n| n.0),
-                held_total_ms: s.stalled_total_ms,
+                stalled_total_ms: s.stalled_total_ms,
                 auctions_live: s.live as u32,
                 last: s.last_log,
             });
@@ -355,7 +353,13 @@ impl NodeAdmin {
         }
     }
 
-    fn shard_json(&self, shard: ShardId, map: &ClusterMap, own: Option<&Replica>, reports: &ReplicaReports) -> Value {
+    fn shard_status(
+        &self,
+        shard: ShardId,
+        map: &ClusterMap,
+        own: Option<&Replica>,
+        reports: &ReplicaReports,
+    ) -> api::ShardStatus {
         let replicas: Vec<u64> = map
             .placement
             .get(&shard)
@@ -364,52 +368,52 @@ impl NodeAdmin {
         let clock = self.shards.clock(shard);
         let any = own.or(reports.get(shard));
         let backlog = backlog(&self.host, shard);
-        json!({
-            "id": shard.0,
-            "leader": self.leader_from(reports, shard).map(|n| n.0),
-            "term": any.map(|r| r.term),
-            "replicas": replicas,
-            "home_region": map.home_region(shard),
-            "auctions_live": any.map_or(0, |r| r.auctions_live),
-            "now": any.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
-            "held_total_ms": any.map(|r| r.held_total_ms),
-            "role": own.map(|r| r.role.clone()),
-            "applied": own.map(|r| r.applied),
-            "backlog": backlog,
-            // The deprecated name of `backlog`.
-            "behind": backlog,
-        })
+        api::ShardStatus {
+            id: shard.0,
+            leader: self.leader_from(reports, shard).map(|n| n.0),
+            term: any.map(|r| r.term),
+            replicas,
+            home_region: map.home_region(shard).map(str::to_owned),
+            auctions_live: any.map_or(0, |r| r.auctions_live),
+            now: any.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
+            stalled_total_ms: any.map(|r| r.stalled_total_ms),
+            role: own.map(|r| r.role.clone()),
+            applied: own.map(|r| r.applied),
+            behind: backlog.clone(),
+            backlog,
+        }
     }
 }
 
 /// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
 /// timestamps around those changes.
-fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
-    let to_json = |b: raft_store::EpochBacklog| {
-        json!({
-            "term": b.epoch.term, "turn": b.epoch.sub_epoch, "base": b.base.0,
-            "auction": b.auction.as_str(), "stamp": b.watermark.0, "seq": b.seq,
-        })
+fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<api::EpochBacklog> {
+    let describe = |backlog: raft_store::EpochBacklog| api::EpochBacklog {
+        term: backlog.epoch.term,
+        sub_epoch: backlog.epoch.sub_epoch,
+        base: backlog.base.0,
+        auction: backlog.auction.as_str().to_owned(),
+        watermark: backlog.watermark.0,
+        seq: backlog.seq,
     };
-    host.epoch_backlogs(shard).into_iter().map(to_json).collect()
+    host.epoch_backlogs(shard).into_iter().map(describe).collect()
 }
 
 #[async_trait]
 impl Admin for NodeAdmin {
-    async fn status(&self) -> Value {
+    async fn status(&self) -> Result<api::ClusterStatus, Rejection> {
         let map = self.map.borrow().clone();
         let own = self.local_status().await;
         let replicas: BTreeMap<u32, &Replica> = own.replicas.iter().map(|r| (r.shard, r)).collect();
-        let nodes: Vec<Value> = map
-            .nodes
-            .values()
-            .map(|n| {
-                json!({
-                    "id": n.id.0, "zone": n.zone, "region": n.region, "http": n.http,
-                    "alive": self.peers.is_alive(n.id), "weight": n.weight,
-                })
-            })
-            .collect();
+        let summary = |node: &placement::Node| api::NodeSummary {
+            id: node.id.0,
+            zone: node.zone.clone(),
+            region: node.region.clone(),
+            http: node.http.clone(),
+            alive: self.peers.is_alive(node.id),
+            weight: node.weight,
+        };
+        let nodes = map.nodes.values().map(summary).collect();
         // A hung peer must not block the page, so its streams are omitted after a timeout.
         let roster = self.roster.borrow().clone();
         let sfus = roster.sfus().filter(|member| !member.roles.shard);
@@ -418,61 +422,61 @@ impl Admin for NodeAdmin {
             self.peer_statuses(polled, self.peer_timeout()),
             self.remote_reports(&map, map.placement.keys().copied()),
         );
-        let shards: Vec<Value> = (0..=map.shards)
-            .map(|s| self.shard_json(ShardId(s), &map, replicas.get(&s).copied(), &reports))
-            .collect();
-        let streams = others.iter().chain([&own]).flat_map(|status| {
-            let node = status.node;
-            let one =
-                move |s: &Stream| json!({"auction": s.auction, "node": node, "viewers": s.viewers, "origin": s.origin});
-            status.streams.iter().map(one)
-        });
-        let streams: Vec<Value> = streams.collect();
-        let clocks: Vec<Value> = others.iter().chain([&own]).filter_map(clock_json).collect();
-        json!({
-            "me": own.node, "demo": self.demo, "epoch": map.epoch,
-            "nodes": nodes, "shards": shards, "streams": streams,
-            "clocks": clocks, "roster": admin_json::roster(&roster), "region_policy": admin_json::region_policy(&map),
+        let shards = (0..=map.shards).map(|s| self.shard_status(ShardId(s), &map, replicas.get(&s).copied(), &reports));
+        let shards = shards.collect();
+        let streams = others.iter().chain([&own]).flat_map(responses::streams).collect();
+        let clocks = others.iter().chain([&own]).filter_map(responses::clock).collect();
+        Ok(api::ClusterStatus {
+            me: own.node,
+            demo: self.demo,
+            epoch: map.epoch,
+            nodes,
+            shards,
+            streams,
+            clocks,
+            roster: responses::roster(&roster),
+            region_policy: responses::region_policy(&map),
         })
     }
 
-    async fn overview(&self) -> Value {
-        admin_json::overview(&self.overview(false).await)
+    async fn overview(&self) -> Result<api::ClusterOverview, Rejection> {
+        Ok(responses::overview(&self.overview(false).await))
     }
 
-    async fn activity(&self, seconds: u32) -> Value {
+    async fn activity(&self, seconds: u32) -> api::ClusterActivity {
         self.activity.cluster_summary(seconds).await
     }
 
-    async fn explain(&self, shard: ShardId) -> Option<Value> {
+    async fn explain(&self, shard: ShardId) -> Result<Option<api::PlacementExplanation>, Rejection> {
         let map = self.map.borrow().clone();
-        map.placement.contains_key(&shard).then(|| {
+        Ok(map.placement.contains_key(&shard).then(|| {
             let rules = placement::PlacementRules::default();
-            admin_json::explanation(&placement::explain(&map, shard, rules, wall_ms()))
-        })
+            responses::explanation(&placement::explain(&map, shard, rules, wall_ms()))
+        }))
     }
 
-    async fn change(&self, ask: AdminChange) -> Result<Value, Value> {
-        let Some((wanted, who)) = encode_change(&ask.change, &ask.who) else {
-            return Err(
-                json!({"refused": {"code": "invalid", "why": "not an operator change", "may_be_forced": false}}),
-            );
+    async fn change(&self, request: AdminChange) -> Result<api::ChangePlan, Rejection> {
+        let Some((change, who)) = encode_change(&request.change, &request.who) else {
+            return Err(RejectionCode::Invalid.because("not an operator change"));
         };
+        let dry_run = request.dry_run;
         let request = proto::cluster::v1::ChangeRequest {
-            change: Some(wanted),
+            change: Some(change),
             who,
-            force: ask.force,
-            version: ask.version,
-            dry_run: ask.dry_run,
-            newest: ask.max_cluster_version,
+            force: request.force,
+            version: request.version,
+            dry_run,
+            max_cluster_version: request.max_cluster_version,
         };
         let reply = apply_change(self, request).await;
-        let value = admin_json::change(&reply, ask.dry_run);
-        if reply.refused.is_some() { Err(value) } else { Ok(value) }
+        match &reply.refused {
+            Some(refused) => Err(rejection::decode(refused)),
+            None => Ok(responses::change(&reply, dry_run)),
+        }
     }
 
-    async fn transfer(&self, shard: ShardId, to: Option<NodeId>, ask: AdminTransfer) -> Result<NodeId, Value> {
-        let AdminTransfer { who, force, dry_run } = ask;
+    async fn transfer(&self, shard: ShardId, to: Option<NodeId>, request: AdminTransfer) -> Result<NodeId, Rejection> {
+        let AdminTransfer { who, force, dry_run } = request;
         let options = TransferOptions {
             who: &who,
             force,
@@ -480,25 +484,19 @@ impl Admin for NodeAdmin {
             for_ms: None,
         };
         let done = NodeAdmin::transfer(self, shard, to, options).await;
-        done.map_err(|error| {
-            let reply = proto::cluster::v1::ChangeReply {
-                refused: Some(to_refusal(&error)),
-                ..proto::cluster::v1::ChangeReply::default()
-            };
-            admin_json::change(&reply, dry_run)
-        })
+        done.map_err(|error| rejection::from_change_error(&error))
     }
 
-    async fn versions(&self) -> Value {
-        admin_json::versions(&NodeAdmin::versions(self).await)
+    async fn versions(&self) -> Result<api::ClusterVersions, Rejection> {
+        Ok(responses::versions(&NodeAdmin::versions(self).await))
     }
 
-    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
+    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Rejection> {
         self.backup_for_http(shard, who, dry_run).await
     }
 
-    fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminProgress> {
-        self.run_restore(ask)
+    fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
+        self.run_restore(request)
     }
 
     fn demo_control_dir(&self) -> Option<&Path> {
@@ -518,25 +516,16 @@ fn clock_status(host: &Host) -> proto::cluster::v1::Clock {
     proto::cluster::v1::Clock {
         wall_ms: clock.wall.ms,
         wall_error_ms: clock.wall.error_ms,
-        wall_off_ms: clock.wall_offset_ms,
-        voices: u32::try_from(clock.sources).unwrap_or(u32::MAX),
+        wall_offset_ms: clock.wall_offset_ms,
+        sources: u32::try_from(clock.sources).unwrap_or(u32::MAX),
         rates_ppm: clock.rates_ppm.iter().map(|(node, ppm)| (node.0, *ppm)).collect(),
-        unfit: clock
+        health_problems: clock
             .problems
             .into_iter()
             .map(|(reason, why)| (reason.code().to_owned(), why))
             .collect(),
-        shunned: clock.faulty_peers.iter().map(|node| node.0).collect(),
+        faulty_peers: clock.faulty_peers.iter().map(|node| node.0).collect(),
     }
-}
-
-fn clock_json(status: &StatusReply) -> Option<Value> {
-    let clock = status.clock.as_ref()?;
-    Some(json!({
-        "node": status.node, "wall_ms": clock.wall_ms, "wall_error_ms": clock.wall_error_ms,
-        "wall_off_ms": clock.wall_off_ms, "voices": clock.voices, "rates_ppm": clock.rates_ppm,
-        "unfit": clock.unfit, "shunned": clock.shunned,
-    }))
 }
 
 /// The backend of the `Cluster` gRPC service.

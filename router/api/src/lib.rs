@@ -8,6 +8,7 @@
 //! name to its responses.
 
 mod account;
+pub mod admin;
 mod auction;
 mod event;
 mod moderation;

@@ -15,7 +15,7 @@
 
 use super::{
     AdminState,
-    handlers::{Access, authorize, parse_shard},
+    handlers::{Access, authorize, conflict, parse_shard},
 };
 use crate::{
     auth::Caller,
@@ -27,6 +27,7 @@ use crate::{
     },
     ports::{AdminProgress, RestoreRequest},
 };
+use api::admin::{BackupMetadata, RecoveryResult, RejectedRecovery, RejectedRequest, Rejection, ShardRecovery};
 use axum::{
     body::{Body, Bytes},
     extract::{FromRequestParts, Path, Query, Request, State, rejection::QueryRejection},
@@ -38,9 +39,7 @@ use axum::{
 };
 use futures_util::{StreamExt as _, stream::BoxStream};
 use serde::Deserialize;
-use serde_json::{Value, json};
-use std::{convert::Infallible, sync::Arc, time::Duration};
-use utoipa::ToSchema;
+use std::{sync::Arc, time::Duration};
 
 /// Carries the backup's metadata.
 const BACKUP_METADATA: HeaderName = HeaderName::from_static("rushroom-image");
@@ -60,27 +59,11 @@ pub(crate) struct RestoreQuery {
     force: Option<String>,
 }
 
-/// Options of an unsafe recovery.
-#[derive(Deserialize, ToSchema, Debug)]
-#[schema(as = ShardRecovery)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RecoverRequest {
-    #[serde(default)]
-    dry_run: bool,
-    force: Option<String>,
-    #[serde(default)]
-    give_up_unreadable: bool,
-}
-
-fn conflict(why: Value) -> Response {
-    (StatusCode::CONFLICT, axum::Json(why)).into_response()
-}
-
 /// Back up a shard that this node leads, including hidden maximum bids. `dry_run` returns only the metadata and writes
 /// no audit entry. Returns 409 with the leader if another node leads the shard.
-#[utoipa::path(get, path = "/api/v1/admin/shards/{id}/backup", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
-    responses((status = 200, content((Vec<u8> = "application/octet-stream"), (Value = "application/json"))), (status = 403, body = Problem),
-        (status = 409, body = Value)))]
+#[utoipa::path(get, path = "/api/v1/admin/shards/{id}/backup", tag = "backups", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
+    responses((status = 200, content((Vec<u8> = "application/octet-stream"), (BackupMetadata = "application/json"))), (status = 403, body = Problem),
+        (status = 409, body = RejectedRequest)))]
 pub(crate) async fn download(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -102,7 +85,8 @@ pub(crate) async fn download(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
     );
-    if let Ok(head) = HeaderValue::from_str(&backup.metadata.to_string()) {
+    let metadata = serde_json::to_string(&backup.metadata).unwrap_or_default();
+    if let Ok(head) = HeaderValue::from_str(&metadata) {
         headers.insert(BACKUP_METADATA, head);
     }
     Ok(response)
@@ -111,10 +95,10 @@ pub(crate) async fn download(
 /// Restore a shard from a backup on this node. The backup is verified before the shard goes offline on all nodes, which
 /// then catch up automatically. `force` gives the reason for discarding the current state. Returns 409 with the reason
 /// if rejected.
-#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/restore",
+#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/restore", tag = "backups",
     params(("id" = u32, Path), ("dry_run" = Option<bool>, Query), ("force" = Option<String>, Query)),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value),
+    responses((status = 200, body = RecoveryResult), (status = 403, body = Problem), (status = 409, body = RejectedRecovery),
         (status = 413, body = Problem)))]
 pub(crate) async fn restore(
     State(state): State<Arc<AdminState>>,
@@ -133,9 +117,7 @@ pub(crate) async fn restore(
     }
     let Ok(_permit) = state.restore_permits.try_acquire() else {
         let busy = "this node is already receiving another backup";
-        return Ok(conflict(
-            json!({"refused": {"code": "unavailable", "why": busy, "may_be_forced": false}}),
-        ));
+        return Ok(conflict(Rejection::new("unavailable", busy)));
     };
     let backup = read_backup(&state, &parts.headers, body).await?;
     state.recheck(user.as_ref()).await?;
@@ -151,16 +133,16 @@ pub(crate) async fn restore(
 }
 
 /// Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
-/// the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
+/// the surviving state. Closed auctions that are unreadable on this node are listed in `lost` and are dropped
 /// only with `drop_unreadable`.
-#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", params(("id" = u32, Path)), request_body = RecoverRequest,
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
+#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", tag = "backups", params(("id" = u32, Path)), request_body = ShardRecovery,
+    responses((status = 200, body = RecoveryResult), (status = 403, body = Problem), (status = 409, body = RejectedRecovery)))]
 pub(crate) async fn recover(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     headers: HeaderMap,
-    Json(params): Json<RecoverRequest>,
+    Json(params): Json<ShardRecovery>,
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     let restore_request = RestoreRequest {
@@ -169,7 +151,7 @@ pub(crate) async fn recover(
         force: params.force,
         dry_run: params.dry_run,
         backup: None,
-        drop_unreadable: params.give_up_unreadable,
+        drop_unreadable: params.drop_unreadable,
     };
     Ok(respond_with_progress(&headers, state.admin.restore(restore_request)).await)
 }
@@ -206,21 +188,18 @@ async fn respond_with_progress(headers: &HeaderMap, mut steps: BoxStream<'static
         .and_then(|v| v.to_str().ok())
         .unwrap_or_default();
     if accept.contains("text/event-stream") {
-        let events = steps.map(|step| {
-            let (name, what) = match step {
-                AdminProgress::Running(what) => ("progress", what),
-                AdminProgress::Done(what) => ("done", what),
-                AdminProgress::Refused(why) => ("refused", why),
-            };
-            Ok::<_, Infallible>(Event::default().event(name).data(what.to_string()))
+        let events = steps.map(|step| match step {
+            AdminProgress::Running(progress) => Event::default().event("progress").json_data(progress),
+            AdminProgress::Done(result) => Event::default().event("done").json_data(result),
+            AdminProgress::Refused(rejected) => Event::default().event("refused").json_data(rejected),
         });
         return Sse::new(events).keep_alive(KeepAlive::default()).into_response();
     }
     while let Some(step) = steps.next().await {
         match step {
             AdminProgress::Running(_) => {}
-            AdminProgress::Done(what) => return axum::Json(what).into_response(),
-            AdminProgress::Refused(why) => return conflict(why),
+            AdminProgress::Done(result) => return axum::Json(result).into_response(),
+            AdminProgress::Refused(rejected) => return (StatusCode::CONFLICT, axum::Json(rejected)).into_response(),
         }
     }
     Problem::edge(EdgeCode::Timeout).into_response()

@@ -13,6 +13,7 @@ use crate::{
     },
     ports::PortError,
 };
+use api::admin::{ClusterActivity, ClusterStatus};
 use auction::Reason;
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -29,13 +30,18 @@ const ACTIVITY_SECONDS_MAX: u32 = 600;
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Get the status of nodes, shards, leaders and streams.
-#[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", responses((status = 200, body = ClusterStatus), (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn status(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
-) -> Result<axum::Json<serde_json::Value>, Problem> {
+) -> Result<axum::Json<ClusterStatus>, Problem> {
     handlers::check_access(state.options.demo, user.as_ref(), Access::Read)?;
-    handlers::read_response(state.admin.status().await)
+    state
+        .admin
+        .status()
+        .await
+        .map(axum::Json)
+        .map_err(handlers::unavailable)
 }
 
 /// The span of the samples.
@@ -48,26 +54,26 @@ pub(crate) struct ActivityQuery {
 
 /// Get the cluster's recent traffic: one sample per second of bids, bid latency, viewers and clock stalls; the rates of
 /// the nodes that responded and of the active shards over 10 s; and the relay tree of the 100 most watched streams.
-#[utoipa::path(get, path = "/api/v1/cluster/activity", params(ActivityQuery),
-    responses((status = 200, body = serde_json::Value), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/cluster/activity", tag = "cluster", params(ActivityQuery),
+    responses((status = 200, body = ClusterActivity), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem)))]
 pub(crate) async fn activity(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
     params: Result<Query<ActivityQuery>, QueryRejection>,
-) -> Result<axum::Json<serde_json::Value>, Problem> {
+) -> Result<axum::Json<ClusterActivity>, Problem> {
     handlers::check_access(state.options.demo, user.as_ref(), Access::Read)?;
     let seconds = query(params)?.seconds.unwrap_or(60).min(ACTIVITY_SECONDS_MAX);
     Ok(axum::Json(state.admin.activity(seconds).await))
 }
 
 /// Start one more node, which joins the cluster and receives its share of the shards. Only in `rushroom demo`.
-#[utoipa::path(post, path = "/api/v1/admin/nodes", responses((status = 202), (status = 403, body = Problem)))]
+#[utoipa::path(post, path = "/api/v1/admin/nodes", tag = "cluster", responses((status = 202), (status = 403, body = Problem)))]
 pub(crate) async fn add(State(state): State<Arc<AdminState>>) -> Result<StatusCode, Problem> {
     request_from_demo(&state, "add").await
 }
 
 /// Restart a stopped node at once. Only in `rushroom demo`, which otherwise restarts it after 10 s.
-#[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/start", params(("id" = u64, Path)),
+#[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/start", tag = "cluster", params(("id" = u64, Path)),
     responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn start(
     State(state): State<Arc<AdminState>>,
@@ -93,7 +99,7 @@ async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCo
 }
 
 /// Stop a node as if it had crashed. Demo mode only. The request is recorded in the audit log.
-#[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/stop", params(("id" = u64, Path)),
+#[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/stop", tag = "cluster", params(("id" = u64, Path)),
     responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn stop(
     State(state): State<Arc<AdminState>>,

@@ -9,66 +9,41 @@ use crate::{
     },
     rate_limits::RateLimits,
 };
+use api::admin::ViolationOutcome;
 use async_trait::async_trait;
 use auction::{Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use commerce::{
     Commerce,
-    check::{self, Cursor, RepairLog, Report, Violation},
+    check::{self, Cursor, Outcome, RepairLog, Report, Violation},
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
+
+pub use api::admin::{ConsistencyPage, ConsistencyViolation};
 
 /// A page takes no further step after this time, or once it has this many violations.
 const PAGE_TIME: Duration = Duration::from_secs(1);
 const PAGE_VIOLATIONS: usize = 100;
 
-/// A violated invariant.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ConsistencyViolation {
-    /// The invariant's stable name, such as `sale_without_order`. Later releases may add values.
-    pub code: String,
-    /// The object's type and id, such as `auction tea`.
-    pub object: String,
-    /// What is wrong.
-    pub description: String,
-    /// `repaired`, `repairable`, `manual` or `failed`.
-    pub outcome: String,
-    /// What the repair does, what the operator must do, or why the repair failed.
-    pub action: String,
-}
-
-impl From<Violation> for ConsistencyViolation {
-    fn from(violation: Violation) -> ConsistencyViolation {
-        ConsistencyViolation {
-            code: violation.code.as_str().into(),
-            outcome: violation.outcome.as_str().into(),
-            action: violation.outcome.action().into(),
-            object: violation.object,
-            description: violation.description,
-        }
+fn describe(violation: Violation) -> ConsistencyViolation {
+    ConsistencyViolation {
+        code: violation.code.as_str().into(),
+        outcome: match violation.outcome {
+            Outcome::Repaired(_) => ViolationOutcome::Repaired,
+            Outcome::Repairable(_) => ViolationOutcome::Repairable,
+            Outcome::Manual(_) => ViolationOutcome::Manual,
+            Outcome::Failed(_) => ViolationOutcome::Failed,
+        },
+        action: violation.outcome.action().into(),
+        object: violation.object,
+        description: violation.description,
     }
-}
-
-/// One page of a consistency check. A page can be empty even if more follow.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ConsistencyPage {
-    /// The number of objects that were checked.
-    pub checked: u64,
-    /// The number of them that a job or a request was still changing.
-    pub in_flight: u64,
-    /// The confirmed violations.
-    pub violations: Vec<ConsistencyViolation>,
-    /// The check has not begun, because the shards are still scanning their sales after a restore or an upgrade. Pause
-    /// before requesting the next page.
-    pub is_waiting: bool,
-    /// Cursor of the next page, or `null` on the last page.
-    pub next: Option<String>,
 }
 
 /// A page of a consistency check could not be read.
@@ -142,7 +117,7 @@ impl ConsistencyCheck {
         Ok(ConsistencyPage {
             checked: report.checked,
             in_flight: report.in_flight,
-            violations: report.violations.into_iter().map(Into::into).collect(),
+            violations: report.violations.into_iter().map(describe).collect(),
             is_waiting: report.is_waiting,
             next: next.map(|cursor| URL_SAFE_NO_PAD.encode(serde_json::to_vec(&cursor).unwrap_or_default())),
         })
@@ -158,7 +133,7 @@ pub(crate) struct ConsistencyQuery {
 }
 
 /// Check the invariants that span shards. For operators and auditors. It changes nothing.
-#[utoipa::path(get, path = "/api/v1/admin/consistency", params(ConsistencyQuery),
+#[utoipa::path(get, path = "/api/v1/admin/consistency", tag = "consistency", params(ConsistencyQuery),
     responses((status = 200, body = ConsistencyPage), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn check_consistency(
@@ -176,7 +151,7 @@ pub(crate) async fn check_consistency(
 
 /// Check the invariants that span shards, and repair what can be. For operators. Each repair is recorded in the audit
 /// log.
-#[utoipa::path(post, path = "/api/v1/admin/consistency/repair", params(ConsistencyQuery),
+#[utoipa::path(post, path = "/api/v1/admin/consistency/repair", tag = "consistency", params(ConsistencyQuery),
     responses((status = 200, body = ConsistencyPage), (status = 400, body = Problem), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn repair_consistency(

@@ -17,7 +17,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The dependencies to probe, and the latest results.
 pub(crate) struct DependencyProbe {
     pub(crate) providers: Arc<Vec<ProviderEntry>>,
-    pub(crate) store: Option<goods::MediaStore>,
+    pub(crate) store: Option<media_store::MediaStore>,
     pub(crate) warnings: Mutex<Vec<String>>,
 }
 

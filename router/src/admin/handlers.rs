@@ -15,6 +15,10 @@ use crate::{
     ports::{AdminChange, AdminTransfer},
     util::time::wall_ms,
 };
+use api::admin::{
+    ChangePlan, ClusterOverview, ClusterVersions, JoiningNode, LeaderTransfer, LeaderTransferResult,
+    MapChange as RequestedChange, MapChangeRequest, PlacementExplanation, RejectedRequest, Rejection, SurvivalGoal,
+};
 use auction::{Reason, Rights};
 use axum::{
     extract::{Path, State},
@@ -26,10 +30,7 @@ use axum::{
 };
 use futures_util::stream;
 use placement::{Constraint, LeaderRegions, MapChange, Node, NodeId, Override, RegionPolicy, ShardId, Survival};
-use serde::Deserialize;
-use serde_json::Value;
-use std::{convert::Infallible, sync::Arc, time::Duration};
-use utoipa::ToSchema;
+use std::{sync::Arc, time::Duration};
 
 /// Polling interval of the overview stream.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -37,89 +38,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const POLLS_PER_ACCESS_CHECK: u32 = 5;
 /// Default lifetime of a placement override.
 const DEFAULT_OVERRIDE_HOURS: u64 = 168;
-
-/// A change to the cluster map.
-#[derive(Deserialize, ToSchema, Debug)]
-#[schema(as = MapChange)]
-#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-enum MapChangeRequest {
-    Drain {
-        node: u64,
-    },
-    Resume {
-        node: u64,
-    },
-    Weight {
-        node: u64,
-        weight: u32,
-    },
-    Decommission {
-        node: u64,
-    },
-    Move {
-        shard: u32,
-        from: u64,
-        to: u64,
-    },
-    Pin {
-        shard: u32,
-        node: u64,
-        hours: Option<u64>,
-    },
-    Exclude {
-        shard: u32,
-        node: u64,
-        hours: Option<u64>,
-    },
-    PreferLeader {
-        shard: u32,
-        node: u64,
-        hours: Option<u64>,
-    },
-    #[serde(alias = "lift")]
-    ClearOverride {
-        shard: u32,
-        node: u64,
-    },
-    Cancel {
-        shard: Option<u32>,
-    },
-    Rebalance {},
-    Pause {},
-    #[serde(alias = "go")]
-    ResumeRebalance {},
-    Upgrade {
-        to: u32,
-    },
-    Restart {
-        node: u64,
-    },
-    Join(JoinRequest),
-    /// Sets a region policy that leads all auction shards from one region.
-    LeaderRegion {
-        region: String,
-        #[serde(default)]
-        survive: SurvivalGoal,
-    },
-    /// Sets a region policy that divides the auction shards equally among several regions.
-    Markets {
-        regions: Vec<String>,
-        #[serde(default)]
-        survive: SurvivalGoal,
-    },
-    /// Removes the region policy, so that placement ignores regions.
-    ClearRegions {},
-}
-
-/// The largest failure that every shard must survive. `zone`, the default, keeps all replicas in the leader's region.
-/// `region` spreads them over three regions.
-#[derive(Deserialize, ToSchema, Debug, Default, Clone, Copy)]
-#[serde(rename_all = "snake_case")]
-enum SurvivalGoal {
-    #[default]
-    Zone,
-    Region,
-}
 
 fn set_regions(leaders: LeaderRegions, survive: SurvivalGoal) -> MapChange {
     let survival = match survive {
@@ -129,111 +47,60 @@ fn set_regions(leaders: LeaderRegions, survive: SurvivalGoal) -> MapChange {
     MapChange::Regions(Some(RegionPolicy { leaders, survival }))
 }
 
-/// A node that is added manually. A node with `cluster.join` set adds itself.
-#[derive(Deserialize, ToSchema, Debug)]
-#[schema(as = JoiningNode)]
-#[serde(deny_unknown_fields)]
-struct JoinRequest {
-    id: u64,
-    zone: String,
-    region: String,
-    #[serde(default = "one")]
-    weight: u32,
-    grpc: String,
-    http: String,
-    #[serde(default)]
-    trunk: String,
-    /// The highest cluster version that the node supports.
-    #[serde(default)]
-    newest: u32,
-}
-
-impl JoinRequest {
-    /// Peers would never reach a member without a usable address, and reads that need every node would fail.
-    fn check(&self) -> Result<(), Problem> {
-        match self.grpc.parse::<Authority>() {
-            Ok(address) if address.port().is_some() => Ok(()),
-            _ => Err(invalid("grpc", "must be a host and a port, such as 10.0.0.4:7000")),
-        }
+/// Peers would never reach a member without a usable address, and reads that need every node would fail.
+fn check_address(node: &JoiningNode) -> Result<(), Problem> {
+    match node.grpc.parse::<Authority>() {
+        Ok(address) if address.port().is_some() => Ok(()),
+        _ => Err(invalid("grpc", "must be a host and a port, such as 10.0.0.4:7000")),
     }
 }
 
-fn one() -> u32 {
-    1
-}
-
-/// A change to the cluster map, with its options.
-#[derive(Deserialize, ToSchema, Debug)]
-#[schema(as = MapChangeRequest)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ChangeRequest {
-    change: MapChangeRequest,
-    #[serde(default)]
-    dry_run: bool,
-    version: Option<u64>,
-    force: Option<String>,
-}
-
-/// A leadership transfer.
-#[derive(Deserialize, ToSchema, Debug)]
-#[schema(as = LeaderTransfer)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct TransferRequest {
-    to: Option<u64>,
-    force: Option<String>,
-    #[serde(default)]
-    dry_run: bool,
-}
-
-impl MapChangeRequest {
-    fn change(self, owner: &str) -> MapChange {
-        let wish = |shard, wish, hours: Option<u64>| {
-            MapChange::Override(Override {
-                shard: ShardId(shard),
-                constraint: wish,
-                owner: owner.to_owned(),
-                until_ms: wall_ms()
-                    + hours.unwrap_or(DEFAULT_OVERRIDE_HOURS).min(DEFAULT_OVERRIDE_HOURS * 52) * 3_600_000,
-            })
-        };
-        match self {
-            MapChangeRequest::Drain { node } => MapChange::Drain(NodeId(node)),
-            MapChangeRequest::Resume { node } => MapChange::Resume(NodeId(node)),
-            MapChangeRequest::Weight { node, weight } => MapChange::Weight(NodeId(node), weight),
-            MapChangeRequest::Decommission { node } => MapChange::Decommission(NodeId(node)),
-            MapChangeRequest::Move { shard, from, to } => MapChange::Move {
-                shard: ShardId(shard),
-                from: NodeId(from),
-                to: NodeId(to),
-                owner: owner.to_owned(),
-            },
-            MapChangeRequest::Pin { shard, node, hours } => wish(shard, Constraint::Pin(NodeId(node)), hours),
-            MapChangeRequest::Exclude { shard, node, hours } => wish(shard, Constraint::Exclude(NodeId(node)), hours),
-            MapChangeRequest::PreferLeader { shard, node, hours } => {
-                wish(shard, Constraint::PreferLeader(NodeId(node)), hours)
-            }
-            MapChangeRequest::ClearOverride { shard, node } => MapChange::ClearOverride(ShardId(shard), NodeId(node)),
-            MapChangeRequest::Cancel { shard } => MapChange::Cancel(shard.map(ShardId)),
-            MapChangeRequest::Rebalance {} => MapChange::Rebalance,
-            MapChangeRequest::Pause {} => MapChange::PauseRebalance,
-            MapChangeRequest::ResumeRebalance {} => MapChange::ResumeRebalance,
-            MapChangeRequest::Upgrade { to } => MapChange::Upgrade(to),
-            MapChangeRequest::Restart { node } => MapChange::Restart(NodeId(node)),
-            MapChangeRequest::Join(node) => MapChange::Join(Node {
-                id: NodeId(node.id),
-                zone: node.zone,
-                region: node.region,
-                weight: node.weight,
-                grpc: node.grpc,
-                http: node.http,
-                trunk: node.trunk,
-            }),
-            MapChangeRequest::LeaderRegion { region, survive } => set_regions(LeaderRegions::One(region), survive),
-            MapChangeRequest::Markets { regions, survive } => {
-                set_regions(LeaderRegions::Markets(regions.into_iter().collect()), survive)
-            }
-            MapChangeRequest::ClearRegions {} => MapChange::Regions(None),
+fn to_map_change(change: RequestedChange, owner: &str) -> MapChange {
+    let constrain = |shard, constraint, hours: Option<u64>| {
+        MapChange::Override(Override {
+            shard: ShardId(shard),
+            constraint,
+            owner: owner.to_owned(),
+            until_ms: wall_ms() + hours.unwrap_or(DEFAULT_OVERRIDE_HOURS).min(DEFAULT_OVERRIDE_HOURS * 52) * 3_600_000,
+        })
+    };
+    match change {
+        RequestedChange::Drain { node } => MapChange::Drain(NodeId(node)),
+        RequestedChange::Resume { node } => MapChange::Resume(NodeId(node)),
+        RequestedChange::Weight { node, weight } => MapChange::Weight(NodeId(node), weight),
+        RequestedChange::Decommission { node } => MapChange::Decommission(NodeId(node)),
+        RequestedChange::Move { shard, from, to } => MapChange::Move {
+            shard: ShardId(shard),
+            from: NodeId(from),
+            to: NodeId(to),
+            owner: owner.to_owned(),
+        },
+        RequestedChange::Pin { shard, node, hours } => constrain(shard, Constraint::Pin(NodeId(node)), hours),
+        RequestedChange::Exclude { shard, node, hours } => constrain(shard, Constraint::Exclude(NodeId(node)), hours),
+        RequestedChange::PreferLeader { shard, node, hours } => {
+            constrain(shard, Constraint::PreferLeader(NodeId(node)), hours)
         }
+        RequestedChange::ClearOverride { shard, node } => MapChange::ClearOverride(ShardId(shard), NodeId(node)),
+        RequestedChange::Cancel { shard } => MapChange::Cancel(shard.map(ShardId)),
+        RequestedChange::Rebalance {} => MapChange::Rebalance,
+        RequestedChange::Pause {} => MapChange::PauseRebalance,
+        RequestedChange::ResumeRebalance {} => MapChange::ResumeRebalance,
+        RequestedChange::Upgrade { to } => MapChange::Upgrade(to),
+        RequestedChange::Restart { node } => MapChange::Restart(NodeId(node)),
+        RequestedChange::Join(node) => MapChange::Join(Node {
+            id: NodeId(node.id),
+            zone: node.zone,
+            region: node.region,
+            weight: node.weight,
+            grpc: node.grpc,
+            http: node.http,
+            trunk: node.trunk,
+        }),
+        RequestedChange::LeaderRegion { region, survive } => set_regions(LeaderRegions::One(region), survive),
+        RequestedChange::Markets { regions, survive } => {
+            set_regions(LeaderRegions::Markets(regions.into_iter().collect()), survive)
+        }
+        RequestedChange::ClearRegions {} => MapChange::Regions(None),
     }
 }
 
@@ -270,43 +137,49 @@ pub(crate) fn parse_shard(text: &str) -> Result<ShardId, Problem> {
     Ok(ShardId(id))
 }
 
-/// The response to a read, which only a stateless edge refuses: when it reaches no shard node.
-pub(super) fn read_response(result: Value) -> Result<axum::Json<Value>, Problem> {
-    if let Some(why) = result["refused"]["why"].as_str() {
-        return Err(Problem::edge(EdgeCode::Unavailable).with_detail(why));
-    }
-    Ok(axum::Json(result))
+/// The error of a read, which only a stateless edge rejects: when it reaches no shard node.
+pub(super) fn unavailable(rejection: Rejection) -> Problem {
+    Problem::edge(EdgeCode::Unavailable).with_detail(rejection.reason)
+}
+
+pub(super) fn conflict(refused: Rejection) -> Response {
+    (StatusCode::CONFLICT, axum::Json(RejectedRequest { refused })).into_response()
 }
 
 /// Get the cluster map, node liveness, leaders, moves in progress, history and audit entries.
-#[utoipa::path(get, path = "/api/v1/admin/overview", responses((status = 200, body = Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/overview", tag = "admin", responses((status = 200, body = ClusterOverview), (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn overview(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ClusterOverview>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    read_response(state.admin.overview().await)
+    state.admin.overview().await.map(axum::Json).map_err(unavailable)
 }
 
-/// Stream the overview as server-sent events, one per change.
-#[utoipa::path(get, path = "/api/v1/admin/events",
+/// Stream the overview as server-sent events, one per change. The data of each `overview` event is a
+/// `ClusterOverview`.
+#[utoipa::path(get, path = "/api/v1/admin/events", tag = "admin",
     responses((status = 200, content_type = "text/event-stream", body = String), (status = 403, body = Problem)))]
 pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): Caller) -> Result<Response, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
     let events = stream::unfold((state, user, None), |(state, user, last)| async move {
         let overview = next_overview(&state, user.as_ref(), last).await.ok()?;
-        let event = Event::default().event("overview").data(overview.to_string());
-        Some((Ok::<_, Infallible>(event), (state, user, Some(overview))))
+        let event = Event::default().event("overview").json_data(&overview);
+        Some((event, (state, user, Some(overview))))
     });
     Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
 }
 
 /// Waits for an overview that differs from `last`. Fails when the caller loses access.
-async fn next_overview(state: &AdminState, user: Option<&User>, last: Option<Value>) -> Result<Value, Problem> {
+async fn next_overview(
+    state: &AdminState,
+    user: Option<&User>,
+    last: Option<ClusterOverview>,
+) -> Result<ClusterOverview, Problem> {
     loop {
         for _ in 0..POLLS_PER_ACCESS_CHECK {
-            let now = state.admin.overview().await;
-            if last.as_ref() != Some(&now) && now.get("refused").is_none() {
+            let now = state.admin.overview().await.ok();
+            if let Some(now) = now.filter(|now| last.as_ref() != Some(now)) {
                 return state.recheck(user).await.map(|()| now);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -316,34 +189,35 @@ async fn next_overview(state: &AdminState, user: Option<&User>, last: Option<Val
 }
 
 /// Explain a shard's placement.
-#[utoipa::path(get, path = "/api/v1/admin/shards/{id}", params(("id" = u32, Path)),
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 404, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/shards/{id}", tag = "admin", params(("id" = u32, Path)),
+    responses((status = 200, body = PlacementExplanation), (status = 403, body = Problem), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn explain(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<PlacementExplanation>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    let result = state.admin.explain(parse_shard(&id)?).await;
-    read_response(result.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such shard"))?)
+    let explanation = state.admin.explain(parse_shard(&id)?).await.map_err(unavailable)?;
+    let not_found = || Problem::reason(Reason::NotFound).with_detail("no such shard");
+    explanation.map(axum::Json).ok_or_else(not_found)
 }
 
 /// Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected.
-#[utoipa::path(post, path = "/api/v1/admin/changes", request_body = ChangeRequest,
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value), (status = 422, body = Problem)))]
+#[utoipa::path(post, path = "/api/v1/admin/changes", tag = "admin", request_body = MapChangeRequest,
+    responses((status = 200, body = ChangePlan), (status = 403, body = Problem), (status = 409, body = RejectedRequest), (status = 422, body = Problem)))]
 pub(crate) async fn change(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
-    Json(request): Json<ChangeRequest>,
+    Json(request): Json<MapChangeRequest>,
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
-    let newest = match &request.change {
-        MapChangeRequest::Join(node) => node.check().map(|()| node.newest)?,
+    let max_cluster_version = match &request.change {
+        RequestedChange::Join(node) => check_address(node).map(|()| node.max_cluster_version)?,
         _ => 0,
     };
     let request = AdminChange {
-        max_cluster_version: newest,
-        change: request.change.change(&who),
+        max_cluster_version,
+        change: to_map_change(request.change, &who),
         who,
         force: request.force,
         version: request.version,
@@ -351,28 +225,28 @@ pub(crate) async fn change(
     };
     Ok(match state.admin.change(request).await {
         Ok(result) => axum::Json(result).into_response(),
-        Err(why) => (StatusCode::CONFLICT, axum::Json(why)).into_response(),
+        Err(rejection) => conflict(rejection),
     })
 }
 
 /// List the nodes' builds and the highest cluster version that each supports.
-#[utoipa::path(get, path = "/api/v1/admin/versions", responses((status = 200, body = Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/versions", tag = "admin", responses((status = 200, body = ClusterVersions), (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn versions(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ClusterVersions>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    read_response(state.admin.versions().await)
+    state.admin.versions().await.map(axum::Json).map_err(unavailable)
 }
 
 /// Transfer a shard's leadership. Returns 409 with the reason if rejected.
-#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", params(("id" = u32, Path)), request_body = TransferRequest,
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
+#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", tag = "admin", params(("id" = u32, Path)), request_body = LeaderTransfer,
+    responses((status = 200, body = LeaderTransferResult), (status = 403, body = Problem), (status = 409, body = RejectedRequest)))]
 pub(crate) async fn transfer(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
-    Json(request): Json<TransferRequest>,
+    Json(request): Json<LeaderTransfer>,
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     let shard = parse_shard(&id)?;
@@ -384,17 +258,21 @@ pub(crate) async fn transfer(
     let moved = state.admin.transfer(shard, request.to.map(NodeId), options).await;
     Ok(match moved {
         Ok(leader) => {
-            let result = serde_json::json!({"shard": shard.0, "leader": leader.0, "done": !request.dry_run});
+            let result = LeaderTransferResult {
+                shard: shard.0,
+                leader: leader.0,
+                done: !request.dry_run,
+            };
             axum::Json(result).into_response()
         }
-        Err(why) => (StatusCode::CONFLICT, axum::Json(why)).into_response(),
+        Err(rejection) => conflict(rejection),
     })
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Access, ChangeRequest, Rights, User, check_access};
+    use super::{Access, MapChangeRequest, Rights, User, check_access, to_map_change};
     use auction::Id;
     use placement::MapChange;
 
@@ -435,7 +313,7 @@ mod tests {
 
     #[test]
     fn an_upgrade_request_parses() {
-        let request: ChangeRequest = serde_json::from_str(r#"{"change":{"kind":"upgrade","to":2}}"#).unwrap();
-        assert_eq!(request.change.change("olga"), MapChange::Upgrade(2));
+        let request: MapChangeRequest = serde_json::from_str(r#"{"change":{"kind":"upgrade","to":2}}"#).unwrap();
+        assert_eq!(to_map_change(request.change, "olga"), MapChange::Upgrade(2));
     }
 }

@@ -18,59 +18,21 @@ use crate::{
     record_store::{Page, RecordStore},
     util::time::wall_ms,
 };
+use api::admin::{AdminAccess, ApiTokenList, CreatedApiToken};
 use auction::{Reason, Rights};
 use axum::{
     extract::{Path, State},
     http::{HeaderMap, StatusCode},
 };
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use utoipa::{
-    ToSchema,
-    openapi::{ArrayBuilder, ObjectBuilder, Type},
-};
+
+pub use api::admin::{ApiTokenInfo, NewApiToken};
 
 const TOKENS_MAX: u64 = 500;
 /// Ten years.
 const LIFETIME_MAX_S: u64 = 10 * 365 * 86_400;
 /// The creator's name comes from the command line, and is cut to this many characters.
 const CREATOR_MAX: usize = 200;
-
-/// A request for a new API token.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct NewApiToken {
-    /// A unique name. The audit log shows the token as `token-NAME`.
-    #[schema(pattern = "^[A-Za-z0-9_-]{1,48}$")]
-    pub name: String,
-    /// At least one scope, such as `cluster:read`.
-    #[schema(schema_with = scopes_schema)]
-    pub scopes: Vec<String>,
-    /// The lifetime in seconds, at most ten years. By default the token does not expire.
-    #[schema(minimum = 1, maximum = 315_360_000)]
-    pub expires_in_s: Option<u64>,
-}
-
-fn scopes_schema() -> ArrayBuilder {
-    let scope = ObjectBuilder::new().schema_type(Type::String);
-    let scope = scope.enum_values(Some(API_SCOPES.map(|(name, _)| name)));
-    ArrayBuilder::new().items(scope).min_items(Some(1))
-}
-
-/// An API token, without its secret.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ApiTokenInfo {
-    /// The token's name.
-    pub name: String,
-    /// What it may do.
-    pub scopes: Vec<String>,
-    /// The operator who created it.
-    pub created_by: String,
-    /// Unix milliseconds.
-    pub created_ms: u64,
-    /// Unix milliseconds, or `null` if it does not expire.
-    pub expires_ms: Option<u64>,
-}
 
 /// A token operation failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -177,13 +139,6 @@ fn describe(name: String, record: TokenRecord) -> ApiTokenInfo {
     }
 }
 
-/// The API tokens.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ApiTokenList {
-    /// Sorted by name, including expired ones.
-    items: Vec<ApiTokenInfo>,
-}
-
 /// List the API tokens.
 #[utoipa::path(get, path = "/api/v1/admin/tokens", tag = "admin",
     responses((status = 200, body = ApiTokenList), (status = 401, body = Problem), (status = 403, body = Problem)))]
@@ -194,14 +149,6 @@ pub(crate) async fn list(
     authorize(&state, user.as_ref(), Access::Read)?;
     let items = state.api_tokens.list().await?;
     Ok(axum::Json(ApiTokenList { items }))
-}
-
-/// A new API token.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct CreatedApiToken {
-    /// The bearer token. It cannot be retrieved again.
-    token: String,
-    info: ApiTokenInfo,
 }
 
 /// Create an API token. An API token cannot do this.
@@ -229,23 +176,6 @@ pub(crate) async fn revoke(
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     state.api_tokens.revoke(&who, &name).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// What the caller may do in the admin API.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct AdminAccess {
-    /// The caller's name in the audit log.
-    who: String,
-    /// An API token's scopes, or those that correspond to a person's role.
-    scopes: Vec<String>,
-    /// Whether the caller may create and revoke API tokens.
-    manages_tokens: bool,
-    /// Whether `admin.http` is enabled. Without it, only the cluster's status and activity can be read.
-    enabled: bool,
-    /// Whether nodes can be killed.
-    demo: bool,
-    /// Whether nodes can be added and restarted.
-    starts_nodes: bool,
 }
 
 /// Get the caller's scopes. For operators, auditors and any API token.

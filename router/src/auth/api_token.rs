@@ -15,6 +15,10 @@ use crate::{
     record_store::{Erasure, Export, RecordKind, RecordStore, Retention},
     util::{ids::is_account_id, time::wall_ms},
 };
+use api::admin::scopes::{
+    AUDIT_READ, BACKUPS_CREATE, BACKUPS_RESTORE, CLUSTER_READ, CLUSTER_WRITE, ORDERS_MARK_PAID, ORDERS_READ,
+    SITE_WRITE, USERS_READ, USERS_WRITE,
+};
 use auction::{Id, Reason, Rights};
 use axum::http::{Method, StatusCode};
 use quick_cache::sync::Cache;
@@ -22,56 +26,12 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::{net::IpAddr, sync::Arc};
 
+pub use api::admin::scopes::API_SCOPES;
+
 const PREFIX: &str = "rushroom_";
 const NAME_MAX: usize = 48;
 /// Valid tokens that an edge remembers, which is more than a cluster can have.
 const VERIFIED_MAX: usize = 1_024;
-
-const CLUSTER_READ: &str = "cluster:read";
-const CLUSTER_WRITE: &str = "cluster:write";
-const BACKUPS_CREATE: &str = "backups:create";
-const BACKUPS_RESTORE: &str = "backups:restore";
-const AUDIT_READ: &str = "audit:read";
-const USERS_READ: &str = "users:read";
-const USERS_WRITE: &str = "users:write";
-const ORDERS_READ: &str = "orders:read";
-const ORDERS_MARK_PAID: &str = "orders:mark-paid";
-const SITE_WRITE: &str = "site:write";
-
-/// The scopes of API tokens, each with what it allows.
-pub const API_SCOPES: [(&str, &str); 10] = [
-    (
-        CLUSTER_READ,
-        "Read the cluster's status, traffic, placement and media jobs",
-    ),
-    (
-        CLUSTER_WRITE,
-        "Also change placement, transfer leadership and retry media jobs",
-    ),
-    (
-        BACKUPS_CREATE,
-        "Download backups, which include hidden maximum bids and personal data",
-    ),
-    (BACKUPS_RESTORE, "Restore shards and run unsafe recovery"),
-    (AUDIT_READ, "Read the audit log and the list of API tokens"),
-    (
-        USERS_READ,
-        "Read accounts, their consent and their applications to sell",
-    ),
-    (
-        USERS_WRITE,
-        "Also approve sellers, ban accounts and grant any role, including operator",
-    ),
-    (
-        ORDERS_READ,
-        "Search, export and sum all orders, and reconcile them with the card processor",
-    ),
-    (ORDERS_MARK_PAID, "Mark orders as paid"),
-    (
-        SITE_WRITE,
-        "Read and change the site's settings, logo, terms and privacy policy",
-    ),
-];
 
 /// The scopes that correspond to the auditor role.
 pub(super) const READ_SCOPES: [&str; 4] = [CLUSTER_READ, AUDIT_READ, USERS_READ, ORDERS_READ];

@@ -1,6 +1,10 @@
 //! The port to cluster inspection and administration.
 
 use super::PortError;
+use api::admin::{
+    BackupMetadata, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus, ClusterVersions, PlacementExplanation,
+    RecoveryProgress, RecoveryResult, RejectedRecovery, Rejection,
+};
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 use placement::{NodeId, ShardId};
@@ -26,7 +30,7 @@ pub struct AdminChange {
 #[derive(Clone, Debug)]
 pub struct ShardBackup {
     /// The backup's metadata.
-    pub metadata: serde_json::Value,
+    pub metadata: BackupMetadata,
     /// The shard's state. `None` in a dry run.
     pub body: Option<bytes::Bytes>,
 }
@@ -52,11 +56,11 @@ pub struct RestoreRequest {
 #[derive(Clone, Debug)]
 pub enum AdminProgress {
     /// The operation is still running.
-    Running(serde_json::Value),
+    Running(RecoveryProgress),
     /// The operation succeeded, or would succeed in a dry run.
-    Done(serde_json::Value),
+    Done(RecoveryResult),
     /// The operation failed, with the reason.
-    Refused(serde_json::Value),
+    Refused(RejectedRecovery),
 }
 
 /// Options of a leadership transfer.
@@ -70,51 +74,28 @@ pub struct AdminTransfer {
     pub dry_run: bool,
 }
 
-/// Cluster inspection and administration. A read that cannot reach the cluster returns `{"refused": {"why"}}`.
+/// Cluster inspection and administration. A read fails only on a stateless node that reaches no shard node.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
     /// The cluster's status (`docs/api/http.md`).
-    async fn status(&self) -> serde_json::Value;
+    async fn status(&self) -> Result<ClusterStatus, Rejection>;
     /// The map, node liveness, leaders and moves in progress (`docs/operations/cluster.md`).
-    async fn overview(&self) -> serde_json::Value {
-        serde_json::Value::Null
-    }
+    async fn overview(&self) -> Result<ClusterOverview, Rejection>;
     /// The whole cluster's traffic in the last `seconds`, and its busy shards and streams.
-    async fn activity(&self, _seconds: u32) -> serde_json::Value {
-        serde_json::Value::Null
-    }
+    async fn activity(&self, seconds: u32) -> ClusterActivity;
     /// Explains a shard's placement. `None` if there is no such shard.
-    async fn explain(&self, _shard: ShardId) -> Option<serde_json::Value> {
-        None
-    }
-    /// Plans a change of the map and, unless it is a dry run, stores it. An error holds the reason for the rejection.
-    async fn change(&self, _request: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
-        Err(serde_json::Value::Null)
-    }
-    /// Transfers a shard's leadership. Returns the new leader or the reason for the rejection.
-    async fn transfer(
-        &self,
-        _shard: ShardId,
-        _to: Option<NodeId>,
-        _request: AdminTransfer,
-    ) -> Result<NodeId, serde_json::Value> {
-        Err(serde_json::Value::Null)
-    }
+    async fn explain(&self, shard: ShardId) -> Result<Option<PlacementExplanation>, Rejection>;
+    /// Plans a change of the map and, unless it is a dry run, stores it.
+    async fn change(&self, request: AdminChange) -> Result<ChangePlan, Rejection>;
+    /// Transfers a shard's leadership, and returns the new leader.
+    async fn transfer(&self, shard: ShardId, to: Option<NodeId>, request: AdminTransfer) -> Result<NodeId, Rejection>;
     /// The build versions of all nodes.
-    async fn versions(&self) -> serde_json::Value {
-        serde_json::Value::Null
-    }
+    async fn versions(&self) -> Result<ClusterVersions, Rejection>;
     /// Backs up a shard that this node leads. A dry run returns only the metadata.
-    async fn backup(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
-        Err(serde_json::Value::Null)
-    }
+    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Rejection>;
     /// Restores or recovers a shard on this node. The operation continues if the stream is dropped. The last item is
     /// `Done` or `Refused`.
-    fn restore(&self, _request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
-        Box::pin(futures_util::stream::once(async {
-            AdminProgress::Refused(serde_json::Value::Null)
-        }))
-    }
+    fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress>;
     /// Demo only: where `rushroom demo` looks for requests to add or restart a node.
     fn demo_control_dir(&self) -> Option<&std::path::Path> {
         None

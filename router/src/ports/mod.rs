@@ -10,6 +10,8 @@ mod shards;
 mod streams;
 
 pub use crate::presence::ReactionCounts;
+/// The types that [`Admin`] returns.
+pub use ::api::admin as admin_api;
 pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest, ShardBackup};
 pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats, ROOM_MESSAGES_PER_S};
 pub use ranking::top_auctions;

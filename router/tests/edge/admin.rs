@@ -114,12 +114,12 @@ async fn a_node_can_be_added_manually() {
     };
     let (status, response) = join(json!({"newest": 2})).await;
     assert_eq!(status, 200, "{response}");
-    let change = response["change"].as_str().unwrap();
+    let change = format!("{:?}", kit.fake.last_change().change);
     assert!(
         change.starts_with("Join") && change.contains("zone: \"d\"") && change.contains("weight: 1"),
         "{change}"
     );
-    assert_eq!(response["newest"], 2);
+    assert_eq!(kit.fake.last_change().max_cluster_version, 2);
     for odd in [json!({"id": -1}), json!({"zone": 5}), json!({"colour": "red"})] {
         assert!(join(odd.clone()).await.0.is_client_error(), "{odd}");
     }
@@ -150,7 +150,7 @@ async fn a_region_policy_is_a_map_change() {
     ] {
         let (status, response) = send(&change).await;
         assert_eq!(status, 200, "{response}");
-        assert_eq!(response["change"], format!("{:?}", MapChange::Regions(expected)));
+        assert_eq!(kit.fake.last_change().change, MapChange::Regions(expected));
     }
     for invalid in [
         json!({"kind": "leader_region"}),
@@ -171,7 +171,8 @@ async fn a_backup_has_a_body_and_metadata() {
         .await
         .unwrap();
     let head: Value = serde_json::from_str(whole.headers()["rushroom-image"].to_str().unwrap()).unwrap();
-    assert_eq!((&head["shard"], &head["who"]), (&json!(3), &json!("olga")));
+    assert_eq!(head["shard"], 3);
+    assert_eq!(kit.fake.last_backup_requester(), "olga");
     assert_eq!(whole.headers()["content-type"], "application/octet-stream");
     assert_eq!(whole.bytes().await.unwrap(), "all of it");
     let (status, head) = send_json(call(&kit, Method::GET, "shards/3/image?dry_run=true").bearer_auth(&olga)).await;
@@ -186,16 +187,22 @@ async fn a_backup_has_a_body_and_metadata() {
 async fn a_restore_reports_its_result_or_streams_progress() {
     let kit = open().await;
     let (status, done) = send_json(put(&kit, "?force=a%20drill", "octets")).await;
-    let wanted = json!({"shard": 3, "who": "olga", "why": "a drill", "dry_run": false, "image": "octets"});
+    let wanted = json!({"shard": 3, "node": 0, "replica": 0, "index": 0, "auctions": 0, "epoch": 0});
     assert_eq!((status.as_u16(), &done), (200, &wanted));
+    let request = kit.fake.last_restore();
+    assert_eq!(
+        (&*request.who, request.force.as_deref(), request.dry_run),
+        ("olga", Some("a drill"), false)
+    );
+    assert_eq!(request.backup.unwrap(), "octets");
     let (status, why) = send_json(put(&kit, "", "octets")).await;
     assert_eq!((status.as_u16(), &why["refused"]["code"]), (409, &json!("gives_up")));
     let response = events(put(&kit, "?force=a%20drill&dry_run=true", "octets")).await;
     let names: Vec<_> = response.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["progress", "done"]);
     assert_eq!(
-        (&response[0].1["step"], &response[1].1["dry_run"]),
-        (&json!("weighed"), &json!(true))
+        (&response[0].1["step"], &response[1].1["done"]),
+        (&json!("weighed"), &json!(false))
     );
     let olga = token(&kit, "olga", Rights::OPERATOR);
     let recover = |body: Value| {
@@ -208,10 +215,28 @@ async fn a_restore_reports_its_result_or_streams_progress() {
         (response[1].0.as_str(), &response[1].1["refused"]["code"]),
         ("refused", &json!("gives_up"))
     );
-    let (status, done) = send_json(recover(json!({"force": "burnt"}))).await;
+    for name in ["drop_unreadable", "give_up_unreadable"] {
+        let (status, _) = send_json(recover(json!({"force": name, name: true}))).await;
+        let request = kit.fake.last_restore();
+        assert_eq!((status.as_u16(), request.force.as_deref()), (200, Some(name)));
+        assert!(request.drop_unreadable && request.backup.is_none(), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_transfer_returns_the_leader_or_a_rejection() {
+    let kit = open().await;
+    let transfer = |body: Value| {
+        let call = call(&kit, Method::POST, "shards/1/leader").bearer_auth(token(&kit, "olga", Rights::OPERATOR));
+        send_json(call.json(&body))
+    };
+    let (status, body) = transfer(json!({"to": 3})).await;
+    let refused = json!({"code": "closes_soon", "why": "an auction is about to close", "may_be_forced": true});
+    assert_eq!((status.as_u16(), body), (409, json!({"refused": refused})));
+    let (status, body) = transfer(json!({"to": 3, "force": "a drill"})).await;
     assert_eq!(
-        (status.as_u16(), &done["why"], &done["image"]),
-        (200, &json!("burnt"), &Value::Null)
+        (status.as_u16(), body),
+        (200, json!({"shard": 1, "leader": 3, "done": true}))
     );
 }
 

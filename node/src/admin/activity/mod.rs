@@ -16,8 +16,7 @@ use parking_lot::Mutex;
 use placement::{NodeId, roster::Roster};
 use proto::cluster::v1::{self as pb, activity_client::ActivityClient, activity_server::Activity};
 use raft_store::Host;
-use router::{BidStats, Edge};
-use serde_json::Value;
+use router::{BidStats, Edge, ports::admin_api::ClusterActivity};
 use sfu::Media;
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,7 +108,7 @@ impl ActivityMonitor {
     }
 
     /// The last `seconds` of the whole cluster, as the HTTP API returns them.
-    pub(crate) async fn cluster_summary(&self, seconds: u32) -> Value {
+    pub(crate) async fn cluster_summary(&self, seconds: u32) -> ClusterActivity {
         let nodes: Vec<NodeId> = self.roster.borrow().members.keys().copied().collect();
         // The current second is left out, because some nodes may not have sampled it yet.
         let last = (wall_ms() / 1_000).saturating_sub(1);

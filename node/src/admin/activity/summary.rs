@@ -2,7 +2,7 @@
 
 use super::history::WINDOW;
 use proto::cluster::v1 as pb;
-use serde_json::{Value, json};
+use router::ports::admin_api as api;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,32 +10,39 @@ use std::ops::RangeInclusive;
 /// Only the most watched streams are listed.
 const STREAMS_MAX: usize = 100;
 
-pub(super) fn summarize(reports: &[pb::ActivityReport], seconds: RangeInclusive<u64>) -> Value {
+pub(super) fn summarize(reports: &[pb::ActivityReport], seconds: RangeInclusive<u64>) -> api::ClusterActivity {
     let mut by_second: BTreeMap<u64, Vec<&pb::ActivitySample>> = BTreeMap::new();
     for sample in reports.iter().flat_map(|report| &report.samples) {
         if seconds.contains(&sample.second) {
             by_second.entry(sample.second).or_default().push(sample);
         }
     }
-    let samples: Vec<Value> = by_second.iter().map(|(second, all)| sample(*second, all)).collect();
-    let nodes: Vec<Value> = reports.iter().map(node).collect();
-    json!({"samples": samples, "nodes": nodes, "shards": shards(reports), "streams": streams(reports)})
+    api::ClusterActivity {
+        samples: by_second.iter().map(|(second, all)| sample(*second, all)).collect(),
+        nodes: reports.iter().map(node).collect(),
+        shards: shards(reports),
+        streams: streams(reports),
+    }
 }
 
 /// One second of the whole cluster. Percentiles come from the merged histograms, since they cannot be averaged.
-fn sample(second: u64, nodes: &[&pb::ActivitySample]) -> Value {
+fn sample(second: u64, nodes: &[&pb::ActivitySample]) -> api::ActivitySample {
     let sum = |field: fn(&pb::ActivitySample) -> u64| nodes.iter().copied().map(field).sum::<u64>();
     let mut latency_us: BTreeMap<u64, u64> = BTreeMap::new();
     for (us, count) in nodes.iter().flat_map(|sample| &sample.latency_us) {
         *latency_us.entry(*us).or_default() += count;
     }
-    let stall_ms = nodes.iter().map(|sample| sample.stall_ms).max();
-    json!({
-        "at_ms": second * 1_000, "stall_ms": stall_ms,
-        "accepted": sum(|s| s.accepted), "rejected": sum(|s| s.rejected), "failed": sum(|s| s.failed),
-        "p50_ms": percentile_ms(&latency_us, 50), "p99_ms": percentile_ms(&latency_us, 99),
-        "sockets": sum(|s| s.sockets), "viewers": sum(|s| s.viewers),
-    })
+    api::ActivitySample {
+        at_ms: second * 1_000,
+        stall_ms: nodes.iter().map(|sample| sample.stall_ms).max().unwrap_or(0),
+        accepted: sum(|s| s.accepted),
+        rejected: sum(|s| s.rejected),
+        failed: sum(|s| s.failed),
+        p50_ms: percentile_ms(&latency_us, 50),
+        p99_ms: percentile_ms(&latency_us, 99),
+        sockets: sum(|s| s.sockets),
+        viewers: sum(|s| s.viewers),
+    }
 }
 
 /// The nearest-rank percentile. `None` for an empty histogram.
@@ -55,13 +62,16 @@ fn per_second(count: u64) -> f64 {
     count as f64 / WINDOW as f64
 }
 
-fn node(report: &pb::ActivityReport) -> Value {
+fn node(report: &pb::ActivityReport) -> api::NodeActivity {
     let bids: u64 = report.shards.iter().map(|shard| shard.bids).sum();
-    json!({"id": report.node, "bids_per_s": per_second(bids)})
+    api::NodeActivity {
+        id: report.node,
+        bids_per_s: per_second(bids),
+    }
 }
 
 /// The active shards, busiest first.
-fn shards(reports: &[pb::ActivityReport]) -> Vec<Value> {
+fn shards(reports: &[pb::ActivityReport]) -> Vec<api::ShardActivity> {
     let mut totals: BTreeMap<u32, pb::ShardActivity> = BTreeMap::new();
     for part in reports.iter().flat_map(|report| &report.shards) {
         let total = totals.entry(part.shard).or_default();
@@ -73,40 +83,46 @@ fn shards(reports: &[pb::ActivityReport]) -> Vec<Value> {
     }
     let mut totals: Vec<pb::ShardActivity> = totals.into_values().collect();
     totals.sort_by_key(|total| Reverse((total.bids, total.auctions_live)));
-    let to_json = |total: &pb::ShardActivity| {
-        json!({
-            "id": total.shard, "bids_per_s": per_second(total.bids), "stall_ms": total.stall_ms,
-            "auctions_live": total.auctions_live,
-        })
+    let describe = |total: &pb::ShardActivity| api::ShardActivity {
+        id: total.shard,
+        bids_per_s: per_second(total.bids),
+        stall_ms: total.stall_ms,
+        auctions_live: total.auctions_live,
     };
-    totals.iter().map(to_json).collect()
+    totals.iter().map(describe).collect()
 }
 
 /// The streams, most watched first, each with the SFUs that carry it.
-fn streams(reports: &[pb::ActivityReport]) -> Vec<Value> {
-    let mut by_auction: BTreeMap<&str, (u64, Vec<Value>)> = BTreeMap::new();
+fn streams(reports: &[pb::ActivityReport]) -> Vec<api::StreamActivity> {
+    let mut by_auction: BTreeMap<&str, Vec<api::StreamRelay>> = BTreeMap::new();
     for report in reports {
         for stream in &report.streams {
-            let (viewers, nodes) = by_auction.entry(stream.auction.as_str()).or_default();
-            *viewers += stream.viewers;
-            nodes.push(json!({
-                "id": report.node, "origin": stream.origin, "parent": stream.parent, "viewers": stream.viewers,
-                "packets": stream.packets, "lost": stream.lost,
-            }));
+            let relays = by_auction.entry(stream.auction.as_str()).or_default();
+            relays.push(api::StreamRelay {
+                id: report.node,
+                origin: stream.origin,
+                parent: stream.parent,
+                viewers: stream.viewers,
+                packets: stream.packets,
+                lost: stream.lost,
+            });
         }
     }
-    let mut streams: Vec<_> = by_auction.into_iter().collect();
-    streams.sort_by_key(|(_, (viewers, _))| Reverse(*viewers));
+    let streams = by_auction.into_iter().map(|(id, nodes)| api::StreamActivity {
+        id: id.to_owned(),
+        viewers: nodes.iter().map(|relay| relay.viewers).sum(),
+        nodes,
+    });
+    let mut streams: Vec<api::StreamActivity> = streams.collect();
+    streams.sort_by_key(|stream| Reverse(stream.viewers));
     streams.truncate(STREAMS_MAX);
-    let streams = streams.into_iter();
     streams
-        .map(|(id, (viewers, nodes))| json!({"id": id, "viewers": viewers, "nodes": nodes}))
-        .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn report(node: u64, bids: u64, latency_us: u64, parent: Option<u64>) -> pb::ActivityReport {
         let sample = |second| pb::ActivitySample {
@@ -137,7 +153,8 @@ mod tests {
 
     #[test]
     fn reports_are_summed_and_histograms_merged() {
-        let summary = summarize(&[report(1, 98, 2_000, None), report(2, 2, 50_000, Some(1))], 0..=7);
+        let reports = [report(1, 98, 2_000, None), report(2, 2, 50_000, Some(1))];
+        let summary = json!(summarize(&reports, 0..=7));
         let expected = json!([{
             "at_ms": 7_000, "accepted": 100, "rejected": 0, "failed": 0, "p50_ms": 2.0, "p99_ms": 50.0,
             "sockets": 0, "viewers": 0, "stall_ms": 200,

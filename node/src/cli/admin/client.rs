@@ -6,6 +6,7 @@
 use super::args::TlsArgs;
 use super::relay::Relay;
 use crate::admin::convert::{ClusterOverview, decode_overview};
+use crate::admin::rejection::{self, Rejection, RejectionCode};
 use crate::tls;
 use proto::cluster::v1::media_files_client::MediaFilesClient;
 use proto::cluster::v1::{
@@ -37,7 +38,19 @@ pub(crate) enum RequestError {
     Unreachable { node: String, why: String },
     /// The node rejected the request as unauthorized or invalid.
     #[error("refused {0}")]
+    Rejected(Rejection),
+    /// Like `Rejected`, but the node gave no code.
+    #[error("refused {0}")]
     Denied(String),
+}
+
+impl RequestError {
+    fn refused(status: &tonic::Status) -> RequestError {
+        match rejection::decode_text(status.message()) {
+            Some(rejection) => RequestError::Rejected(rejection),
+            None => RequestError::Denied(status.message().to_owned()),
+        }
+    }
 }
 
 pub(crate) struct NodeClient {
@@ -128,10 +141,8 @@ impl NodeClient {
     /// Converts the failure of a call through [`NodeClient::tokens`].
     pub(crate) fn token_error(&self, status: &tonic::Status) -> RequestError {
         match status.code() {
-            tonic::Code::FailedPrecondition => RequestError::Denied(status.message().to_owned()),
-            tonic::Code::Unimplemented => {
-                RequestError::Denied(format!("[too_old] {} runs a release without API tokens", self.node))
-            }
+            tonic::Code::FailedPrecondition => RequestError::refused(status),
+            tonic::Code::Unimplemented => self.too_old("API tokens"),
             _ => self.error_from_status(status),
         }
     }
@@ -143,10 +154,8 @@ impl NodeClient {
     /// Converts the failure of a call through [`NodeClient::consistency`].
     pub(crate) fn consistency_error(&self, status: &tonic::Status) -> RequestError {
         match status.code() {
-            tonic::Code::Unimplemented => {
-                RequestError::Denied(format!("[too_old] {} runs a release without `admin check`", self.node))
-            }
-            tonic::Code::FailedPrecondition => RequestError::Denied(status.message().to_owned()),
+            tonic::Code::Unimplemented => self.too_old("`admin check`"),
+            tonic::Code::FailedPrecondition => RequestError::refused(status),
             _ => self.error_from_status(status),
         }
     }
@@ -158,13 +167,18 @@ impl NodeClient {
     /// Converts the failure of a call through [`NodeClient::payments`].
     pub(crate) fn payments_error(&self, status: &tonic::Status) -> RequestError {
         match status.code() {
-            tonic::Code::Unimplemented => {
-                RequestError::Denied(format!("[too_old] {} runs a release without card payments", self.node))
-            }
+            tonic::Code::Unimplemented => self.too_old("card payments"),
             // Only the service's own errors have a code. The transport's mean that the node is unreachable.
-            _ if status.message().starts_with('[') => RequestError::Denied(status.message().to_owned()),
-            _ => self.error_from_status(status),
+            _ => match rejection::decode_text(status.message()) {
+                Some(rejection) => RequestError::Rejected(rejection),
+                None => self.error_from_status(status),
+            },
         }
+    }
+
+    fn too_old(&self, feature: &str) -> RequestError {
+        let why = format!("{} runs a release without {feature}", self.node);
+        RequestError::Rejected(RejectionCode::NodeTooOld.because(why))
     }
 
     fn unreachable(&self, why: impl ToString) -> RequestError {
@@ -177,14 +191,14 @@ impl NodeClient {
     fn error_from_status(&self, status: &tonic::Status) -> RequestError {
         use tonic::Code::{InvalidArgument, PermissionDenied};
         match status.code() {
-            PermissionDenied | InvalidArgument => RequestError::Denied(status.message().to_owned()),
+            PermissionDenied | InvalidArgument => RequestError::refused(status),
             tonic::Code::Unimplemented => self.unreachable("it does not serve the admin API; name a shard node"),
             _ => self.unreachable(status.message()),
         }
     }
 
     pub(crate) async fn overview(&self) -> Result<ClusterOverview, RequestError> {
-        let reply = self.admin().overview(pb::OverviewRequest { own: false }).await;
+        let reply = self.admin().overview(pb::OverviewRequest { local_only: false }).await;
         let reply = reply.map_err(|status| self.error_from_status(&status))?;
         decode_overview(reply.into_inner()).map_err(|bad| self.unreachable(bad))
     }

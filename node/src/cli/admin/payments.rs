@@ -1,6 +1,7 @@
 //! `rushroom admin payments`: compares the orders with the card processor.
 
 use super::client::{NodeClient, RequestError};
+use crate::admin::rejection::RejectionCode;
 use crate::cli::{print_stderr, print_stdout};
 use crate::wall_clock::wall_ms;
 use anyhow::Result;
@@ -19,8 +20,6 @@ const RETRY_DELAYS_S: &[u64] = &[1, 2, 4, 8];
 const RESTORE_RETRY_DELAYS_S: &[u64] = &[1, 1, 2, 2, 4, 4, 8, 8, 15, 15, 30, 30];
 /// A charge that succeeded after a restore point can have been prepared this long before it.
 const RESTORE_LOOKBACK_MS: u64 = 900_000;
-/// How a node without a card processor refuses a reconciliation.
-const NO_PROCESSOR: &str = "[wrong_phase]";
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum PaymentsCommand {
@@ -173,7 +172,7 @@ pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> R
     );
     loop {
         let page = match read_page(client, &request, RESTORE_RETRY_DELAYS_S).await {
-            Err(RequestError::Denied(why)) if why.starts_with(NO_PROCESSOR) => {
+            Err(RequestError::Rejected(why)) if RejectionCode::NoCardProcessor.matches(&why) => {
                 print_stderr(&format!(
                     "payments: there is no card processor; direct payments reported after {} must be confirmed again",
                     rfc3339(restored_to_ms)

@@ -11,8 +11,9 @@
 
 use super::args::{AdminArgs, RollingRestartArgs};
 use super::client::NodeClient;
-use super::run::{print_refusal_json, refusal_line};
+use super::run::{print_rejection_json, refusal_line};
 use crate::admin::convert::ClusterOverview;
+use crate::admin::rejection::{self, Rejection, RejectionCode};
 use crate::cli::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result};
 use placement::{ChangeRejection, NodeId, NodeState, ShardId};
@@ -47,7 +48,7 @@ pub(crate) async fn run(client: &NodeClient, options: &RollingRestartArgs, args:
         Ok(order) => order,
         Err(unknown) => {
             if args.json {
-                print_refusal_json(&format!("[{}] {unknown}", unknown.code()))?;
+                print_rejection_json(rejection::from_placement(&unknown))?;
             }
             print_stderr(&format!("refused [{}]: {unknown}", unknown.code()));
             return Ok(ExitCode::FAILURE);
@@ -152,7 +153,7 @@ async fn request_approval(
     options: &RollingRestartArgs,
     args: &AdminArgs,
     dry_run: bool,
-) -> Result<Option<pb::Rejection>> {
+) -> Result<Option<Rejection>> {
     let request = pb::ChangeRequest {
         change: Some(pb::change_request::Change::Restart(node.0)),
         who: args.who.clone(),
@@ -160,7 +161,7 @@ async fn request_approval(
         dry_run,
         ..pb::ChangeRequest::default()
     };
-    Ok(client.change(request).await?.refused)
+    Ok(client.change(request).await?.refused.as_ref().map(rejection::decode))
 }
 
 /// Waits until the restart of `node` is approved. Returns the reason on a timeout or a permanent rejection.
@@ -180,7 +181,7 @@ async fn wait_for_approval(
         if !refused.may_be_forced {
             return Ok(Some(refusal_line(&refused)));
         }
-        if refused.code == "closes_soon" {
+        if RejectionCode::ClosesSoon.matches(&refused) {
             let overdue = options.quiet_wait < options.timeout && started.elapsed().as_secs() >= options.quiet_wait;
             transfer_busy_shards(client, node, overdue, options, args).await?;
         }
@@ -188,7 +189,7 @@ async fn wait_for_approval(
             return Ok(Some(refusal_line(&refused)));
         }
         if waits.as_ref() != Some(&refused.code) {
-            print_stderr(&format!("waiting to restart node {}: {}", node.0, refused.why));
+            print_stderr(&format!("waiting to restart node {}: {}", node.0, refused.reason));
             waits = Some(refused.code);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -233,7 +234,8 @@ async fn transfer_busy_shards(
         };
         // A shard without a live auction can block the restart too, with another timer. It is only probed here.
         let mut refused = client.transfer(request(None, !live)).await?.refused;
-        if overdue && refused.as_ref().is_some_and(|refused| refused.code == "closes_soon") {
+        let first = refused.as_ref().map(rejection::decode);
+        if overdue && first.is_some_and(|first| RejectionCode::ClosesSoon.matches(&first)) {
             let reason = format!(
                 "rolling restart: a close was still imminent after {} s",
                 options.quiet_wait

@@ -8,12 +8,17 @@ use super::client::{NodeClient, RequestError};
 use super::regions::{self, RegionsCommand};
 use super::{backup, check, payments, restore, rolling_restart, tables, token};
 use crate::admin::convert::{ClusterOverview, encode_change};
-use crate::admin::json;
+use crate::admin::rejection::{self, Rejection, RejectionCode};
+use crate::admin::responses;
 use crate::cli::{print_stderr, print_stdout};
+use crate::storage::backup::BackupError;
 use crate::wall_clock::wall_ms;
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
 use proto::cluster::v1 as pb;
+use router::ports::admin_api as api;
+use serde::Serialize;
+use std::cmp::Reverse;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -36,18 +41,18 @@ pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::
     match dispatch(&args).await {
         Err(error) => match error.downcast::<RequestError>() {
             Ok(failure) => {
-                if let (true, RequestError::Denied(why)) = (args.json, &failure) {
-                    print_refusal_json(why)?;
+                if let (true, RequestError::Rejected(why)) = (args.json, &failure) {
+                    print_rejection_json(why.clone())?;
                 }
                 print_stderr(&failure.to_string());
                 Ok(match failure {
                     RequestError::Unreachable { .. } => ExitCode::from(EXIT_UNREACHABLE),
-                    RequestError::Denied(_) => ExitCode::FAILURE,
+                    RequestError::Rejected(_) | RequestError::Denied(_) => ExitCode::FAILURE,
                 })
             }
             Err(error) => {
-                if args.json {
-                    print_refusal_json(&error.to_string())?;
+                if let (true, Some(why)) = (args.json, rejection_in(&error)) {
+                    print_rejection_json(why)?;
                 }
                 Err(error)
             }
@@ -56,12 +61,20 @@ pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::
     }
 }
 
-/// Prints an error of the form `[code] reason` as JSON. Prints nothing for other text.
-pub(crate) fn print_refusal_json(text: &str) -> Result<()> {
-    if let Some(refusal) = json::parse_refusal(text) {
-        print_stdout(&format!("{refusal:#}\n"))?;
-    }
-    Ok(())
+/// The code and reason of an error, if it has a code.
+fn rejection_in(error: &anyhow::Error) -> Option<Rejection> {
+    let from_store = |error: &BackupError| Rejection::new(error.code(), error.reason());
+    let rejection = error.downcast_ref::<Rejection>().cloned();
+    rejection.or_else(|| error.downcast_ref::<BackupError>().map(from_store))
+}
+
+pub(super) fn print_rejection_json(refused: Rejection) -> Result<()> {
+    print_json(&api::RejectedRequest { refused }).map(drop)
+}
+
+/// Prints indented JSON with sorted keys.
+fn print_json(value: &impl Serialize) -> Result<ExitCode> {
+    print_stdout(&format!("{:#}\n", serde_json::to_value(value)?))
 }
 
 async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
@@ -118,12 +131,24 @@ async fn require_map(client: &NodeClient, node: &str) -> Result<()> {
     while client.status().await?.map_epoch == 0 {
         anyhow::ensure!(
             Instant::now() < deadline,
-            "[no_map] {node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
-             or use another --node"
+            RejectionCode::NoMap.because(format!(
+                "{node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
+                 or use another --node"
+            ))
         );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+/// A row of `shard top`. Rows are ordered by their fields, so by `live` first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct ShardLoad {
+    live: u32,
+    shard: u32,
+    leader: u64,
+    #[serde(rename = "held_ms")]
+    stalled_ms: u64,
 }
 
 struct AdminSession<'a> {
@@ -134,7 +159,7 @@ struct AdminSession<'a> {
 impl AdminSession<'_> {
     async fn show(&self, table: impl Fn(&ClusterOverview) -> String) -> Result<ExitCode> {
         let overview = self.fresh_overview().await?;
-        self.print(&json::overview(&overview), || table(&overview))
+        self.print(&responses::overview(&overview), || table(&overview))
     }
 
     /// Fetches an up-to-date overview. Retries briefly, because a starting node does not know the meta leader yet.
@@ -153,9 +178,9 @@ impl AdminSession<'_> {
         }
     }
 
-    fn print(&self, json: &serde_json::Value, table: impl Fn() -> String) -> Result<ExitCode> {
+    fn print(&self, json: &impl Serialize, table: impl Fn() -> String) -> Result<ExitCode> {
         if self.args.json {
-            return print_stdout(&format!("{json:#}\n"));
+            return print_json(json);
         }
         print_stdout(&table())
     }
@@ -191,7 +216,7 @@ impl AdminSession<'_> {
 
     async fn versions(&self) -> Result<ExitCode> {
         let reply = self.client.versions().await?;
-        self.print(&json::versions(&reply), || tables::versions(&reply))
+        self.print(&responses::versions(&reply), || tables::versions(&reply))
     }
 
     async fn plan(&self, command: &PlanCommand) -> Result<ExitCode> {
@@ -212,7 +237,7 @@ impl AdminSession<'_> {
             PlanCommand::Cancel { shard, flags } => self.change(MapChange::Cancel(shard.map(ShardId)), flags).await,
             PlanCommand::History => {
                 let overview = self.fresh_overview().await?;
-                let value = json::history(&overview.map).into();
+                let value = responses::history(&overview.map);
                 self.print(&value, || tables::history(&overview.map, wall_ms()))
             }
         }
@@ -225,14 +250,10 @@ impl AdminSession<'_> {
                 let overview = self.fresh_overview().await?;
                 if *id > overview.map.shards {
                     let refusal = placement::ChangeRejection::UnknownShard(ShardId(*id));
-                    return self.report_refusal(&pb::Rejection {
-                        code: refusal.code().into(),
-                        why: refusal.to_string(),
-                        may_be_forced: false,
-                    });
+                    return self.report_refusal(rejection::from_placement(&refusal));
                 }
                 let explanation = explain(&overview.map, ShardId(*id), PlacementRules::default(), wall_ms());
-                self.print(&json::explanation(&explanation), || {
+                self.print(&responses::explanation(&explanation), || {
                     tables::explanation(&explanation, wall_ms())
                 })
             }
@@ -257,10 +278,10 @@ impl AdminSession<'_> {
         }
     }
 
-    async fn set_override(&self, target: &OverrideArgs, wish: Constraint) -> Result<ExitCode> {
+    async fn set_override(&self, target: &OverrideArgs, constraint: Constraint) -> Result<ExitCode> {
         let o = Override {
             shard: ShardId(target.id),
-            constraint: wish,
+            constraint,
             owner: self.args.who.clone(),
             until_ms: wall_ms() + target.hours * 3_600_000,
         };
@@ -278,9 +299,13 @@ impl AdminSession<'_> {
         };
         let reply = self.client.transfer(request).await?;
         if let Some(refused) = &reply.refused {
-            return self.report_refusal(refused);
+            return self.report_refusal(rejection::decode(refused));
         }
-        let value = serde_json::json!({"shard": shard, "leader": reply.leader, "done": !dry_run});
+        let value = api::LeaderTransferResult {
+            shard,
+            leader: reply.leader,
+            done: !dry_run,
+        };
         let would = if dry_run { "would be" } else { "is" };
         self.print(&value, || {
             format!("shard {shard} {would} led by node {}\n", reply.leader)
@@ -288,18 +313,18 @@ impl AdminSession<'_> {
     }
 
     /// Reports a rejection on stderr, and with `--json` also on stdout.
-    fn report_refusal(&self, refused: &pb::Rejection) -> Result<ExitCode> {
+    fn report_refusal(&self, refused: Rejection) -> Result<ExitCode> {
+        print_stderr(&refusal_line(&refused));
         if self.args.json {
-            print_stdout(&format!("{:#}\n", json::refusal_json(refused)))?;
+            print_rejection_json(refused)?;
         }
-        print_stderr(&refusal_line(refused));
         Ok(ExitCode::FAILURE)
     }
 
     /// Prints the 20 shards with the most live auctions, collected from the leaders on all reachable nodes.
     async fn top(&self) -> Result<ExitCode> {
         let overview = self.client.overview().await?;
-        let mut rows: Vec<(u32, u32, u64, u64)> = Vec::new();
+        let mut rows: Vec<ShardLoad> = Vec::new();
         for node in overview
             .map
             .nodes
@@ -311,16 +336,25 @@ impl AdminSession<'_> {
             };
             let Ok(status) = client.status().await else { continue };
             let led = status.replicas.iter().filter(|r| r.role == "leader" && r.shard > 0);
-            rows.extend(led.map(|r| (r.auctions_live, r.shard, node.id.0, r.held_total_ms)));
+            rows.extend(led.map(|r| ShardLoad {
+                live: r.auctions_live,
+                shard: r.shard,
+                leader: node.id.0,
+                stalled_ms: r.stalled_total_ms,
+            }));
         }
-        rows.sort_unstable_by_key(|row| std::cmp::Reverse(*row));
+        rows.sort_unstable_by_key(|row| Reverse(*row));
         rows.truncate(20);
-        let one =
-            |r: &(u32, u32, u64, u64)| serde_json::json!({"shard": r.1, "live": r.0, "leader": r.2, "held_ms": r.3});
-        let value = rows.iter().map(one).collect::<Vec<_>>().into();
-        let cells = |r: &(u32, u32, u64, u64)| vec![r.1.to_string(), r.0.to_string(), r.2.to_string(), r.3.to_string()];
+        let cells = |row: &ShardLoad| {
+            vec![
+                row.shard.to_string(),
+                row.live.to_string(),
+                row.leader.to_string(),
+                row.stalled_ms.to_string(),
+            ]
+        };
         let cells: Vec<Vec<String>> = rows.iter().map(cells).collect();
-        self.print(&value, || {
+        self.print(&rows, || {
             tables::table(&["shard", "live", "leader", "stalled ms"], &cells)
         })
     }
@@ -336,13 +370,13 @@ impl AdminSession<'_> {
             version: flags.version,
             dry_run: flags.dry_run,
             // A manual join assumes that the node runs this build. A node that is too old stops itself.
-            newest: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+            max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
         };
         let reply = self.client.change(request).await?;
         if let Some(refused) = &reply.refused {
-            return self.report_refusal(refused);
+            return self.report_refusal(rejection::decode(refused));
         }
-        self.print(&json::change(&reply, flags.dry_run), || {
+        self.print(&responses::change(&reply, flags.dry_run), || {
             tables::change(&reply, flags.dry_run)
         })?;
         if flags.wait && !flags.dry_run {
@@ -383,13 +417,13 @@ impl AdminSession<'_> {
 }
 
 /// Formats a rejection for the terminal.
-pub(crate) fn refusal_line(refused: &pb::Rejection) -> String {
+pub(crate) fn refusal_line(refused: &Rejection) -> String {
     let hint = if refused.may_be_forced {
         " (--force REASON overrides this)"
     } else {
         ""
     };
-    format!("refused [{}]: {}{hint}", refused.code, refused.why)
+    format!("refused [{}]: {}{hint}", refused.code, refused.reason)
 }
 
 /// Renders a progress bar.

@@ -67,12 +67,16 @@ pub(crate) fn versions(reply: &pb::VersionsReply) -> String {
     let rows: Vec<Vec<String>> = reply
         .nodes
         .iter()
-        .map(|n| match n.answers {
-            true => vec![n.node.to_string(), n.build.clone(), n.newest.to_string()],
+        .map(|n| match n.reachable {
+            true => vec![n.node.to_string(), n.build.clone(), n.max_cluster_version.to_string()],
             false => vec![n.node.to_string(), "unreachable".into(), "-".into()],
         })
         .collect();
-    let common = reply.nodes.iter().map(|n| if n.answers { n.newest } else { 0 }).min();
+    let common = reply
+        .nodes
+        .iter()
+        .map(|n| if n.reachable { n.max_cluster_version } else { 0 })
+        .min();
     let next = match common {
         Some(0) => "some nodes are unreachable".into(),
         Some(common) if common > reply.cluster_version => {

@@ -8,7 +8,8 @@ use anyhow::Result;
 use clap::Subcommand;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use proto::cluster::v1 as pb;
-use serde_json::{Value, json};
+use router::ports::admin_api::{ApiTokenInfo, ApiTokenList, CreatedApiToken};
+use serde_json::json;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -56,14 +57,21 @@ pub(super) async fn run(client: &NodeClient, command: &TokenCommand, who: &str, 
             print_stderr(&format!(
                 "created API token {name}; store it now, it cannot be shown again"
             ));
-            let value = json!({"token": reply.token, "info": reply.info.as_ref().map(to_json)});
-            (value, format!("{}\n", reply.token))
+            let text = format!("{}\n", reply.token);
+            let info = reply.info.as_ref().map(describe).unwrap_or_default();
+            (
+                json!(CreatedApiToken {
+                    token: reply.token,
+                    info
+                }),
+                text,
+            )
         }
         TokenCommand::List => {
             let reply = client.tokens().list(pb::ListTokensRequest {}).await.map_err(failed)?;
             let tokens = reply.into_inner().tokens;
-            let items: Vec<Value> = tokens.iter().map(to_json).collect();
-            (json!({"items": items}), to_table(&tokens, wall_ms()))
+            let items = tokens.iter().map(describe).collect();
+            (json!(ApiTokenList { items }), to_table(&tokens, wall_ms()))
         }
         TokenCommand::Revoke { name } => {
             let request = pb::RevokeTokenRequest {
@@ -77,11 +85,14 @@ pub(super) async fn run(client: &NodeClient, command: &TokenCommand, who: &str, 
     print_stdout(&if as_json { format!("{value:#}\n") } else { text })
 }
 
-fn to_json(token: &pb::ApiToken) -> Value {
-    json!({
-        "name": token.name, "scopes": token.scopes, "created_by": token.created_by, "created_ms": token.created_ms,
-        "expires_ms": token.expires_ms,
-    })
+fn describe(token: &pb::ApiToken) -> ApiTokenInfo {
+    ApiTokenInfo {
+        name: token.name.clone(),
+        scopes: token.scopes.clone(),
+        created_by: token.created_by.clone(),
+        created_ms: token.created_ms,
+        expires_ms: token.expires_ms,
+    }
 }
 
 fn to_table(tokens: &[pb::ApiToken], now_ms: u64) -> String {

@@ -47,25 +47,45 @@ pub(crate) const FORMATS: [&str; 4] = [
 
 /// A failure to write, read or verify a backup.
 #[derive(Debug, thiserror::Error)]
+#[error("[{}] {}", self.code(), self.reason())]
 pub(crate) enum BackupError {
     /// The URL is invalid.
-    #[error("[backup_url] {0}")]
     Url(String),
     /// The object store returned an error or is unreachable.
-    #[error("[backup_store] {0}")]
     Store(#[from] object_store::Error),
     /// The backup does not exist.
-    #[error("[backup_missing] {0}")]
     Missing(String),
     /// The backup is corrupt.
-    #[error("[backup_damaged] {0}")]
     Corrupt(String),
     /// The backup is encrypted and no key fits, or a key is malformed.
-    #[error("[backup_key] {0}")]
     Key(String),
     /// A local file could not be written or read.
-    #[error("[backup_disk] {0}")]
     Disk(#[from] std::io::Error),
+}
+
+impl BackupError {
+    /// The stable error code.
+    pub(crate) fn code(&self) -> &'static str {
+        match self {
+            BackupError::Url(_) => "backup_url",
+            BackupError::Store(_) => "backup_store",
+            BackupError::Missing(_) => "backup_missing",
+            BackupError::Corrupt(_) => "backup_damaged",
+            BackupError::Key(_) => "backup_key",
+            BackupError::Disk(_) => "backup_disk",
+        }
+    }
+
+    /// The message without its code.
+    pub(crate) fn reason(&self) -> String {
+        match self {
+            BackupError::Url(why) | BackupError::Missing(why) | BackupError::Corrupt(why) | BackupError::Key(why) => {
+                why.clone()
+            }
+            BackupError::Store(error) => error.to_string(),
+            BackupError::Disk(error) => error.to_string(),
+        }
+    }
 }
 
 impl From<OpenError> for BackupError {

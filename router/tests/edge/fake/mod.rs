@@ -2,6 +2,7 @@
 //! explicitly: a node down, a scripted reply, a cut feed.
 
 pub(crate) mod accounts;
+mod admin;
 pub(crate) mod archives;
 pub(crate) mod map;
 pub(crate) mod media;
@@ -17,19 +18,14 @@ use auction::{
     ShardTime, TimedCommand, WallTime,
     shard::{ApplyResult, RejectionLimits},
 };
-use futures_util::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use futures_util::stream::BoxStream;
 use map::NODES;
 use marketplace::{order::Orders, outbox, record::RecordTable};
 use parking_lot::Mutex;
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{ClusterMap, NodeId};
 use router::{
     chat::{ChatLimits, ChatRegistry, SenderRules},
-    ports::{
-        Admin, AdminChange, AdminProgress, ChatMessage, Chats, ClusterMapSource, PortError, RestoreRequest, ShardBackup,
-    },
+    ports::{ChatMessage, Chats, ClusterMapSource, PortError},
 };
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -69,6 +65,7 @@ struct Inner {
     clock_stalled: bool,
     chat_epoch: u64,
     stopped: Vec<u64>,
+    admin_requests: admin::AdminRequests,
     /// The edge's node has a local replica.
     replica_here: bool,
     /// The leader's admission credit.
@@ -150,6 +147,7 @@ impl Fake {
             clock_stalled: false,
             chat_epoch: 1,
             stopped: Vec::new(),
+            admin_requests: admin::AdminRequests::default(),
             replica_here: false,
             admission_credit: None,
             unreadable: BTreeSet::new(),
@@ -513,62 +511,5 @@ impl Chats for Fake {
             inner.chat_epoch
         };
         Ok(self.chats.follow(auction, epoch, after, None))
-    }
-}
-
-#[async_trait]
-impl Admin for Fake {
-    async fn status(&self) -> serde_json::Value {
-        let shards: Vec<_> = (1..=2)
-            .map(|s| serde_json::json!({"id": s, "term": 5, "applied": 99}))
-            .collect();
-        serde_json::json!({"me": 1, "shards": shards})
-    }
-
-    async fn explain(&self, shard: ShardId) -> Option<serde_json::Value> {
-        Some(serde_json::json!({"shard": shard.0}))
-    }
-
-    async fn versions(&self) -> serde_json::Value {
-        serde_json::json!({"cluster_version": 2})
-    }
-
-    async fn change(&self, request: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
-        Ok(serde_json::json!({"change": format!("{:?}", request.change), "newest": request.max_cluster_version}))
-    }
-
-    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
-        if shard != ShardId(3) {
-            return Err(serde_json::json!({"refused": {"code": "not_leader"}}));
-        }
-        Ok(ShardBackup {
-            metadata: serde_json::json!({"shard": 3, "who": who}),
-            body: (!dry_run).then(|| bytes::Bytes::from_static(b"all of it")),
-        })
-    }
-
-    /// Echoes the request, and rejects it without `force`.
-    fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
-        let image = request
-            .backup
-            .as_ref()
-            .map(|image| String::from_utf8_lossy(image).into_owned());
-        let response = serde_json::json!({
-            "shard": request.shard.0, "who": request.who, "why": request.force, "dry_run": request.dry_run, "image": image,
-        });
-        let last = match request.force {
-            Some(_) => AdminProgress::Done(response),
-            None => AdminProgress::Refused(serde_json::json!({"refused": {"code": "gives_up"}})),
-        };
-        let first = AdminProgress::Running(serde_json::json!({"step": "weighed"}));
-        stream::iter([first, last]).boxed()
-    }
-
-    async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {
-        if !NODES.contains(&node.0) {
-            return Err(PortError::NotFound);
-        }
-        self.inner.lock().stopped.push(node.0);
-        Ok(())
     }
 }

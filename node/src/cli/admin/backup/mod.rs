@@ -14,7 +14,7 @@ pub(crate) use inspect::inspect;
 
 use super::args::BackupArgs;
 use super::client::{NodeClient, RequestError};
-use crate::admin::json;
+use crate::admin::responses;
 use crate::cli::{print_stderr, print_stdout};
 use crate::storage::backup::{BackupManifest, BackupStore, Recipients};
 use crate::wall_clock::wall_ms;
@@ -127,6 +127,7 @@ async fn begin(client: &NodeClient, map: &ClusterMap) -> Option<u64> {
         match with_retries(|| client.begin_backup()).await {
             Ok(at_ms) => return Some(at_ms),
             Err(RequestError::Unreachable { why, .. } | RequestError::Denied(why)) => why,
+            Err(RequestError::Rejected(why)) => why.to_string(),
         }
     };
     print_stderr(&format!(
@@ -183,7 +184,7 @@ impl BackupRun<'_> {
             "shard {} would be backed up: index {index}, {auctions} auctions, {events} events, {bytes} bytes",
             shard.0
         );
-        Ok((line, json::backup_header(&head)))
+        Ok((line, json!(responses::backup_metadata(&head))))
     }
 
     /// Copies the run's `n`th shard, and returns its line of output and its JSON.

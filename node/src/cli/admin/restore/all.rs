@@ -9,13 +9,14 @@
 
 use super::prepare::{PreparedRestore, PreparedShard};
 use super::{follow_up, format_time, grpc_address, media, request_header, send, target_node};
+use crate::admin::rejection;
 use crate::cli::admin::args::{AdminArgs, RestoreArgs};
 use crate::cli::admin::client::NodeClient;
 use crate::cli::admin::tables;
 use crate::cli::{print_stderr, print_stdout};
 use crate::storage::backup::shard_ranges;
 use crate::wall_clock::wall_ms;
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use marketplace::outbox::OUTBOX_VERSION;
 use placement::ShardId;
 use serde_json::{Value, json};
@@ -86,7 +87,10 @@ impl Restore<'_> {
                 true => "Nothing was changed",
                 false => "Some shards are offline until the command is run again",
             };
-            ensure!(refused.is_empty(), "{refused}. {state}.");
+            if !refused.is_empty() {
+                let text = format!("{refused}. {state}.");
+                return Err(rejection::decode_text(&text).map_or_else(|| anyhow!("{text}"), anyhow::Error::new));
+            }
         }
         Ok(())
     }

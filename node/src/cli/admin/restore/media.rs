@@ -3,6 +3,7 @@
 //! The new cluster's node ids may differ from those in the restored galleries. Without a shared store, every node
 //! therefore gets all item media. A recording is larger, and goes only to the node that its id names, if there is one.
 
+use crate::admin::rejection::RejectionCode;
 use crate::cli::admin::args::{AdminArgs, RestoreArgs};
 use crate::cli::admin::backup::node_stores::{NodeStores, Progress, RemoteStore};
 use crate::cli::admin::client::NodeClient;
@@ -19,7 +20,10 @@ use std::process::ExitCode;
 pub(crate) async fn only_media(client: &NodeClient, request: &RestoreArgs, args: &AdminArgs) -> Result<ExitCode> {
     if let Some(node) = request.on {
         let is_member = client.overview().await?.roster.get(NodeId(node)).is_some();
-        ensure!(is_member, "[unknown_node] node {node} is not in the cluster");
+        ensure!(
+            is_member,
+            RejectionCode::UnknownNode.because(format!("node {node} is not in the cluster"))
+        );
     }
     let identities = Identities::load(request.identity.as_deref())?;
     let report = run(client, request, &identities, Some(wall_ms())).await?;

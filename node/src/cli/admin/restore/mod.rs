@@ -22,18 +22,19 @@ pub(super) use unsafe_recover::recover;
 
 use super::args::{AdminArgs, RestoreArgs};
 use super::client::NodeClient;
-use super::run::{print_refusal_json, progress_bar};
+use super::run::{print_rejection_json, progress_bar};
 use super::{check, payments, tables};
 use crate::admin::convert::ClusterOverview;
+use crate::admin::rejection::{self, RejectionCode};
 use crate::cli::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use placement::{NodeId, ShardId};
 use prepare::PreparedRestore;
 use proto::cluster::v1 as pb;
+use router::ports::admin_api::LostAuctions;
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeMap,
     fmt::Write as _,
     process::ExitCode,
     sync::{
@@ -72,11 +73,10 @@ pub(super) async fn one_shard(
 ) -> Result<ExitCode> {
     let overview = client.overview().await?;
     if shard == ShardId::META || shard.0 > overview.map.shards {
-        bail!(
-            "[unknown_shard] cannot restore shard {}: the auction shards are 1 to {}",
-            shard.0,
-            overview.map.shards
-        );
+        bail!(RejectionCode::UnknownShard.because(format!(
+            "cannot restore shard {}: the auction shards are 1 to {}",
+            shard.0, overview.map.shards
+        )));
     }
     let prepared = PreparedRestore::new(request, &[shard], &overview.map).await?;
     let (backup, node) = (&prepared.shards[0], target_node(&overview, shard, request.on)?);
@@ -152,7 +152,7 @@ fn target_node(overview: &ClusterOverview, shard: ShardId, named: Option<u64>) -
 
 fn grpc_address(overview: &ClusterOverview, node: NodeId) -> Result<&str> {
     let known = overview.map.nodes.get(&node);
-    let known = known.with_context(|| format!("[unknown_node] there is no node {}", node.0))?;
+    let known = known.with_context(|| RejectionCode::UnknownNode.because(format!("there is no node {}", node.0)))?;
     Ok(&known.grpc)
 }
 
@@ -168,10 +168,12 @@ fn lost_lines(lost: &proto::log::v1::LostAuctions) -> String {
     text
 }
 
-fn lost_json(reply: &pb::RestoreReply) -> Value {
+fn lost_auctions(reply: &pb::RestoreReply) -> LostAuctions {
     let lost = reply.lost.clone().unwrap_or_default();
-    let named: BTreeMap<&str, &str> = lost.auctions.iter().map(|one| (&*one.auction, &*one.what)).collect();
-    json!({"auctions": named, "unnamed": lost.unnamed})
+    LostAuctions {
+        auctions: lost.auctions.into_iter().map(|one| (one.auction, one.what)).collect(),
+        unnamed: lost.unnamed,
+    }
 }
 
 fn request_header(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb::RestoreHeader {
@@ -180,7 +182,7 @@ fn request_header(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb::
         who: args.who.clone(),
         force: force.map(str::to_owned),
         size: None,
-        give_up_unreadable: false,
+        drop_unreadable: false,
         dry_run: false,
         fence_only: false,
     }
@@ -232,8 +234,8 @@ async fn send(
 /// Prints the outcome for one shard. The JSON output also gets the fields of `more`.
 fn report(shard: ShardId, node: NodeId, reply: &pb::RestoreReply, more: Value, args: &AdminArgs) -> Result<ExitCode> {
     if !reply.refused.is_empty() {
-        if args.json {
-            print_refusal_json(&reply.refused)?;
+        if let (true, Some(why)) = (args.json, rejection::decode_text(&reply.refused)) {
+            print_rejection_json(why)?;
         }
         print_stderr(&format!("refused {}", reply.refused));
         return Ok(ExitCode::FAILURE);
@@ -242,7 +244,7 @@ fn report(shard: ShardId, node: NodeId, reply: &pb::RestoreReply, more: Value, a
     if args.json {
         let mut output = json!({
             "shard": shard.0, "node": node.0, "replica": replica, "index": index, "auctions": auctions, "epoch": epoch,
-            "lost": lost_json(reply), "done": true,
+            "lost": lost_auctions(reply), "done": true,
         });
         for (key, value) in more.as_object().into_iter().flatten() {
             output[key] = value.clone();

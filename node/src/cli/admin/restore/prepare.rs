@@ -5,6 +5,7 @@
 
 use super::format_time;
 use super::source::{Catalog, Source};
+use crate::admin::rejection::RejectionCode;
 use crate::cli::admin::args::RestoreArgs;
 use crate::cli::print_stderr;
 use crate::storage::backup::continuous::LogReader;
@@ -16,6 +17,13 @@ use placement::{ClusterMap, ShardId};
 use raft_store::ShardReplay;
 use raft_store::recovery::pause::pause_open_auctions;
 use raft_store::recovery::revocations::{Reapplied, Revocations};
+
+/// A shard's state, with the name and the time of its backup.
+struct BackedUpShard {
+    name: String,
+    taken_ms: u64,
+    replay: ShardReplay,
+}
 
 /// One shard, ready to be installed.
 pub(super) struct PreparedShard {
@@ -71,7 +79,11 @@ impl PreparedRestore {
             reader.log(&source).await?.prepare(shards, *at_ms).await?;
         }
         for (at, shard) in shards.iter().copied().enumerate() {
-            let (name, taken_ms, mut replay) = reader.state(&source, shard).await?;
+            let BackedUpShard {
+                name,
+                taken_ms,
+                mut replay,
+            } = reader.state(&source, shard).await?;
             for later in &revocations {
                 prepared.reapplied.add(later[at].apply(&mut replay.state));
             }
@@ -79,7 +91,8 @@ impl PreparedRestore {
                 prepared.paused += pause_open_auctions(&mut replay.state);
             }
             let finished = replay.finish();
-            let (summary, body) = finished.with_context(|| format!("[backup_damaged] {name} failed verification"))?;
+            let (summary, body) = finished
+                .with_context(|| RejectionCode::BackupCorrupt.because(format!("{name} failed verification")))?;
             prepared.shards.push(PreparedShard {
                 shard,
                 name,
@@ -148,18 +161,26 @@ impl SourceReader {
         self.log.as_mut().context("a manual backup has no log")
     }
 
-    /// A shard's state, with the name of its backup and its time.
-    async fn state(&mut self, source: &Source, shard: ShardId) -> Result<(String, u64, ShardReplay)> {
+    async fn state(&mut self, source: &Source, shard: ShardId) -> Result<BackedUpShard> {
         match source {
             Source::Continuous { at_ms, .. } => {
                 let log = self.log(source).await?;
                 let replay = log.state_at(shard, *at_ms).await?;
                 let name = format!("continuous/{}/{}", log.cluster(), log.base(shard, *at_ms)?);
-                Ok((name, *at_ms, replay))
+                Ok(BackedUpShard {
+                    name,
+                    taken_ms: *at_ms,
+                    replay,
+                })
             }
             Source::Manual(backups) => {
                 let (name, manifest) = &backups[&shard];
-                Ok((name.clone(), manifest.taken_ms, self.store.read(name).await?.2))
+                let (.., replay) = self.store.read(name).await?;
+                Ok(BackedUpShard {
+                    name: name.clone(),
+                    taken_ms: manifest.taken_ms,
+                    replay,
+                })
             }
         }
     }
@@ -173,7 +194,7 @@ impl SourceReader {
         let mut revocations = Vec::new();
         for shard in shards {
             revocations.push(match self.state(latest, *shard).await {
-                Ok((.., replay)) => Revocations::of(&replay.state),
+                Ok(shard) => Revocations::of(&shard.replay.state),
                 Err(error)
                     if matches!(
                         error.downcast_ref(),

@@ -1,6 +1,7 @@
 //! Chooses what to restore from a location that may hold manual backups and the continuous backups of several clusters.
 
 use super::format_time;
+use crate::admin::rejection::RejectionCode;
 use crate::cli::admin::args::RestoreArgs;
 use crate::cli::print_stderr;
 use crate::storage::backup::continuous::{ClusterSurvey, ContinuousStore, Window};
@@ -65,9 +66,10 @@ impl Catalog {
             let (manifest, shard) = (store.manifest(name).await?, self.shards[0]);
             ensure!(
                 manifest.shard == shard.0,
-                "[other_shard] this is a backup of shard {}, not of shard {}",
-                manifest.shard,
-                shard.0
+                RejectionCode::OtherShard.because(format!(
+                    "this is a backup of shard {}, not of shard {}",
+                    manifest.shard, shard.0
+                ))
             );
             self.check_shard_count(manifest.shards)?;
             return Ok(Source::Manual(BTreeMap::from([(shard, (name.clone(), manifest))])));
@@ -131,8 +133,11 @@ impl Catalog {
             }
             ensure!(
                 !self.is_ambiguous(survey, &matching, manual_ms.filter(|_| at_ms.is_none())),
-                "[backup_ambiguous] this location has several histories. Choose one with --cluster, or a manual backup with --at or --name:{}",
-                describe(&matching)
+                RejectionCode::BackupAmbiguous.because(format!(
+                    "this location has several histories. Choose one with --cluster, or a manual backup with --at or \
+                     --name:{}",
+                    describe(&matching)
+                ))
             );
             self.check_shard_count(survey.shards)?;
             return Ok(Source::Continuous {
@@ -146,12 +151,15 @@ impl Catalog {
             return manual;
         }
         match at_ms {
-            Some(at_ms) if !windows.is_empty() => bail!(
-                "[outside_window] {} cannot be restored. These times can:{}",
+            Some(at_ms) if !windows.is_empty() => bail!(RejectionCode::OutsideWindow.because(format!(
+                "{} cannot be restored. These times can:{}",
                 format_time(at_ms),
                 describe(&windows)
+            ))),
+            _ => bail!(
+                RejectionCode::BackupMissing
+                    .because("that cluster has no restorable data in this location; see `backup list`")
             ),
-            _ => bail!("[backup_missing] that cluster has no restorable data in this location; see `backup list`"),
         }
     }
 
@@ -181,11 +189,13 @@ impl Catalog {
         let missing: Vec<u32> = missing.map(|shard| shard.0).collect();
         match (&self.shards[..], &missing[..]) {
             (_, []) => Ok(Source::Manual(backups)),
-            ([shard], _) => bail!("[backup_missing] the location has no backup of shard {}", shard.0),
-            _ => bail!(
-                "[backup_incomplete] there is no backup of shards {}, so nothing was restored. Restore the others with --shard.",
+            ([shard], _) => {
+                bail!(RejectionCode::BackupMissing.because(format!("the location has no backup of shard {}", shard.0)))
+            }
+            _ => bail!(RejectionCode::BackupIncomplete.because(format!(
+                "there is no backup of shards {}, so nothing was restored. Restore the others with --shard.",
                 shard_ranges(&missing)
-            ),
+            ))),
         }
     }
 
@@ -194,7 +204,9 @@ impl Catalog {
         let ours = self.shard_count;
         ensure!(
             theirs == ours,
-            "[other_cluster] the backup is from a cluster with {theirs} shards, but this one has {ours}"
+            RejectionCode::OtherCluster.because(format!(
+                "the backup is from a cluster with {theirs} shards, but this one has {ours}"
+            ))
         );
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! `rushroom admin unsafe-recover`: recreates a shard that has lost its quorum from the replica with the longest log.
 
-use super::{grpc_address, lost_json, lost_lines, report, request_header};
+use super::{grpc_address, lost_auctions, lost_lines, report, request_header};
 use crate::admin::convert::ClusterOverview;
-use crate::admin::json;
+use crate::admin::rejection::{self, RejectionCode};
 use crate::cli::admin::args::{AdminArgs, RecoverArgs};
 use crate::cli::admin::client::{NodeClient, RequestError};
 use crate::cli::admin::tables;
@@ -10,6 +10,7 @@ use crate::cli::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, bail};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
+use router::ports::admin_api::RejectedRequest;
 use serde_json::{Value, json};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -17,8 +18,8 @@ use std::sync::Arc;
 /// The state of one replica of the shard to recover.
 struct ReplicaState {
     node: NodeId,
-    /// Raft role, applied index and last log index. `Ok(None)` if the node has no open replica.
-    log: Result<Option<(String, u64, u64)>, RequestError>,
+    /// `Ok(None)` if the node has no open replica.
+    log: Result<Option<pb::Replica>, RequestError>,
 }
 
 /// Unsafe recovery: recreates a shard that lost its quorum from one replica. Without `--force`, only prints the plan.
@@ -26,31 +27,33 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
     let shard = ShardId(request.shard);
     let overview = client.overview().await?;
     if shard.0 > overview.map.shards {
-        bail!("[unknown_shard] the shards are 0 to {}", overview.map.shards);
+        bail!(RejectionCode::UnknownShard.because(format!("the shards are 0 to {}", overview.map.shards)));
     }
     let states = replica_states(client, &overview, shard).await;
     if !args.json {
         print_stdout(&replicas_table(&overview, shard, &states))?;
     }
-    let sealed = overview.map.rebalance.fenced.get(&shard).map(|seal| seal.node);
-    let most = states
+    let fenced_for = overview.map.rebalance.fenced.get(&shard).map(|fence| fence.node);
+    let logs = states
         .iter()
-        .filter_map(|one| Some((one.log.as_ref().ok()?.as_ref()?.2, one.node)));
-    let node = request.on.map(NodeId).or(sealed).or(most.max().map(|most| most.1));
+        .filter_map(|one| Some((one.log.as_ref().ok()?.as_ref()?.last, one.node)));
+    let longest_log = logs.max().map(|(_, node)| node);
+    let node = request.on.map(NodeId).or(fenced_for).or(longest_log);
     let node = node.with_context(|| {
-        format!(
-            "[nothing_here] no reachable node has an open replica of shard {}; to recover from an offline one, pass --on NODE",
+        RejectionCode::NoOpenReplica.because(format!(
+            "no reachable node has an open replica of shard {}; to recover from an offline one, pass --on NODE",
             shard.0
-        )
+        ))
     })?;
     let mut head = request_header(shard, request.force.as_deref(), args);
-    head.give_up_unreadable = request.give_up_unreadable;
+    head.drop_unreadable = request.give_up_unreadable;
     if request.force.is_none() || request.dry_run {
         let reply = dry_run_recovery(client, &overview, node, head).await?;
         if args.json {
+            let would_be = rejection::decode_text(&reply.refused).map(|refused| RejectedRequest { refused });
             let output = json!({
-                "shard": shard.0, "node": node.0, "replicas": replicas_json(&overview, &states), "lost": lost_json(&reply),
-                "would_be": json::parse_refusal(&reply.refused), "done": false,
+                "shard": shard.0, "node": node.0, "replicas": replicas_json(&overview, &states),
+                "lost": lost_auctions(&reply), "would_be": would_be, "done": false,
             });
             print_stdout(&format!("{output:#}\n"))?;
         } else {
@@ -94,12 +97,9 @@ async fn replica_states(client: &NodeClient, overview: &ClusterOverview, shard: 
     for (node, _) in overview.map.replicas_of(shard) {
         let address = overview.map.nodes.get(node).map_or("", |known| &known.grpc);
         let status = async { client.connect_to(address).await?.status().await };
-        let has = status.await.map(|status| {
-            let mut replicas = status.replicas.into_iter();
-            let replica = replicas.find(|replica| replica.shard == shard.0)?;
-            Some((replica.role, replica.applied, replica.last))
-        });
-        states.push(ReplicaState { node: *node, log: has });
+        let replicas = status.await.map(|status| status.replicas);
+        let log = replicas.map(|replicas| replicas.into_iter().find(|replica| replica.shard == shard.0));
+        states.push(ReplicaState { node: *node, log });
     }
     states
 }
@@ -108,7 +108,9 @@ fn replicas_json(overview: &ClusterOverview, states: &[ReplicaState]) -> Vec<Val
     let one = |one: &ReplicaState| {
         let (node, standing) = (one.node.0, overview.map.node_state(one.node).as_str());
         match &one.log {
-            Ok(Some((role, applied, last))) => {
+            Ok(Some(pb::Replica {
+                role, applied, last, ..
+            })) => {
                 json!({"node": node, "standing": standing, "role": role, "applied": applied, "last": last})
             }
             Ok(None) => json!({"node": node, "standing": standing, "role": "closed"}),
@@ -125,7 +127,9 @@ fn replicas_table(overview: &ClusterOverview, shard: ShardId, states: &[ReplicaS
             overview.map.node_state(one.node).as_str().to_owned(),
         ];
         row.extend(match &one.log {
-            Ok(Some((role, applied, last))) => [role.clone(), applied.to_string(), last.to_string()],
+            Ok(Some(pb::Replica {
+                role, applied, last, ..
+            })) => [role.clone(), applied.to_string(), last.to_string()],
             Ok(None) => ["offline".to_owned(), "-".into(), "-".into()],
             Err(_) => ["unreachable".to_owned(), "-".into(), "-".into()],
         });

@@ -1,0 +1,36 @@
+//! Requests and responses of `/api/v1/admin/*` and `/api/v1/cluster`. `rushroom admin --json` prints the same types.
+//!
+//! A field's JSON key is the one that was released, even where the field has a more standard name. A key that release
+//! 0.1.0 or 0.2.0 lacks is optional, because their nodes keep responding during a rolling upgrade.
+
+mod activity;
+mod consistency;
+mod overview;
+mod placement;
+mod recovery;
+mod rejection;
+mod requests;
+pub mod scopes;
+mod status;
+mod tokens;
+
+pub use activity::{ActivitySample, ClusterActivity, NodeActivity, ShardActivity, StreamActivity, StreamRelay};
+pub use consistency::{ConsistencyPage, ConsistencyViolation, ViolationOutcome};
+pub use overview::{
+    ActiveMove, BackupHealth, BlockedShard, ClusterOverview, FinishedMove, MapAuditEntry, MapNode, NodeLoad, NodeState,
+    PlacementConstraint, PlacementOverride, RecoveryFence, RegionPolicy, ReplicaMove, RosterEntry, ShardPlacement,
+    SurvivalGoal,
+};
+pub use placement::{
+    ChangePlan, LeaderTransferResult, PlacementCandidate, PlacementExplanation, PlannedLeader, PlannedMove,
+};
+pub use recovery::{
+    BackupMetadata, BackupSummary, LostAuctions, RecoveryOutcome, RecoveryPlan, RecoveryProgress, RecoveryResult,
+    RecoveryStep, RejectedRecovery, ReplicaReport,
+};
+pub use rejection::{LeaderAddress, RejectedRequest, Rejection};
+pub use requests::{JoiningNode, LeaderTransfer, MapChange, MapChangeRequest, ShardRecovery};
+pub use status::{
+    ClockStatus, ClusterStatus, ClusterVersions, EpochBacklog, NodeSummary, NodeVersion, ShardStatus, StreamStatus,
+};
+pub use tokens::{AdminAccess, ApiTokenInfo, ApiTokenList, CreatedApiToken, NewApiToken};
