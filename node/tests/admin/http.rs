@@ -97,6 +97,37 @@ async fn next_event(stream: &mut Response, read: &mut Vec<u8>) -> Value {
     }
 }
 
+async fn check_typed_client(admin: &AdminClient, cluster: &Cluster) {
+    use client::api::{AdminError, admin as api};
+    let options = client::ApiOptions {
+        nodes: vec![cluster.nodes[0].http.clone()],
+        ..client::ApiOptions::default()
+    };
+    let olga = client::Api::new(options).unwrap().with_token(&admin.token);
+    assert_eq!(olga.cluster_status().await.unwrap().nodes.len(), 3);
+    assert_eq!(olga.cluster_versions().await.unwrap().nodes.len(), 3);
+    assert_eq!(olga.explain_placement(1).await.unwrap().candidates.len(), 3);
+    for node in olga.cluster_overview().await.unwrap().nodes {
+        assert_eq!((node.has_meta_replica, node.keeps_map), (Some(true), true));
+    }
+    let dry_run = |change| api::MapChangeRequest {
+        change,
+        dry_run: true,
+        version: None,
+        force: None,
+    };
+    let plan = olga.change_map(&dry_run(api::MapChange::Rebalance {})).await.unwrap();
+    assert!(!plan.committed);
+    let error = olga
+        .change_map(&dry_run(api::MapChange::Drain { node: 99 }))
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(&error, AdminError::Rejected(why) if why.code == "unknown_node"),
+        "{error}"
+    );
+}
+
 async fn check_joins_and_versions(admin: &AdminClient, cluster: &Cluster) {
     let versions = admin.get(cluster, "versions").await;
     let newest = versions["cluster_version"].as_u64().unwrap();
@@ -224,6 +255,7 @@ async fn a_shard_is_backed_up_and_restored_over_http() {
     let mut cluster = Cluster::start("[admin]\nhttp = true").await;
     let admin = AdminClient::new();
     check_joins_and_versions(&admin, &cluster).await;
+    check_typed_client(&admin, &cluster).await;
     check_dry_run_backup(&admin, &cluster).await;
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 1).await;

@@ -9,6 +9,7 @@
 //!
 //! Requests use the route and field names of release 0.1.0, which every server understands.
 
+mod cluster;
 mod lists;
 mod moderation;
 mod orders;
@@ -22,12 +23,14 @@ use crate::{
     rng::SeededRng,
     wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
+pub use api::admin;
 pub use api::{BidderLevel, Lot, LotStatus, Show as ShowDetails, ShowPhase};
 pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
+pub use cluster::AdminError;
 pub use lists::{MyAuction, Search, SearchResult};
 pub use moderation::ChatSettings;
 use parking_lot::Mutex;
-use reqwest::{Method, RequestBuilder, Response};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::{Serialize, de::DeserializeOwned};
 pub use shows::NewShow;
 use std::{
@@ -438,7 +441,7 @@ impl Api {
         self.get(&format!("/api/v1/auctions/{id}/chat")).await
     }
 
-    /// Returns the responding node's view of the cluster.
+    /// Returns the responding node's view of the cluster. [`Api::cluster_status`] returns every field.
     ///
     /// # Errors
     /// See [`ApiError`].
@@ -556,21 +559,23 @@ impl Api {
     }
 
     async fn attempt(&self, node: usize, token: Option<&str>, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
-        let unknown = |e: reqwest::Error| ApiError::Unknown(format!("{e:?}"));
-        let response = self.request(node, token, call).send().await.map_err(unknown)?;
-        let status = response.status();
-        let bytes = self.body(response).await?;
+        let (status, bytes) = self.exchange(node, token, call).await?;
         if status.is_success() {
             return Ok(bytes);
         }
-        // A body that is not a problem document, such as a proxy's error page, leaves the code empty. With a 5xx status
-        // that counts as retryable.
-        let mut problem: Problem = serde_json::from_slice(&bytes).unwrap_or_default();
-        problem.status = status.as_u16();
-        if problem.code.is_empty() && !status.is_server_error() {
-            problem.code = "bad_request".into();
-        }
-        Err(ApiError::Refused(Box::new(problem)))
+        Err(ApiError::Refused(parse_problem(status, &bytes)))
+    }
+
+    async fn exchange(
+        &self,
+        node: usize,
+        token: Option<&str>,
+        call: &Call<'_>,
+    ) -> Result<(StatusCode, Vec<u8>), ApiError> {
+        let unknown = |e: reqwest::Error| ApiError::Unknown(format!("{e:?}"));
+        let response = self.request(node, token, call).send().await.map_err(unknown)?;
+        let status = response.status();
+        Ok((status, self.body(response).await?))
     }
 
     fn request(&self, node: usize, token: Option<&str>, call: &Call<'_>) -> RequestBuilder {
@@ -602,6 +607,17 @@ impl Api {
         }
         Ok(bytes)
     }
+}
+
+/// A body that is not a problem document, such as a proxy's error page, leaves the code empty. With a 5xx status that
+/// counts as retryable.
+fn parse_problem(status: StatusCode, bytes: &[u8]) -> Box<Problem> {
+    let mut problem: Problem = serde_json::from_slice(bytes).unwrap_or_default();
+    problem.status = status.as_u16();
+    if problem.code.is_empty() && !status.is_server_error() {
+        problem.code = "bad_request".into();
+    }
+    Box::new(problem)
 }
 
 fn to_value<T: Serialize>(body: &T) -> Result<serde_json::Value, ApiError> {

@@ -1,7 +1,8 @@
-//! Failover of HTTP calls between nodes.
+//! Failover of HTTP calls between nodes, and the admin changes that must not fail over.
 #![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
-use client::{Api, ApiOptions};
+use client::api::{AdminError, admin};
+use client::{Api, ApiError, ApiOptions};
 use std::{
     io::{Read, Write},
     net::TcpListener,
@@ -52,4 +53,24 @@ async fn fails_over_after_wrapping_around_the_node_list() {
     api.bidders("lot").await.unwrap();
     gone.store(true, Ordering::Relaxed);
     api.bidders("lot").await.unwrap();
+}
+
+/// A retry would reach the second response, which is no plan, and fail as malformed.
+#[tokio::test]
+async fn a_map_change_is_sent_once() {
+    let api = Api::new(ApiOptions {
+        nodes: vec![node(Arc::default())],
+        ..ApiOptions::default()
+    });
+    let request = admin::MapChangeRequest {
+        change: admin::MapChange::Rebalance {},
+        dry_run: false,
+        version: None,
+        force: None,
+    };
+    let error = api.unwrap().change_map(&request).await.unwrap_err();
+    assert!(
+        matches!(&error, AdminError::Api(ApiError::Unknown(why)) if why.starts_with("unavailable")),
+        "{error}"
+    );
 }
