@@ -1,62 +1,26 @@
 /** The admin API's responses, and what the operator console derives from them. */
+import type { components } from './openapi';
 
-export interface Load { used: number; capacity: number }
+type Schemas = components['schemas'];
 
-export interface RosterEntry {
-  id: number;
-  roles: string[];
-  zone: string;
-  region: string;
-  http: string;
-  grpc: string;
-  draining: boolean;
-  sockets: Load | null;
-  viewers: Load | null;
-  /** Typical round trips in ms, to each shard node beyond the LAN, by id. Absent from release 0.2.0. */
-  round_trips?: Record<string, number>;
-}
+// Some types leave out fields, because the console builds them from `GET /cluster` while the admin API is disabled.
+export type Load = Schemas['NodeLoad'];
+export type RosterEntry = Omit<Schemas['RosterEntry'], 'publishers'>;
+export type MapNode = Pick<Schemas['MapNode'], keyof Schemas['NodeSummary'] | 'standing'>;
+export type Shard = Omit<Schemas['ShardPlacement'], 'replica_ids'>;
+export type Survival = Schemas['SurvivalGoal'];
+export type RegionPolicy = Schemas['RegionPolicy'];
+export type PlannedMove = Omit<Schemas['PlannedMove'], 'reason'>;
+export type Override = Schemas['PlacementOverride'];
+export type AuditEntry = Pick<Schemas['MapAuditEntry'], 'at_ms' | 'who' | 'what'> &
+  Partial<Pick<Schemas['MapAuditEntry'], 'why'>>;
+export type BackupHealth = Schemas['BackupHealth'];
 
-export interface MapNode {
-  id: number;
-  zone: string;
-  region: string;
-  http: string;
-  weight: number;
-  alive: boolean;
-  standing: 'active' | 'draining' | 'lost' | 'decommissioned';
-}
-
-/** `goal` is the planned placement, while it differs from `replicas`. */
-export interface Shard { id: number; leader: number | null; replicas: number[]; goal: number[] | null; home_region?: string | null }
-
-/** The failure that every shard must survive. */
-export type Survival = 'zone' | 'region';
-
-/** Either `leader_region` is set, or `markets` is not empty. */
-export interface RegionPolicy { leader_region: string | null; markets: string[]; survive: Survival }
-
-export interface PlannedMove { shard: number; from: number | null; to: number | null }
+/** A move in progress, or with `ended_ms` a finished one. */
+export type Move = Omit<Schemas['ReplicaMove'], 'from_replica' | 'to_replica' | 'forced'> &
+  Partial<Pick<Schemas['FinishedMove'], 'ended_ms'>>;
 
 export const MOVE_STEPS = ['planned', 'learner', 'caught up', 'joint', 'handed over', 'removed'];
-
-/** `back`: the move is being rolled back. */
-export interface Move extends PlannedMove { id: number; step: string; back: boolean; reason: string; began_ms: number; ended_ms?: number }
-
-export interface Override { shard: number; wish: 'pin' | 'exclude' | 'prefer-leader'; node: number; owner: string; until_ms: number }
-
-export interface AuditEntry { at_ms: number; who: string; what: string; why?: string | null }
-
-/** Continuous backup. The cluster can be restored to any time in the window, which is `null` until it has one. */
-export interface BackupHealth {
-  enabled: boolean;
-  encrypted: boolean;
-  cluster: string | null;
-  restorable_from_ms: number | null;
-  restorable_until_ms: number | null;
-  age_ms: number | null;
-  stale: boolean;
-  error: string | null;
-}
 
 export type BackupState = 'off' | 'starting' | 'current' | 'stale' | 'failing';
 
@@ -67,49 +31,23 @@ export function backupState(backup: BackupHealth): BackupState {
   return backup.restorable_until_ms === null ? 'starting' : 'current';
 }
 
-export interface Overview {
-  node: number;
-  version: number;
-  paused: boolean;
-  may_be_old: boolean;
-  warnings: string[];
+interface OverviewLists {
   nodes: MapNode[];
   roster: RosterEntry[];
   shards: Shard[];
   moves: Move[];
-  waits: { shard: number; why: string }[];
-  sealed: { shard: number }[];
-  overrides: Override[];
+  sealed: Pick<Schemas['RecoveryFence'], 'shard'>[];
   history: Move[];
   audit: AuditEntry[];
-  /** Absent while the admin API is disabled, and from release 0.2.0. */
-  backup?: BackupHealth;
-  /** Absent from release 0.2.0. */
-  region_policy?: RegionPolicy | null;
 }
 
-export interface Sample {
-  at_ms: number;
-  accepted: number;
-  rejected: number;
-  failed: number;
-  p50_ms: number | null;
-  p99_ms: number | null;
-  sockets: number;
-  viewers: number;
-  stall_ms: number;
-}
+export type Overview = Omit<Schemas['ClusterOverview'], keyof OverviewLists | 'epoch'> & OverviewLists;
 
-export interface ShardTraffic { id: number; bids_per_s: number; stall_ms: number; auctions_live: number }
-export interface Relay { id: number; origin: boolean; parent: number | null; viewers: number; packets: number; lost: number }
-export interface Stream { id: string; viewers: number; nodes: Relay[] }
-
-export interface Activity {
-  samples: Sample[];
-  nodes: { id: number; bids_per_s: number }[];
-  shards: ShardTraffic[];
-  streams: Stream[];
-}
+export type Activity = Schemas['ClusterActivity'];
+export type Sample = Schemas['ActivitySample'];
+export type ShardTraffic = Schemas['ShardActivity'];
+export type Stream = Schemas['StreamActivity'];
+export type Relay = Schemas['StreamRelay'];
 
 export type NodeStatus = 'up' | 'down' | 'draining' | 'drained' | 'lost' | 'leaving' | 'removed';
 

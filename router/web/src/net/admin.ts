@@ -1,11 +1,14 @@
 /** Requests to the admin API, as the signed-in account or with an API token that the operator has entered. */
 import { signal } from '@preact/signals';
 import { withTimeout } from '../core/abort';
-import type { Activity, AuditEntry, MapNode, Overview, PlannedMove, RegionPolicy, RosterEntry, Survival } from '../core/cluster';
+import type { Activity, AuditEntry, MapNode, Overview } from '../core/cluster';
+import type { components } from '../core/openapi';
 import type { Problem } from '../core/types';
 import { tabStore } from '../storage';
 import { elsewhere, origin } from './origins';
 import { lapsed, ready, session } from './session';
+
+type Schemas = components['schemas'];
 
 const TOKEN_KEY = 'rushroom.api-token';
 const READ_TIMEOUT_MS = 6_000;
@@ -20,7 +23,7 @@ export function setApiToken(token: string): void {
   tabStore.set(TOKEN_KEY, token || undefined);
 }
 
-interface Refusal { code: string; why: string; may_be_forced: boolean; leader?: { http: string } | null }
+type Refusal = Schemas['Rejection'];
 
 /** A problem response, a guard rail's refusal, or with `status` 0 a network failure. */
 export class AdminError extends Error {
@@ -54,14 +57,13 @@ async function send(path: string, { method = 'GET', body, base, timeoutMs }: Req
 
 const json = async <T>(path: string, options?: RequestOptions): Promise<T> => (await send(path, options)).json();
 
-export interface Access { who: string; scopes: string[]; manages_tokens: boolean; enabled: boolean; demo: boolean; starts_nodes: boolean }
+export type Access = Schemas['AdminAccess'];
 export const getAccess = (): Promise<Access> => json('admin/access');
 export const getOverview = (): Promise<Overview> => json('admin/overview');
 export const getActivity = (seconds: number): Promise<Activity> => json(`cluster/activity?seconds=${seconds}`);
 
-export interface ShardStatus { id: number; leader: number | null; replicas: number[]; term: number | null; applied: number | null; held_total_ms: number | null }
-interface Status { me: number; nodes: Omit<MapNode, 'standing'>[]; roster?: RosterEntry[]; shards: ShardStatus[]; region_policy?: RegionPolicy | null }
-export const getStatus = (): Promise<Status> => json('cluster');
+export type ShardStatus = Schemas['ShardStatus'];
+export const getStatus = (): Promise<Schemas['ClusterStatus']> => json('cluster');
 
 /** As much of the overview as is available while the admin API is disabled. */
 export async function getBasicOverview(): Promise<Overview> {
@@ -72,25 +74,23 @@ export async function getBasicOverview(): Promise<Overview> {
   return { ...none, node: status.me, version: 0, paused: false, may_be_old: false, nodes, shards, roster: status.roster ?? [], region_policy: status.region_policy ?? null };
 }
 
-export interface Versions { cluster_version: number; nodes: { id: number; build: string }[] }
+export type Versions = Schemas['ClusterVersions'];
 export const getVersions = (): Promise<Versions> => json('admin/versions');
 
-export type MapChange =
-  | { kind: 'rebalance' | 'pause' | 'resume_rebalance' | 'clear_regions' }
-  | { kind: 'leader_region'; region: string; survive: Survival }
-  | { kind: 'markets'; regions: string[]; survive: Survival }
-  | { kind: 'drain' | 'resume' | 'decommission'; node: number }
-  | { kind: 'move'; shard: number; from: number; to: number }
-  | { kind: 'clear_override'; shard: number; node: number }
-  | { kind: 'cancel'; shard?: number };
+/** The changes that the console offers. */
+export type MapChange = Schemas['MapChange'] & (
+  | { kind: 'rebalance' | 'pause' | 'resume_rebalance' | 'leader_region' | 'markets' | 'clear_regions' }
+  | { kind: 'drain' | 'resume' | 'decommission' | 'move' | 'clear_override' }
+  | { kind: 'cancel'; shard?: number }
+);
 
 /** `version` is that of the map which the plan starts from. */
-export interface Plan { version: number; moves: PlannedMove[]; leaders: PlannedMove[]; warnings: string[] }
+export type Plan = Omit<Schemas['ChangePlan'], 'stored'>;
 export interface ChangeOptions { dry_run?: boolean; force?: string | undefined; version?: number | undefined }
 
 export const changeMap = (change: MapChange, options: ChangeOptions = {}): Promise<Plan> => json('admin/changes', { method: 'POST', body: { change, ...options } });
 
-export const transferLeader = (shard: number, to: number, options: Omit<ChangeOptions, 'version'>): Promise<unknown> =>
+export const transferLeader = (shard: number, to: number, options: Omit<ChangeOptions, 'version'>): Promise<Schemas['LeaderTransferResult']> =>
   json(`admin/shards/${shard}/leader`, { method: 'POST', body: { to, ...options } });
 
 export const addNode = (): Promise<Response> => send('admin/nodes', { method: 'POST' });
@@ -110,8 +110,8 @@ export async function downloadBackup(shard: number, base = origin(), redirectsLe
 export interface AuditPage { items: AuditEntry[]; next: string | null }
 export const getAudit = (cursor?: string): Promise<AuditPage> => json(`admin/audit?kind=action&limit=100${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`);
 
-export interface TokenInfo { name: string; scopes: string[]; created_by: string; created_ms: number; expires_ms: number | null }
-export const listTokens = async (): Promise<TokenInfo[]> => (await json<{ items: TokenInfo[] }>('admin/tokens')).items;
+export type TokenInfo = Schemas['ApiTokenInfo'];
+export const listTokens = async (): Promise<TokenInfo[]> => (await json<Schemas['ApiTokenList']>('admin/tokens')).items;
 export const revokeToken = (name: string): Promise<Response> => send(`admin/tokens/${encodeURIComponent(name)}`, { method: 'DELETE' });
 export const createToken = async (body: { name: string; scopes: string[]; expires_in_s: number | null }): Promise<string> =>
-  (await json<{ token: string }>('admin/tokens', { method: 'POST', body })).token;
+  (await json<Schemas['CreatedApiToken']>('admin/tokens', { method: 'POST', body })).token;
