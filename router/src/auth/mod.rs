@@ -358,6 +358,9 @@ impl KeyRing {
 
 /// Describes an ID token error for the log.
 pub(crate) fn describe_jwt_error(error: &jsonwebtoken::errors::Error) -> &'static str {
+    if matches!(error.kind(), jsonwebtoken::errors::ErrorKind::ImmatureSignature) {
+        return "not valid yet";
+    }
     match reason(error) {
         TokenError::Expired => "expired",
         TokenError::Audience => "wrong audience or issuer",

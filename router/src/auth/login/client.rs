@@ -70,22 +70,42 @@ pub(super) async fn fetch_json<T: DeserializeOwned>(request: RequestBuilder) -> 
         return serde_json::from_slice(&body).map_err(|error| LoginError::Provider(error.to_string()));
     }
     let json: Option<serde_json::Value> = serde_json::from_slice(&body).ok();
-    let code = json
-        .as_ref()
-        .and_then(|json| json["error"].as_str())
-        .unwrap_or("no reason");
-    let printable: String = code.chars().filter(char::is_ascii_graphic).take(64).collect();
+    let code = json.as_ref().and_then(|json| json["error"].as_str());
+    let reason = printable_code(code);
     Err(if status.is_client_error() {
-        LoginError::Denied(format!("{status}, {printable}"))
+        LoginError::Denied(format!("{status}, {reason}"))
     } else {
-        LoginError::Provider(format!("{status}, {printable}"))
+        LoginError::Provider(format!("{status}, {reason}"))
     })
+}
+
+/// The provider's error code, made safe for the log.
+fn printable_code(code: Option<&str>) -> String {
+    let printable: String = code
+        .unwrap_or_default()
+        .chars()
+        .filter(char::is_ascii_graphic)
+        .take(64)
+        .collect();
+    if printable.is_empty() {
+        "no reason".into()
+    } else {
+        printable
+    }
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn error_codes_are_printable() {
+        assert_eq!(printable_code(Some("invalid_grant\n")), "invalid_grant");
+        assert_eq!(printable_code(Some(&"x".repeat(65))).len(), 64);
+        assert_eq!(printable_code(Some("\n")), "no reason");
+        assert_eq!(printable_code(None), "no reason");
+    }
 
     #[tokio::test]
     async fn a_failure_names_its_cause_but_not_the_url() {

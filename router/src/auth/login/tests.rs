@@ -245,7 +245,7 @@ fn tokens_with_invalid_claims(url: &str, flow: &LoginFlow) -> Vec<InvalidToken> 
         ("no nonce", without("nonce"), "nonce mismatch"),
         ("past exp", with("exp", (now - 61).into()), "expired"),
         ("no exp", without("exp"), "malformed"),
-        ("future nbf", with("nbf", (now + 120).into()), "malformed"),
+        ("future nbf", with("nbf", (now + 120).into()), "not valid yet"),
         ("no sub", without("sub"), "malformed"),
         ("empty sub", with("sub", "".into()), "no subject"),
         ("long sub", with("sub", "x".repeat(256).into()), "no subject"),
