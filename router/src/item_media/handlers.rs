@@ -227,6 +227,17 @@ async fn send(
     sent
 }
 
+/// Whether `name` is a valid file name that may be served. The metadata stored next to the files is private.
+fn is_public_file(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._".contains(&byte);
+    name.len() <= 40
+        && name.bytes().all(is_allowed)
+        && !matches!(
+            media_store::content_type(name),
+            "application/octet-stream" | "application/json"
+        )
+}
+
 async fn send_one(
     state: &ItemMediaState,
     auction: &str,
@@ -236,18 +247,7 @@ async fn send_one(
     cache_control: &str,
 ) -> Result<Response, Problem> {
     let not_found = || Problem::reason(Reason::NotFound).with_detail("no such file");
-    let is_name = |name: &str| {
-        name.len() <= 40
-            && name
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte))
-    };
-    if Id::parse(auction).is_none()
-        || Id::parse(media).is_none()
-        || !is_name(name)
-        // The metadata stored next to the files is private.
-        || matches!(media_store::content_type(name), "application/octet-stream" | "application/json")
-    {
+    if Id::parse(auction).is_none() || Id::parse(media).is_none() || !is_public_file(name) {
         return Err(not_found());
     }
     let unavailable = |why: object_store::Error| {
