@@ -118,6 +118,13 @@ pub enum BidderLevel {
     Card,
 }
 
+impl std::fmt::Display for BidderLevel {
+    /// Writes the level's name in JSON and in the configuration.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.serialize(f)
+    }
+}
+
 /// The rush rule: a raise cuts the time left.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
