@@ -14,7 +14,7 @@ use futures_util::stream::BoxStream;
 use marketplace::moderation::{ChatModeration, ModerationResult};
 use placement::{ClusterMap, NodeId, ShardId};
 use router::chat::{ChatError, ChatRegistry, SenderRules, word_filter::WordFilter};
-use router::ports::{ChatCommand, ChatMessage, Chats, PortError, Subscribed};
+use router::ports::{ChatCommand, ChatMessage, Chats, PortError, Refusal, Subscribed};
 use router::presence::{PresenceReport, RemotePresence};
 use router::records;
 use std::{sync::Arc, time::Duration};
@@ -143,14 +143,13 @@ impl ChatBackend for ChatAdapter {
         self.registry.load_history(auction, epoch).await;
         let settings = self.local.moderation_settings(shard, auction);
         // Reject messages to an unknown auction.
-        let settings = settings.map_err(|reason| PortError::Refused(reason.code().into()))?;
+        let settings = settings.map_err(|reason| PortError::Refused(Refusal::Reason(reason)))?;
         let at_ms = self.local.wall_ms();
         let mut rules = SenderRules::of(&settings, &message, &self.banned_words, at_ms);
         rules.muted |= self.local.is_banned(shard, auction, &message.from);
         let posted = self
             .registry
-            .post(auction, epoch, ChatMessage { at_ms, ..message }, &rules)
-            .map_err(|refusal| PortError::Refused(refusal.to_string()))?;
+            .post(auction, epoch, ChatMessage { at_ms, ..message }, &rules)?;
         self.archive_message(auction, &posted);
         Ok(posted)
     }
@@ -162,7 +161,7 @@ impl ChatBackend for ChatAdapter {
         limit: usize,
     ) -> Result<Vec<Record>, PortError> {
         let entries = self.archive.records(list, after, limit).await;
-        entries.map_err(|error| PortError::Refused(error.to_string()))
+        entries.map_err(|error| PortError::Refused(Refusal::Other(error.to_string())))
     }
 
     async fn archived_lists(
@@ -172,7 +171,7 @@ impl ChatBackend for ChatAdapter {
         limit: usize,
     ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         let listed = self.archive.lists(lists, after.as_ref(), limit).await;
-        listed.map_err(|error| PortError::Refused(error.to_string()))
+        listed.map_err(|error| PortError::Refused(Refusal::Other(error.to_string())))
     }
 
     async fn moderate(&self, shard: ShardId, command: ChatCommand) -> Result<ModerationResult, PortError> {

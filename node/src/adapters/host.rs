@@ -18,7 +18,7 @@ use marketplace::{
 };
 use placement::{NodeId, ShardId};
 use raft_store::{Host, ReadConsistency, ReadError, codec::EncodedCommand};
-use router::ports::{Freshness, PortError};
+use router::ports::{Freshness, PortError, Refusal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -42,9 +42,8 @@ fn port_error(error: ReadError) -> PortError {
         ReadError::NotLeader { hint } => PortError::NotLeader { hint },
         // The caller should retry at the leader.
         ReadError::NoLocalReplica | ReadError::Behind => PortError::NotLeader { hint: None },
-        // Use the error code, because it is passed on to clients.
-        ReadError::Lost => PortError::Refused(Reason::Lost.code().to_owned()),
-        ReadError::Corrupt | ReadError::Unavailable => PortError::Refused(error.to_string()),
+        ReadError::Lost => PortError::Refused(Refusal::Reason(Reason::Lost)),
+        ReadError::Corrupt | ReadError::Unavailable => PortError::Refused(Refusal::Other(error.to_string())),
     }
 }
 

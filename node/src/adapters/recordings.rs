@@ -13,7 +13,9 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use placement::{ClusterMap, NodeId};
-use router::ports::{ClockMark, InitSegment, JoinedInit, PortError, Recording, Recordings, Segment, ShardClocks as _};
+use router::ports::{
+    ClockMark, InitSegment, JoinedInit, PortError, Recording, Recordings, Refusal, Segment, ShardClocks as _,
+};
 use sfu::record::AuctionClock;
 use sfu::record::manifest::{Entry, Manifest};
 use std::io;
@@ -125,7 +127,7 @@ impl RecordingAdapter {
 fn port_error(error: object_store::Error) -> PortError {
     match error {
         object_store::Error::NotFound { .. } => PortError::NotFound,
-        error => PortError::Refused(error.to_string()),
+        error => PortError::Refused(Refusal::Other(error.to_string())),
     }
 }
 

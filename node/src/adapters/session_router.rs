@@ -15,7 +15,8 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, roster::Roster};
 use router::ports::{
-    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams,
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, MediaRefusal, PortError,
+    Refusal, Streams,
 };
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -72,7 +73,13 @@ pub(super) fn split_owner(id: &str) -> Option<(NodeId, &str)> {
 /// Whether the error is about the SFU and not the offer, so that another SFU may accept it.
 fn is_retryable(error: &PortError) -> bool {
     match error {
-        PortError::Refused(why) => why.starts_with("busy: ") || why.starts_with("unavailable: "),
+        PortError::Refused(why) => matches!(
+            why,
+            Refusal::Media {
+                kind: MediaRefusal::Busy | MediaRefusal::Unavailable,
+                ..
+            }
+        ),
         PortError::Unreachable(_) | PortError::NotLeader { .. } => true,
         PortError::NotFound => false,
     }
@@ -131,9 +138,9 @@ impl SessionRouter {
             nodes.insert(0, self.me);
         }
         let mut refusal = if roster.sfus().any(|sfu| request.is_full(sfu)) {
-            "busy: no SFU has room for another session".to_owned()
+            MediaRefusal::Busy.because("no SFU has room for another session")
         } else {
-            "unavailable: no SFU is reachable".to_owned()
+            MediaRefusal::Unavailable.because("no SFU is reachable")
         };
         for node in nodes {
             match self.open_at(node, auction, kind, offer.clone()).await {

@@ -5,7 +5,8 @@ use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
 use router::ports::{
-    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams,
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, MediaRefusal, PortError,
+    Streams,
 };
 use sfu::{LayerPreference, Media, MediaError};
 
@@ -15,10 +16,15 @@ pub(crate) struct StreamAdapter {
 }
 
 fn port_error(error: MediaError) -> PortError {
-    match error {
-        MediaError::NotFound => PortError::NotFound,
-        other => PortError::Refused(format!("{}: {other}", other.code())),
-    }
+    let kind = match error {
+        MediaError::NotFound => return PortError::NotFound,
+        MediaError::BadSdp(_) | MediaError::NoCodec(_) => MediaRefusal::BadRequest,
+        MediaError::TooLarge(_) => MediaRefusal::TooLarge,
+        MediaError::Unsupported(_) => MediaRefusal::Unsupported,
+        MediaError::Busy(_) => MediaRefusal::Busy,
+        MediaError::Unavailable(_) => MediaRefusal::Unavailable,
+    };
+    PortError::Refused(kind.because(error.to_string()))
 }
 
 fn hls_error(error: sfu::hls::HlsError) -> HlsError {

@@ -21,8 +21,8 @@ use placement::{
 use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
-    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, ShardClocks as _,
-    admin_api as api,
+    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, Refusal, RestoreRequest, ShardBackup,
+    ShardClocks as _, admin_api as api,
 };
 use sfu::Media;
 use std::collections::BTreeMap;
@@ -73,7 +73,7 @@ pub(crate) struct NodeAdmin {
 /// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
 pub(super) fn stop_in_demo(demo: bool) -> Result<(), PortError> {
     if !demo {
-        return Err(PortError::Refused("allowed only in demo mode".into()));
+        return Err(PortError::Refused(Refusal::Other("allowed only in demo mode".into())));
     }
     tracing::warn!("killing this node, as requested from the demo's console");
     tokio::spawn(async {

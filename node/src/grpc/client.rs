@@ -27,7 +27,7 @@ use proto::shard::v1::{
 };
 use raft_store::{Connector, HybridClock, codec::ProtoCodec as _};
 use router::{
-    ports::{ChatCommand, ChatMessage, Freshness, PortError},
+    ports::{ChatCommand, ChatMessage, Freshness, PortError, Refusal},
     presence::{PresenceReport, RemotePresence},
 };
 use std::sync::Arc;
@@ -124,7 +124,7 @@ impl PeerClient {
                 PortError::NotLeader { hint: hint.map(NodeId) }
             }
             Code::InvalidArgument | Code::ResourceExhausted | Code::PermissionDenied => {
-                PortError::Refused(status.message().to_string())
+                PortError::Refused(Refusal::decode(status.message()))
             }
             _ => PortError::Unreachable(self.node.0),
         }

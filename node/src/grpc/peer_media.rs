@@ -203,7 +203,7 @@ fn offer_reply(answer: Result<MediaAnswer, PortError>) -> Result<Response<pb::Of
 fn session_status(error: PortError) -> Status {
     match error {
         PortError::NotFound => Status::not_found("no such session"),
-        PortError::Refused(why) => Status::invalid_argument(why),
+        PortError::Refused(why) => Status::invalid_argument(why.to_string()),
         other => Status::unavailable(other.to_string()),
     }
 }

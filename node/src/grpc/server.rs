@@ -63,7 +63,7 @@ pub(super) fn to_status(error: PortError) -> Status {
             status
         }
         PortError::Unreachable(node) => Status::unavailable(format!("node {node} is unreachable")),
-        PortError::Refused(why) => Status::invalid_argument(why),
+        PortError::Refused(why) => Status::invalid_argument(why.to_string()),
     }
 }
 

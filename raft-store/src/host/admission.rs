@@ -22,6 +22,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Pause after a failed rejoin request.
 const REJOIN_BACKOFF: Duration = Duration::from_millis(250);
 
+const READMISSION: &str =
+    "the data directory is empty but the cluster exists: waiting for a quorum to readmit this node";
+
 /// This node's progress through the admission protocol.
 pub(super) struct AdmissionState {
     disk: DiskState,
@@ -29,7 +32,23 @@ pub(super) struct AdmissionState {
     /// other initial members have been replaced.
     last_caller: Option<NodeId>,
     /// Why the node is not admitted yet.
-    waiting_for: Option<String>,
+    waiting_for: Option<WaitingFor>,
+}
+
+/// What a node with an empty data directory is waiting for.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum WaitingFor {
+    /// The initial members that have not responded.
+    #[error(
+        "the data directory is empty: waiting for initial members {0:?} to start; a new cluster needs all of them once"
+    )]
+    InitialMembers(Vec<u64>),
+    /// The first request for readmission is in flight.
+    #[error("{}", READMISSION)]
+    Readmission,
+    /// The last request failed at every member, with these errors.
+    #[error("{} ({errors})", READMISSION)]
+    ReadmissionRetry { errors: String },
 }
 
 impl AdmissionState {
@@ -51,7 +70,9 @@ impl Host {
     #[must_use]
     pub fn admission_problem(&self) -> Option<String> {
         let waiting_for = self.inner.admission.lock().waiting_for.clone();
-        waiting_for.or_else(|| self.inner.registry.foreign_cluster())
+        waiting_for
+            .map(|reason| reason.to_string())
+            .or_else(|| self.inner.registry.foreign_cluster())
     }
 
     async fn readmit(
@@ -112,11 +133,7 @@ pub(super) async fn admit(inner: &Arc<HostInner>, me: &Node, disk_id: u64) -> io
             Action::Wait(silent) if silent.is_empty() => {}
             Action::Wait(silent) => {
                 let silent: Vec<u64> = silent.iter().map(|node| node.0).collect();
-                let reason = format!(
-                    "the data directory is empty: waiting for initial members {silent:?} to start; a new cluster needs all \
-                     of them once"
-                );
-                report_waiting(inner, reason);
+                report_waiting(inner, WaitingFor::InitialMembers(silent));
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
@@ -133,11 +150,12 @@ pub(super) async fn admit(inner: &Arc<HostInner>, me: &Node, disk_id: u64) -> io
 
 /// Tries each member in turn.
 async fn rejoin(inner: &HostInner, me: &Node, members: &[NodeId]) -> Option<ReplicaId> {
-    const WAITING: &str =
-        "the data directory is empty but the cluster exists: waiting for a quorum to readmit this node";
-    let first_attempt = |reason: &String| !reason.starts_with(WAITING);
-    if inner.admission.lock().waiting_for.as_ref().is_none_or(first_attempt) {
-        report_waiting(inner, WAITING.to_owned());
+    let is_retry = matches!(
+        inner.admission.lock().waiting_for,
+        Some(WaitingFor::ReadmissionRetry { .. })
+    );
+    if !is_retry {
+        report_waiting(inner, WaitingFor::Readmission);
     }
     let mut errors = Vec::new();
     for peer in members {
@@ -156,12 +174,13 @@ async fn rejoin(inner: &HostInner, me: &Node, members: &[NodeId]) -> Option<Repl
             Err(error) => errors.push(format!("node {}: {error}", peer.0)),
         }
     }
-    report_waiting(inner, format!("{WAITING} ({})", errors.join("; ")));
+    let errors = errors.join("; ");
+    report_waiting(inner, WaitingFor::ReadmissionRetry { errors });
     None
 }
 
 /// Publishes the reason for `/readyz`, and logs it if it is new.
-fn report_waiting(inner: &HostInner, reason: String) {
+fn report_waiting(inner: &HostInner, reason: WaitingFor) {
     let waiting_for = &mut inner.admission.lock().waiting_for;
     if waiting_for.as_ref() != Some(&reason) {
         tracing::info!("{reason}");

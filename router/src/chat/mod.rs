@@ -19,11 +19,11 @@ pub(crate) mod service;
 pub mod word_filter;
 
 use crate::{
-    ports::{ChatEvent, ChatMessage, PortError, ROOM_MESSAGES_PER_S, ReactionCounts},
+    ports::{ChatEvent, ChatMessage, PortError, ROOM_MESSAGES_PER_S, ReactionCounts, Refusal},
     presence::PresenceTally,
     redis_state::RedisState,
 };
-use auction::{AuctionId, Id};
+use auction::{AuctionId, Id, Reason};
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
@@ -464,7 +464,14 @@ impl ChatRegistry {
 
 impl From<ChatError> for PortError {
     fn from(refusal: ChatError) -> PortError {
-        PortError::Refused(refusal.to_string())
+        PortError::Refused(match refusal {
+            ChatError::Invalid => Refusal::Reason(Reason::Invalid),
+            ChatError::Rate => Refusal::Reason(Reason::Rate),
+            ChatError::DupBody => Refusal::Reason(Reason::DupBody),
+            ChatError::SlowMode => Refusal::SlowMode,
+            ChatError::Muted => Refusal::Muted,
+            ChatError::BannedWord => Refusal::BannedWord,
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::{
     audit::AuditLog,
     http::problem::{EdgeCode, Problem},
-    ports::{ChatMessage, Chats, PortError, parse_reason},
+    ports::{ChatMessage, Chats, PortError, Refusal},
     rate_limits::RateLimits,
     room::{ChatRefusal, Rooms},
     routing::{RouteError, ShardRouter},
@@ -45,11 +45,10 @@ impl ChatService {
             async move {
                 match chats.post(node, auction, message).await {
                     // A rejection with a known code is final and must not be retried.
-                    Err(PortError::Refused(code)) => match (parse_reason(&code), EdgeCode::of_chat(&code)) {
-                        (Some(reason), _) => Ok(Err(Problem::reason(reason))),
-                        (None, Some(own)) => Ok(Err(Problem::edge(own))),
-                        (None, None) => Err(PortError::Refused(code)),
-                    },
+                    Err(PortError::Refused(Refusal::Reason(reason))) => Ok(Err(Problem::reason(reason))),
+                    Err(PortError::Refused(Refusal::SlowMode)) => Ok(Err(Problem::edge(EdgeCode::SlowMode))),
+                    Err(PortError::Refused(Refusal::Muted)) => Ok(Err(Problem::edge(EdgeCode::Muted))),
+                    Err(PortError::Refused(Refusal::BannedWord)) => Ok(Err(Problem::edge(EdgeCode::BannedWord))),
                     other => other.map(Ok),
                 }
             }

@@ -6,6 +6,7 @@ mod admin;
 mod chat;
 mod ranking;
 mod recordings;
+mod refusal;
 mod shards;
 mod streams;
 
@@ -16,13 +17,13 @@ pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest
 pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats, ROOM_MESSAGES_PER_S};
 pub use ranking::top_auctions;
 pub use recordings::{ClockMark, InitSegment, JoinedInit, Recording, Recordings, Segment};
+pub use refusal::{MediaRefusal, Refusal};
 pub use shards::{
     Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, OutgoingCommand,
     Records, ShardClocks,
 };
 pub use streams::{CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, Streams};
 
-use auction::Reason;
 use futures_util::stream::BoxStream;
 use placement::NodeId;
 
@@ -44,13 +45,7 @@ pub enum PortError {
     /// No such auction, chat or stream.
     #[error("not found")]
     NotFound,
-    /// The request was rejected. Holds an error code from `docs/api/http.md` (such as `rate` or `dup_body`) if it is
-    /// meant for the client, otherwise a message for the log.
+    /// The request was rejected.
     #[error("{0}")]
-    Refused(String),
-}
-
-/// Parses a reason code returned by a port.
-pub(crate) fn parse_reason(code: &str) -> Option<Reason> {
-    Reason::ALL.iter().copied().find(|r| r.code() == code)
+    Refused(Refusal),
 }

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     metrics,
-    ports::{Freshness, PortError},
+    ports::{Freshness, PortError, Refusal},
     routing::RouteError,
 };
 use auction::{Event, FeedItem, Id, Reason};
@@ -88,7 +88,7 @@ async fn follow(room: Arc<Room>) {
                     end
                 }
                 Err(PortError::NotFound) => FeedEnd::Missing,
-                Err(PortError::Refused(why)) if why == Reason::Lost.code() => FeedEnd::Missing,
+                Err(PortError::Refused(Refusal::Reason(Reason::Lost))) => FeedEnd::Missing,
                 Err(error) => {
                     tracing::debug!(auction = %room.id, node = node.0, %error, "failed to subscribe to a feed");
                     FeedEnd::TryAnother

@@ -23,7 +23,7 @@ mod retry;
 use crate::{
     http::problem::{EdgeCode, Problem},
     metrics,
-    ports::{Auctions, ClusterMapSource, Freshness, OutgoingCommand, PortError, ShardClocks},
+    ports::{Auctions, ClusterMapSource, Freshness, OutgoingCommand, PortError, Refusal, ShardClocks},
 };
 use auction::{AuctionId, AuctionView, Command, Event, Reason, Reply, Verdict};
 use parking_lot::RwLock;
@@ -260,7 +260,7 @@ impl ShardRouter {
             if events.len() >= limit || events.last().is_some_and(|last| last.seq >= upto) {
                 Ok(events)
             } else {
-                Err(PortError::Refused("this replica is behind".into()))
+                Err(PortError::Refused(Refusal::Other("this replica is behind".into())))
             }
         };
         self.nearest(shard, request).await
@@ -277,7 +277,7 @@ impl ShardRouter {
             match time::timeout(self.request_timeout, request(node)).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(PortError::NotFound)) => missing = true,
-                Ok(Err(PortError::Refused(why))) if why == Reason::Lost.code() => return Err(RouteError::Lost),
+                Ok(Err(PortError::Refused(Refusal::Reason(Reason::Lost)))) => return Err(RouteError::Lost),
                 Ok(Err(error)) => tracing::debug!(node = node.0, %error, "a replica request failed"),
                 Err(_) => tracing::debug!(node = node.0, "a replica request timed out"),
             }
@@ -318,12 +318,10 @@ impl ShardRouter {
                         }),
                         Err(PortError::Unreachable(_)) => Attempt::Reply(Reply::Unknown),
                         Err(PortError::NotFound) => Attempt::Final(Err(RouteError::NotFound)),
-                        Err(PortError::Refused(why)) if why == Reason::Lost.code() => {
-                            Attempt::Final(Err(RouteError::Lost))
-                        }
+                        Err(PortError::Refused(Refusal::Reason(Reason::Lost))) => Attempt::Final(Err(RouteError::Lost)),
                         // A transient refusal, such as no quorum or an index not yet applied.
                         Err(PortError::Refused(why)) => {
-                            tracing::debug!(node = node.0, why, "the leader refused a request");
+                            tracing::debug!(node = node.0, %why, "the leader refused a request");
                             Attempt::Reply(Reply::NotExecuted)
                         }
                     }

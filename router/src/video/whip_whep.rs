@@ -20,7 +20,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     metrics,
-    ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
+    ports::{Freshness, LayerLimit, MediaAnswer, MediaRefusal, PortError, Refusal},
     util::time::wall_ms,
 };
 use auction::{
@@ -203,18 +203,21 @@ fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
 pub(super) fn to_problem(error: PortError) -> Problem {
     match error {
         PortError::NotFound => Problem::reason(Reason::NotFound),
-        PortError::Refused(why) => {
-            // SFU errors have the form `code: detail`.
-            let code = why.split_once(": ").map_or(why.as_str(), |(code, _)| code);
-            match (parse_reason(code), EdgeCode::of_media(code)) {
-                (Some(reason), _) => Problem::reason(reason),
-                (None, Some(code)) => Problem {
-                    retry_after_s: matches!(code, EdgeCode::Busy | EdgeCode::Unavailable).then_some(1),
-                    ..Problem::edge(code).with_detail(why)
-                },
-                (None, None) => Problem::edge(EdgeCode::BadRequest).with_detail(why),
+        PortError::Refused(Refusal::Reason(reason)) => Problem::reason(reason),
+        PortError::Refused(ref refusal @ Refusal::Media { kind, .. }) => {
+            let code = match kind {
+                MediaRefusal::BadRequest => EdgeCode::BadRequest,
+                MediaRefusal::TooLarge => EdgeCode::TooLarge,
+                MediaRefusal::Unsupported => EdgeCode::Unsupported,
+                MediaRefusal::Busy => EdgeCode::Busy,
+                MediaRefusal::Unavailable => EdgeCode::Unavailable,
+            };
+            Problem {
+                retry_after_s: matches!(code, EdgeCode::Busy | EdgeCode::Unavailable).then_some(1),
+                ..Problem::edge(code).with_detail(refusal.to_string())
             }
         }
+        PortError::Refused(refusal) => Problem::edge(EdgeCode::BadRequest).with_detail(refusal.to_string()),
         PortError::Unreachable(_) | PortError::NotLeader { .. } => Problem {
             retry_after_s: Some(1),
             ..Problem::edge(EdgeCode::Unavailable)
@@ -388,7 +391,7 @@ mod tests {
             ("not an offer", 400, "bad_request"),
         ];
         for (why, status, code) in table {
-            let problem = to_problem(PortError::Refused(why.into()));
+            let problem = to_problem(PortError::Refused(Refusal::decode(why)));
             assert_eq!((problem.status, problem.code), (status, code), "{why}");
         }
     }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1::{self as pb, subscription_request::Request, update::Update, watch_request};
 use router::{
-    ports::{AuctionHead, Freshness, PortError},
+    ports::{AuctionHead, Freshness, PortError, Refusal},
     presence::{HyperLogLog, PresenceReport, RemotePresence},
 };
 use std::{sync::Arc, time::Duration};
@@ -72,7 +72,7 @@ impl Sources {
             Some(watch_request::Topic::Order(id)) => Topic::Order(parse_id(&id)?),
             Some(watch_request::Topic::Account(id)) => Topic::Account(parse_id(&id)?),
             Some(watch_request::Topic::Records(id)) => Topic::Records(parse_id(&id)?),
-            None => return Err(PortError::Refused("unknown topic".into())),
+            None => return Err(PortError::Refused(Refusal::Other("unknown topic".into()))),
         };
         let changes = self.shards.watch(ShardId(request.shard), topic)?;
         Ok(changes.map(|()| Update::Changed(true)).boxed())
@@ -107,7 +107,7 @@ impl Sources {
 }
 
 fn parse_id(text: &str) -> Result<Id, PortError> {
-    Id::parse(text).ok_or_else(|| PortError::Refused("invalid id".into()))
+    Id::parse(text).ok_or_else(|| PortError::Refused(Refusal::Other("invalid id".into())))
 }
 
 /// Streams an auction's applied version on the local replica: at once, and then after changes, once a second at most.

@@ -64,25 +64,6 @@ codes! {
     JobNotFailed = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
 }
 
-impl EdgeCode {
-    /// Parses a chat rejection code.
-    pub(crate) fn of_chat(code: &str) -> Option<EdgeCode> {
-        let known = [EdgeCode::SlowMode, EdgeCode::Muted, EdgeCode::BannedWord];
-        known.into_iter().find(|known| known.row().0 == code)
-    }
-
-    /// Parses an SFU error code. `None` if the SFU cannot return it.
-    pub(crate) fn of_media(code: &str) -> Option<EdgeCode> {
-        let known = [
-            EdgeCode::TooLarge,
-            EdgeCode::Unsupported,
-            EdgeCode::Unavailable,
-            EdgeCode::Busy,
-        ];
-        known.into_iter().find(|known| known.row().0 == code)
-    }
-}
-
 /// What a client should do after an error.
 #[derive(Clone, Copy)]
 enum RetryAdvice {

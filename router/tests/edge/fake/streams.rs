@@ -6,7 +6,8 @@ use auction::AuctionId;
 use parking_lot::Mutex;
 use placement::NodeId;
 use router::ports::{
-    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, PortError, Streams,
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, MediaRefusal, PortError,
+    Refusal, Streams,
 };
 use std::time::Duration;
 use tokio::sync::watch;
@@ -48,7 +49,7 @@ impl Streams for Fake {
                 sdp: "v=0 answer".into(),
             })
         } else {
-            Err(PortError::Refused("not an offer".into()))
+            Err(PortError::Refused(Refusal::Other("not an offer".into())))
         }
     }
 
@@ -65,7 +66,7 @@ impl Streams for Fake {
                 sdp: "v=0 answer".into(),
             })
         } else {
-            Err(PortError::Refused("not an offer".into()))
+            Err(PortError::Refused(Refusal::Other("not an offer".into())))
         }
     }
 
@@ -78,7 +79,7 @@ impl Streams for Fake {
         match (value("a=ice-ufrag:"), value("a=ice-pwd:")) {
             (None | Some("here"), _) => Ok(None),
             (Some(_), Some(_)) => Ok(Some("a=ice-ufrag:ours\r\n".into())),
-            (Some(_), None) => Err(PortError::Refused("bad_request: they go together".into())),
+            (Some(_), None) => Err(PortError::Refused(MediaRefusal::BadRequest.because("they go together"))),
         }
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use reqwest::{Method, Response, header};
-use router::ports::{ClockMark, InitSegment, PortError, Recording, Recordings, Segment};
+use router::ports::{ClockMark, InitSegment, PortError, Recording, Recordings, Refusal, Segment};
 use serde_json::{Value, json};
 use std::{io, ops::Range, sync::Arc};
 
@@ -27,7 +27,7 @@ pub(crate) struct FakeRecordings(Arc<Mutex<Vec<Recording>>>);
 impl Recordings for FakeRecordings {
     async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
         match auction.as_str() {
-            "broken" => Err(PortError::Refused("the store is away".into())),
+            "broken" => Err(PortError::Refused(Refusal::Other("the store is away".into()))),
             "tea" => Ok(self.0.lock().clone()),
             _ => Ok(Vec::new()),
         }
