@@ -61,11 +61,14 @@ pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::
     }
 }
 
-/// The code and reason of an error, if it has a code.
+/// The code and reason of an error, if it has a code. A store error that is only the cause of another one does not
+/// count, because it may concern another backup than the one that the operator asked for.
 fn rejection_in(error: &anyhow::Error) -> Option<Rejection> {
-    let from_store = |error: &BackupError| Rejection::new(error.code(), error.reason());
-    let rejection = error.downcast_ref::<Rejection>().cloned();
-    rejection.or_else(|| error.downcast_ref::<BackupError>().map(from_store))
+    if let Some(rejection) = error.downcast_ref::<Rejection>() {
+        return Some(rejection.clone());
+    }
+    let outermost = error.chain().next()?.downcast_ref::<BackupError>()?;
+    Some(Rejection::new(outermost.code(), outermost.reason()))
 }
 
 pub(super) fn print_rejection_json(refused: Rejection) -> Result<()> {
@@ -460,8 +463,18 @@ fn progress_line(o: &ClusterOverview, peak: usize, left: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{ClusterOverview, NodeId, ShardId, progress_line};
+    use super::{BackupError, ClusterOverview, NodeId, RejectionCode, ShardId, progress_line, rejection_in};
     use placement::{MoveStep, ReplicaId, ReplicaMove};
+
+    #[test]
+    fn only_the_outermost_error_gives_the_code() {
+        let missing = || anyhow::Error::new(BackupError::Missing("no such backup".into()));
+        let expected = RejectionCode::BackupMissing.because("no such backup");
+        assert_eq!(rejection_in(&missing()), Some(expected));
+        assert_eq!(rejection_in(&missing().context("cannot read the latest backup")), None);
+        let corrupt = RejectionCode::BackupCorrupt.because("failed verification");
+        assert_eq!(rejection_in(&missing().context(corrupt.clone())), Some(corrupt));
+    }
 
     /// An overview in which shards 1, 2, … are moving at `steps`, and shard 1 is blocked by `waits`.
     fn overview(steps: &[MoveStep], waits: Option<&str>) -> ClusterOverview {
