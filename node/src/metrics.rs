@@ -285,7 +285,6 @@ pub(crate) fn archive_failed() {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Each deprecated alias, with its metric.

@@ -41,9 +41,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("api", &[]),
     ("client", &["api"]),
+    ("metric-table", &[]),
     ("pem-file", &[]),
-    ("archive", &["pem-file"]),
-    ("commerce", &["api", "auction", "marketplace"]),
+    ("archive", &["pem-file", "metric-table"]),
+    ("commerce", &["api", "auction", "marketplace", "metric-table"]),
     ("stripe-client", &["auction", "commerce"]),
     ("media-store", &[]),
     ("emulator", &[]),
@@ -63,8 +64,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "local-cluster",
         ],
     ),
-    ("raft-store", &["auction", "marketplace", "placement", "proto"]),
-    ("sfu", &["forward", "placement", "proto"]),
+    (
+        "raft-store",
+        &["auction", "marketplace", "placement", "proto", "metric-table"],
+    ),
+    ("sfu", &["forward", "placement", "proto", "metric-table"]),
     (
         "router",
         &[
@@ -76,6 +80,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "marketplace",
             "placement",
             "proto",
+            "metric-table",
         ],
     ),
     ("harness", &["client", "judge", "local-cluster"]),
@@ -114,6 +119,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "stripe-client",
             "demo",
             "pem-file",
+            "metric-table",
         ],
     ),
 ];

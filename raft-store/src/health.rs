@@ -197,8 +197,6 @@ impl DiskProbe {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
-
     use super::*;
     use auction::Id;
 

@@ -8,290 +8,125 @@
 use crate::error::HealthProblem;
 use auction::Reply;
 use marketplace::item_media::JobStatus;
-use metrics::{
-    Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
-};
+use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use placement::{NodeId, ShardId};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const COMMANDS: &str = "rushroom_shard_commands_total";
-const QUEUE_DEPTH: &str = "rushroom_shard_queue_depth_commands";
-const IN_FLIGHT: &str = "rushroom_shard_inflight_commands";
-const COMMIT_LATENCY: &str = "rushroom_shard_commit_latency_ms";
-const COMMIT_LATENCY_SECONDS: &str = "rushroom_shard_commit_latency_seconds";
-const ENTRY_SIZE: &str = "rushroom_shard_entry_size_commands";
-const TICK_ENTRIES: &str = "rushroom_shard_tick_entries_total";
-const TICK_DELAY: &str = "rushroom_shard_tick_delay_ms";
-const TICK_DELAY_SECONDS: &str = "rushroom_shard_tick_delay_seconds";
-const STALL_TIME: &str = "rushroom_shard_clock_stall_ms_total";
-const STALL_TIME_SECONDS: &str = "rushroom_shard_clock_stall_seconds_total";
-const STALLS: &str = "rushroom_shard_clock_stalls_total";
-const STALL_OVER_LIMIT: &str = "rushroom_shard_clock_stall_over_limit";
-const CLAMPED: &str = "rushroom_shard_clamped_timestamps_total";
-const LEADER_EPOCHS: &str = "rushroom_shard_leader_epochs_total";
-const CLOSE_DELAY: &str = "rushroom_shard_close_late_ms";
-const CLOSE_DELAY_SECONDS: &str = "rushroom_shard_close_delay_seconds";
-const MEDIA_JOBS: &str = "rushroom_shard_media_jobs_pending";
-const LEADS: &str = "rushroom_shard_leads";
-const OFFLINE_REPLICAS: &str = "rushroom_shard_offline_replicas";
-const FEED_SUBSCRIBERS: &str = "rushroom_feed_subscribers";
-const FEED_RESYNCS: &str = "rushroom_feed_resyncs_total";
+metric_table::declare! {
+    pub const TABLE;
 
-const MOVES: &str = "rushroom_moves_in_progress";
-const MOVES_PENDING: &str = "rushroom_moves_pending_shards";
-const MOVE_STEPS: &str = "rushroom_moves_steps_total";
-const MOVE_STEP_TIME: &str = "rushroom_moves_step_seconds";
-const MOVES_PAUSED: &str = "rushroom_moves_paused";
-const MAP_PEERS: &str = "rushroom_map_peers";
-const MAP_VERSION: &str = "rushroom_map_version";
-const CLUSTER_VERSION: &str = "rushroom_cluster_version";
-const NEWEST_VERSION: &str = "rushroom_cluster_version_newest";
+    COMMANDS: Counter = "rushroom_shard_commands_total" or "rushroom_shard_commands_judged_total",
+        "Command replies by outcome: accepted, a rejection code, or the reason that there was no verdict";
+    QUEUE_DEPTH: Gauge = "rushroom_shard_queue_depth_commands" or "rushroom_shard_lane_depth_commands",
+        "Commands queued at a shard's leader";
+    IN_FLIGHT: Gauge = "rushroom_shard_inflight_commands" or "rushroom_shard_flying_commands",
+        "Commands that a shard's leader has proposed but not yet applied";
+    COMMIT_LATENCY: Histogram = "rushroom_shard_commit_latency_ms" as "rushroom_shard_commit_latency_seconds"
+        or "rushroom_shard_commit_trip_ms", "Time from proposing an entry until it is applied";
+    ENTRY_SIZE: Histogram = "rushroom_shard_entry_size_commands", "Commands per log entry";
+    TICK_ENTRIES: Counter = "rushroom_shard_tick_entries_total" or "rushroom_shard_beats_total",
+        "Log entries that only advance the shard clock";
+    TICK_DELAY: Histogram = "rushroom_shard_tick_delay_ms" as "rushroom_shard_tick_delay_seconds"
+        or "rushroom_shard_beat_late_ms", "Time from when a tick entry was due until it was proposed";
+    STALL_TIME: Counter = "rushroom_shard_clock_stall_ms_total" as "rushroom_shard_clock_stall_seconds_total"
+        or "rushroom_shard_held_ms_total", "Real time during which the shard clock was stalled";
+    STALLS: Counter = "rushroom_shard_clock_stalls_total" or "rushroom_shard_holds_total",
+        "Clock stalls recorded in the log";
+    STALL_OVER_LIMIT: Gauge = "rushroom_shard_clock_stall_over_limit" or "rushroom_shard_strained",
+        "1 while the shard clock stalls so much that another replica should lead";
+    CLAMPED: Counter = "rushroom_shard_clamped_timestamps_total" or "rushroom_shard_clamped_stamps_total",
+        "Timestamps clamped to their bounds; any value above 0 is a bug";
+    LEADER_EPOCHS: Counter = "rushroom_shard_leader_epochs_total" or "rushroom_shard_offices_total",
+        "Leader epochs started on this node, by how the previous one ended (after): start, deposed or failed";
+    CLOSE_DELAY: Histogram = "rushroom_shard_close_late_ms" as "rushroom_shard_close_delay_seconds",
+        "Shard time from an auction's deadline until its close is committed";
+    MEDIA_JOBS: Gauge = "rushroom_shard_media_jobs_pending" or "rushroom_shard_undone_goods",
+        "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up";
+    LEADS: Gauge = "rushroom_shard_leads", "1 for each shard that this node leads, otherwise 0";
+    OFFLINE_REPLICAS: Gauge = "rushroom_shard_offline_replicas" or "rushroom_shard_shut_replicas",
+        "Replicas that are assigned to this node but not open";
+    FEED_SUBSCRIBERS: Gauge = "rushroom_feed_subscribers" or "rushroom_feed_followers",
+        "Open subscriptions to auction feeds";
+    FEED_RESYNCS: Counter = "rushroom_feed_resyncs_total",
+        "Feed subscribers that lagged and caught up from the event log";
 
-const QUIESCED: &str = "rushroom_raft_quiesced_groups";
-const WAKEUPS: &str = "rushroom_raft_wakeups_total";
-const CAMPAIGNS: &str = "rushroom_raft_campaigns_total";
-const HEARTBEATS: &str = "rushroom_raft_heartbeats_total";
-const PREFERRED_TRANSFERS: &str = "rushroom_raft_preferred_leader_transfers_total";
-const DEGRADED_TRANSFERS: &str = "rushroom_raft_degraded_leader_transfers_total";
-const PEERS_ALIVE: &str = "rushroom_raft_peers_alive";
-const PEER_ROUND_TRIP: &str = "rushroom_raft_peer_round_trip_seconds";
-const LAG: &str = "rushroom_raft_lag_entries";
-const DEGRADED: &str = "rushroom_raft_degraded";
-const LOG_MEMORY: &str = "rushroom_raft_log_memory_bytes";
+    MOVES: Gauge = "rushroom_moves_in_progress" or "rushroom_moves_under_way",
+        "Replica moves in progress, reported by the leader of shard 0";
+    MOVES_PENDING: Gauge = "rushroom_moves_pending_shards" or "rushroom_moves_shards_to_go",
+        "Shards not yet at their target placement, reported by the leader of shard 0";
+    MOVE_STEPS: Counter = "rushroom_moves_steps_total" or "rushroom_moves_work_total",
+        "Membership changes and leadership transfers requested for moves, by kind and outcome";
+    MOVE_STEP_TIME: Histogram = "rushroom_moves_step_seconds" or "rushroom_moves_work_seconds",
+        "Duration of a move step, by kind";
+    MOVES_PAUSED: Gauge = "rushroom_moves_paused", "1 while an operator has paused all moves";
+    MAP_PEERS: Gauge = "rushroom_map_peers", "Other nodes in this node's cluster map, except those that have left";
+    MAP_VERSION: Gauge = "rushroom_map_version", "Version of this node's cluster map";
+    CLUSTER_VERSION: Gauge = "rushroom_cluster_version", "Active cluster version in this node's cluster map";
+    NEWEST_VERSION: Gauge = "rushroom_cluster_version_newest", "Highest cluster version that this build supports";
 
-const STALL_TRANSFERS: &str = "rushroom_clock_stall_leader_transfers_total";
-const CLOCK_RATE: &str = "rushroom_clock_rate_ppm";
-const WALL_OFFSET: &str = "rushroom_clock_wall_offset_ms";
-const WALL_OFFSET_SECONDS: &str = "rushroom_clock_wall_offset_seconds";
-const WALL_ERROR: &str = "rushroom_clock_wall_error_ms";
-const WALL_ERROR_SECONDS: &str = "rushroom_clock_wall_error_seconds";
-const CLOCK_STEPS: &str = "rushroom_clock_steps_total";
+    QUIESCED: Gauge = "rushroom_raft_quiesced_groups" or "rushroom_raft_resting_groups",
+        "Quiesced replicas on this node";
+    WAKEUPS: Counter = "rushroom_raft_wakeups_total" or "rushroom_raft_woken_total",
+        "Wake-ups of quiesced replicas, by cause (by): proposal, vote, start (of an auction), came (a node returned), orphan (leader lost), asked (by a peer) or wanted (command sent to a remote leader)";
+    CAMPAIGNS: Counter = "rushroom_raft_campaigns_total" or "rushroom_raft_elections_stood_total",
+        "Election campaigns started by this node's replicas";
+    HEARTBEATS: Counter = "rushroom_raft_heartbeats_total",
+        "Rounds of Raft heartbeats sent by the groups led here; tick entries replace them in a busy shard";
+    PREFERRED_TRANSFERS: Counter = "rushroom_raft_preferred_leader_transfers_total"
+        or "rushroom_raft_leaders_sent_home_total", "Leadership transfers from this node to a shard's preferred leader";
+    DEGRADED_TRANSFERS: Counter = "rushroom_raft_degraded_leader_transfers_total"
+        or "rushroom_raft_leaders_given_away_total",
+        "Leadership transfers attempted because this node is degraded, by outcome: done or stayed";
+    PEERS_ALIVE: Gauge = "rushroom_raft_peers_alive", "Peers from which this node receives heartbeats";
+    PEER_ROUND_TRIP: Gauge = "rushroom_raft_peer_round_trip_seconds",
+        "Typical round trip to each other shard node (node)";
+    LAG: Gauge = "rushroom_raft_lag_entries", "Maximum replication lag in the groups led here, by follower (node)";
+    DEGRADED: Gauge = "rushroom_raft_degraded" or "rushroom_raft_unfit",
+        "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time";
+    LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs";
 
-const SNAPSHOT_SENT: &str = "rushroom_snapshot_sent_bytes_total";
-const SNAPSHOT_RECEIVED: &str = "rushroom_snapshot_received_bytes_total";
-const SNAPSHOT_RESUMED: &str = "rushroom_snapshot_resumed_total";
-const SNAPSHOT_FAILURES: &str = "rushroom_snapshot_failures_total";
-const COLD_AUCTIONS: &str = "rushroom_cold_auctions";
-const COLD_BYTES: &str = "rushroom_cold_bytes";
-const COLD_PAGED_OUT: &str = "rushroom_cold_paged_out_auctions_total";
-const COLD_READS: &str = "rushroom_cold_reads_total";
-const COLD_FAILURES: &str = "rushroom_cold_failures_total";
-const COLD_CORRUPT: &str = "rushroom_cold_corrupt_records_total";
-const FSYNC_TIME: &str = "rushroom_wal_fsync_seconds";
-const FSYNC_BYTES: &str = "rushroom_wal_fsynced_bytes_total";
-const FSYNC_BATCH: &str = "rushroom_wal_fsync_batch_records";
-const WAL_STALLED: &str = "rushroom_wal_stalled_seconds";
-const WAL_SEGMENTS: &str = "rushroom_wal_segments";
-const DISK_FREE: &str = "rushroom_wal_disk_free_bytes";
-const DISK_PRESSURE: &str = "rushroom_wal_disk_pressure";
-const PREALLOCATION_FAILURES: &str = "rushroom_wal_preallocation_failures_total";
-const TORN_TAILS: &str = "rushroom_wal_torn_tails_total";
-const CORRUPT_SHARDS: &str = "rushroom_wal_corrupt_shards";
+    STALL_TRANSFERS: Counter = "rushroom_clock_stall_leader_transfers_total"
+        or "rushroom_clock_strained_given_up_total", "Leadership transfers from this node because of clock stalls";
+    CLOCK_RATE: Gauge = "rushroom_clock_rate_ppm",
+        "Drift of a peer's monotonic clock against this node's over 10 s, by peer (node); positive if the peer is faster";
+    WALL_OFFSET: Gauge = "rushroom_clock_wall_offset_ms" as "rushroom_clock_wall_offset_seconds"
+        or "rushroom_clock_wall_off_ms", "This node's wall clock minus the median of all reachable nodes";
+    WALL_ERROR: Gauge = "rushroom_clock_wall_error_ms" as "rushroom_clock_wall_error_seconds",
+        "Distance from the median within which a majority of the wall clocks fall";
+    CLOCK_STEPS: Counter = "rushroom_clock_steps_total", "Detected jumps of this node's monotonic clock";
 
-/// Metrics that are recorded in milliseconds, each with the name under which `/metrics` exports it in seconds.
-pub const IN_SECONDS: &[(&str, &str)] = &[
-    (COMMIT_LATENCY, COMMIT_LATENCY_SECONDS),
-    (TICK_DELAY, TICK_DELAY_SECONDS),
-    (STALL_TIME, STALL_TIME_SECONDS),
-    (CLOSE_DELAY, CLOSE_DELAY_SECONDS),
-    (WALL_OFFSET, WALL_OFFSET_SECONDS),
-    (WALL_ERROR, WALL_ERROR_SECONDS),
-];
-
-/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
-pub const ALIASES: &[(&str, &str)] = &[
-    ("rushroom_shard_commands_judged_total", COMMANDS),
-    ("rushroom_shard_lane_depth_commands", QUEUE_DEPTH),
-    ("rushroom_shard_flying_commands", IN_FLIGHT),
-    ("rushroom_shard_commit_trip_ms", COMMIT_LATENCY),
-    ("rushroom_shard_beats_total", TICK_ENTRIES),
-    ("rushroom_shard_beat_late_ms", TICK_DELAY),
-    ("rushroom_shard_held_ms_total", STALL_TIME),
-    ("rushroom_shard_holds_total", STALLS),
-    ("rushroom_shard_strained", STALL_OVER_LIMIT),
-    ("rushroom_shard_clamped_stamps_total", CLAMPED),
-    ("rushroom_shard_offices_total", LEADER_EPOCHS),
-    ("rushroom_shard_undone_goods", MEDIA_JOBS),
-    ("rushroom_shard_shut_replicas", OFFLINE_REPLICAS),
-    ("rushroom_feed_followers", FEED_SUBSCRIBERS),
-    ("rushroom_moves_under_way", MOVES),
-    ("rushroom_moves_shards_to_go", MOVES_PENDING),
-    ("rushroom_moves_work_total", MOVE_STEPS),
-    ("rushroom_moves_work_seconds", MOVE_STEP_TIME),
-    ("rushroom_raft_resting_groups", QUIESCED),
-    ("rushroom_raft_woken_total", WAKEUPS),
-    ("rushroom_raft_elections_stood_total", CAMPAIGNS),
-    ("rushroom_raft_leaders_sent_home_total", PREFERRED_TRANSFERS),
-    ("rushroom_raft_leaders_given_away_total", DEGRADED_TRANSFERS),
-    ("rushroom_clock_strained_given_up_total", STALL_TRANSFERS),
-    ("rushroom_raft_unfit", DEGRADED),
-    ("rushroom_snapshot_broken_total", SNAPSHOT_FAILURES),
-    ("rushroom_cold_damaged_records_total", COLD_CORRUPT),
-    ("rushroom_wal_files_not_prepared_total", PREALLOCATION_FAILURES),
-    ("rushroom_wal_cut_tails_total", TORN_TAILS),
-    ("rushroom_wal_hurt_shards", CORRUPT_SHARDS),
-    ("rushroom_clock_wall_off_ms", WALL_OFFSET),
-];
-
-/// Describes every metric. Call it once per process, after installing the recorder.
-pub fn describe() {
-    describe_shards();
-    describe_cluster();
-    describe_raft();
-    describe_clock();
-    describe_storage();
-    initialize();
-}
-
-fn describe_shards() {
-    describe_counter!(
-        COMMANDS,
-        "Command replies by outcome: accepted, a rejection code, or the reason that there was no verdict"
-    );
-    describe_gauge!(QUEUE_DEPTH, "Commands queued at a shard's leader");
-    describe_gauge!(
-        IN_FLIGHT,
-        "Commands that a shard's leader has proposed but not yet applied"
-    );
-    describe_histogram!(COMMIT_LATENCY, "Time from proposing an entry until it is applied");
-    describe_histogram!(ENTRY_SIZE, "Commands per log entry");
-    describe_counter!(TICK_ENTRIES, "Log entries that only advance the shard clock");
-    describe_histogram!(TICK_DELAY, "Time from when a tick entry was due until it was proposed");
-    describe_counter!(STALL_TIME, "Real time during which the shard clock was stalled");
-    describe_counter!(STALLS, "Clock stalls recorded in the log");
-    describe_gauge!(
-        STALL_OVER_LIMIT,
-        "1 while the shard clock stalls so much that another replica should lead"
-    );
-    describe_counter!(
-        CLAMPED,
-        "Timestamps clamped to their bounds; any value above 0 is a bug"
-    );
-    describe_counter!(
-        LEADER_EPOCHS,
-        "Leader epochs started on this node, by how the previous one ended (after): start, deposed or failed"
-    );
-    describe_histogram!(
-        CLOSE_DELAY,
-        "Shard time from an auction's deadline until its close is committed"
-    );
-    describe_gauge!(
-        MEDIA_JOBS,
-        "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up"
-    );
-    describe_gauge!(LEADS, "1 for each shard that this node leads, otherwise 0");
-    describe_gauge!(OFFLINE_REPLICAS, "Replicas that are assigned to this node but not open");
-    describe_gauge!(FEED_SUBSCRIBERS, "Open subscriptions to auction feeds");
-    describe_counter!(
-        FEED_RESYNCS,
-        "Feed subscribers that lagged and caught up from the event log"
-    );
-}
-
-fn describe_cluster() {
-    describe_gauge!(MOVES, "Replica moves in progress, reported by the leader of shard 0");
-    describe_gauge!(
-        MOVES_PENDING,
-        "Shards not yet at their target placement, reported by the leader of shard 0"
-    );
-    describe_counter!(
-        MOVE_STEPS,
-        "Membership changes and leadership transfers requested for moves, by kind and outcome"
-    );
-    describe_histogram!(MOVE_STEP_TIME, "Duration of a move step, by kind");
-    describe_gauge!(MOVES_PAUSED, "1 while an operator has paused all moves");
-    describe_gauge!(
-        MAP_PEERS,
-        "Other nodes in this node's cluster map, except those that have left"
-    );
-    describe_gauge!(MAP_VERSION, "Version of this node's cluster map");
-    describe_gauge!(CLUSTER_VERSION, "Active cluster version in this node's cluster map");
-    describe_gauge!(NEWEST_VERSION, "Highest cluster version that this build supports");
-}
-
-fn describe_raft() {
-    describe_gauge!(QUIESCED, "Quiesced replicas on this node");
-    describe_counter!(
-        WAKEUPS,
-        "Wake-ups of quiesced replicas, by cause (by): proposal, vote, start (of an auction), came (a node returned), orphan (leader lost), asked (by a peer) or wanted (command sent to a remote leader)"
-    );
-    describe_counter!(CAMPAIGNS, "Election campaigns started by this node's replicas");
-    describe_counter!(
-        HEARTBEATS,
-        "Rounds of Raft heartbeats sent by the groups led here; tick entries replace them in a busy shard"
-    );
-    describe_counter!(
-        PREFERRED_TRANSFERS,
-        "Leadership transfers from this node to a shard's preferred leader"
-    );
-    describe_counter!(
-        DEGRADED_TRANSFERS,
-        "Leadership transfers attempted because this node is degraded, by outcome: done or stayed"
-    );
-    describe_gauge!(PEERS_ALIVE, "Peers from which this node receives heartbeats");
-    describe_gauge!(PEER_ROUND_TRIP, "Typical round trip to each other shard node (node)");
-    describe_gauge!(
-        LAG,
-        "Maximum replication lag in the groups led here, by follower (node)"
-    );
-    describe_gauge!(
-        DEGRADED,
-        "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time"
-    );
-    describe_gauge!(LOG_MEMORY, "Estimated memory of all Raft logs");
-}
-
-fn describe_clock() {
-    describe_counter!(
-        STALL_TRANSFERS,
-        "Leadership transfers from this node because of clock stalls"
-    );
-    describe_gauge!(
-        CLOCK_RATE,
-        "Drift of a peer's monotonic clock against this node's over 10 s, by peer (node); positive if the peer is faster"
-    );
-    describe_gauge!(
-        WALL_OFFSET,
-        "This node's wall clock minus the median of all reachable nodes"
-    );
-    describe_gauge!(
-        WALL_ERROR,
-        "Distance from the median within which a majority of the wall clocks fall"
-    );
-    describe_counter!(CLOCK_STEPS, "Detected jumps of this node's monotonic clock");
-}
-
-fn describe_storage() {
-    describe_counter!(SNAPSHOT_SENT, "Snapshot bytes sent to lagging replicas");
-    describe_counter!(SNAPSHOT_RECEIVED, "Snapshot bytes received");
-    describe_counter!(SNAPSHOT_RESUMED, "Snapshot transfers resumed after an interruption");
-    describe_counter!(SNAPSHOT_FAILURES, "Snapshot transfers that ended without an install");
-    describe_gauge!(COLD_AUCTIONS, "Finalized auctions paged out to this node's disk");
-    describe_gauge!(COLD_BYTES, "Total size of the cold auction records");
-    describe_counter!(COLD_PAGED_OUT, "Page-outs of finalized auctions");
-    describe_counter!(COLD_READS, "Reads of cold auctions");
-    describe_counter!(COLD_FAILURES, "Failed page-outs; the auctions stay in memory");
-    describe_counter!(COLD_CORRUPT, "Corrupt cold records found; they are never served");
-    describe_histogram!(FSYNC_TIME, "Duration of a WAL fdatasync");
-    describe_counter!(FSYNC_BYTES, "Bytes made durable in the WAL");
-    describe_histogram!(FSYNC_BATCH, "WAL records per fdatasync (group commit size)");
-    describe_gauge!(WAL_STALLED, "Age of the WAL write in progress, sampled every second");
-    describe_gauge!(WAL_SEGMENTS, "WAL segment files");
-    describe_gauge!(DISK_FREE, "Free space on the WAL disk");
-    describe_gauge!(
-        DISK_PRESSURE,
-        "0: enough free space; 1: below log.low_water_bytes; 2: full and using the reserve"
-    );
-    describe_counter!(
-        PREALLOCATION_FAILURES,
-        "WAL segments that could not be preallocated because of a full disk or an I/O error"
-    );
-    describe_counter!(TORN_TAILS, "Torn WAL tails truncated at startup");
-    describe_gauge!(CORRUPT_SHARDS, "Shards with corrupt WAL records, found at startup");
+    SNAPSHOT_SENT: Counter = "rushroom_snapshot_sent_bytes_total", "Snapshot bytes sent to lagging replicas";
+    SNAPSHOT_RECEIVED: Counter = "rushroom_snapshot_received_bytes_total", "Snapshot bytes received";
+    SNAPSHOT_RESUMED: Counter = "rushroom_snapshot_resumed_total", "Snapshot transfers resumed after an interruption";
+    SNAPSHOT_FAILURES: Counter = "rushroom_snapshot_failures_total" or "rushroom_snapshot_broken_total",
+        "Snapshot transfers that ended without an install";
+    COLD_AUCTIONS: Gauge = "rushroom_cold_auctions", "Finalized auctions paged out to this node's disk";
+    COLD_BYTES: Gauge = "rushroom_cold_bytes", "Total size of the cold auction records";
+    COLD_PAGED_OUT: Counter = "rushroom_cold_paged_out_auctions_total", "Page-outs of finalized auctions";
+    COLD_READS: Counter = "rushroom_cold_reads_total", "Reads of cold auctions";
+    COLD_FAILURES: Counter = "rushroom_cold_failures_total", "Failed page-outs; the auctions stay in memory";
+    COLD_CORRUPT: Counter = "rushroom_cold_corrupt_records_total" or "rushroom_cold_damaged_records_total",
+        "Corrupt cold records found; they are never served";
+    FSYNC_TIME: Histogram = "rushroom_wal_fsync_seconds", "Duration of a WAL fdatasync";
+    FSYNC_BYTES: Counter = "rushroom_wal_fsynced_bytes_total", "Bytes made durable in the WAL";
+    FSYNC_BATCH: Histogram = "rushroom_wal_fsync_batch_records", "WAL records per fdatasync (group commit size)";
+    WAL_STALLED: Gauge = "rushroom_wal_stalled_seconds", "Age of the WAL write in progress, sampled every second";
+    WAL_SEGMENTS: Gauge = "rushroom_wal_segments", "WAL segment files";
+    DISK_FREE: Gauge = "rushroom_wal_disk_free_bytes", "Free space on the WAL disk";
+    DISK_PRESSURE: Gauge = "rushroom_wal_disk_pressure",
+        "0: enough free space; 1: below log.low_water_bytes; 2: full and using the reserve";
+    PREALLOCATION_FAILURES: Counter = "rushroom_wal_preallocation_failures_total"
+        or "rushroom_wal_files_not_prepared_total",
+        "WAL segments that could not be preallocated because of a full disk or an I/O error";
+    TORN_TAILS: Counter = "rushroom_wal_torn_tails_total" or "rushroom_wal_cut_tails_total",
+        "Torn WAL tails truncated at startup";
+    CORRUPT_SHARDS: Gauge = "rushroom_wal_corrupt_shards" or "rushroom_wal_hurt_shards",
+        "Shards with corrupt WAL records, found at startup";
 }
 
 /// Initializes series to zero, so that alerts and dashboards see their first increase.
-fn initialize() {
+/// Call it once per process, after installing the recorder.
+pub fn initialize() {
     for kind in ["add learner", "promote", "hand over", "remove", "settle"] {
         counter!(MOVE_STEPS, "kind" => kind, "outcome" => "done").increment(0);
     }

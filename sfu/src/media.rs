@@ -140,7 +140,7 @@ impl Media {
         events: mpsc::Sender<StreamEvent>,
         control: Arc<dyn RelayControl>,
     ) -> Result<Media, MediaError> {
-        metrics::describe();
+        metrics::initialize();
         let options = Arc::new(options);
         let clock = MediaClock(Instant::now());
         let sockets = Listeners::bind(&options).map_err(unavailable)?;

@@ -1,94 +1,52 @@
 //! The SFU's metrics. Each one is named, described and updated only in this file.
 
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{counter, gauge, histogram};
 use std::time::{Duration, Instant};
 
-const PACKETS_IN: &str = "rushroom_media_packets_in_total";
-const PACKETS_OUT: &str = "rushroom_media_packets_out_total";
-const PACKETS_LOST: &str = "rushroom_media_packets_lost_total";
-const FEC_RECOVERED: &str = "rushroom_media_packets_fec_recovered_total";
-const PARENT_FAILOVERS: &str = "rushroom_media_parent_failovers_total";
-const RETRANSMITTED: &str = "rushroom_media_packets_retransmitted_total";
-const DROPPED: &str = "rushroom_media_dropped_total";
-const KEYFRAME_REQUESTS: &str = "rushroom_media_keyframe_requests_total";
-const VIEWERS: &str = "rushroom_media_viewers";
-const PUBLISHERS: &str = "rushroom_media_publishers";
-const REFUSED: &str = "rushroom_media_refused_total";
-const JOIN: &str = "rushroom_media_join_seconds";
-const RESIDENCE: &str = "rushroom_media_residence_seconds";
-const TRUNK_ROUND_TRIP: &str = "rushroom_media_trunk_round_trip_seconds";
-const DELAY: &str = "rushroom_media_delay_seconds";
-const LAYER_CHANGES: &str = "rushroom_media_layer_changes_total";
-const SHED_LAYERS: &str = "rushroom_media_shed_layers";
-const HLS_STREAMS: &str = "rushroom_media_hls_streams";
-const RECORDED: &str = "rushroom_media_recorded_segments_total";
-
-/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
-pub const ALIASES: &[(&str, &str)] = &[
-    ("rushroom_media_packets_mended_total", FEC_RECOVERED),
-    ("rushroom_media_parents_silent_total", PARENT_FAILOVERS),
-    ("rushroom_media_keyframe_asks_total", KEYFRAME_REQUESTS),
-    ("rushroom_media_spared_layers", SHED_LAYERS),
+/// A packet's residence time needs finer buckets than other durations.
+const RESIDENCE_BUCKETS: &[f64] = &[
+    0.00005, 0.0001, 0.00015, 0.0002, 0.0003, 0.0005, 0.00075, 0.001, 0.0015, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.015,
+    0.02, 0.03, 0.05, 0.1, 1.0,
 ];
 
-/// Registers the metrics' descriptions. Called once at startup.
-pub(crate) fn describe() {
-    describe_packets();
-    describe_sessions();
-    initialize();
-}
+metric_table::declare! {
+    pub const TABLE;
 
-fn describe_packets() {
-    describe_counter!(PACKETS_IN, "RTP packets received, by source (way): publisher or trunk");
-    describe_counter!(PACKETS_OUT, "RTP packets sent, by destination (way): viewer or trunk");
-    describe_counter!(PACKETS_LOST, "RTP packets lost on a trunk after all retries");
-    describe_counter!(FEC_RECOVERED, "RTP packets lost on a trunk and recovered by FEC");
-    describe_counter!(
-        RETRANSMITTED,
-        "RTP packets retransmitted, by destination (way): viewer or trunk"
-    );
-    describe_counter!(
-        PARENT_FAILOVERS,
-        "Failovers of a relayed stream from a silent parent to its standby"
-    );
-    describe_counter!(DROPPED, "Packets and messages dropped by the SFU, by cause (where)");
-    describe_counter!(
-        KEYFRAME_REQUESTS,
-        "Keyframe requests sent upstream, by destination (way): publisher or trunk"
-    );
-}
-
-fn describe_sessions() {
-    describe_gauge!(VIEWERS, "Viewers connected to this node");
-    describe_gauge!(PUBLISHERS, "Publishers connected to this node");
-    describe_gauge!(HLS_STREAMS, "Streams that this node is packaging for HLS");
-    describe_counter!(REFUSED, "Media requests refused, by code");
-    describe_histogram!(JOIN, "Time from a viewer's offer to the end of its DTLS handshake");
-    describe_histogram!(
-        RESIDENCE,
-        "Time from a packet's arrival at this node until it is sent to a viewer, without the wait of batched audio; samples the oldest packet of one send in 17"
-    );
-    describe_histogram!(TRUNK_ROUND_TRIP, "Round-trip time to a parent relay");
-    describe_histogram!(
-        DELAY,
-        "Video frame delay, by leg: uplink (capture to complete at the origin) or hop (complete at the parent, on average, to complete here); samples one frame in 16"
-    );
-    describe_counter!(
-        LAYER_CHANGES,
-        "Simulcast layer switches of viewers, by direction (to): higher or lower"
-    );
-    describe_gauge!(
-        SHED_LAYERS,
-        "Simulcast layers that an overloaded send worker (lane) withholds from its viewers; new viewers are refused while all workers are above 0"
-    );
-    describe_counter!(
-        RECORDED,
-        "Recording segments, by outcome: stored, dropped (the queue to the store was full) or failed (the store returned an error)"
-    );
+    PACKETS_IN: Counter = "rushroom_media_packets_in_total",
+        "RTP packets received, by source (way): publisher or trunk";
+    PACKETS_OUT: Counter = "rushroom_media_packets_out_total",
+        "RTP packets sent, by destination (way): viewer or trunk";
+    PACKETS_LOST: Counter = "rushroom_media_packets_lost_total", "RTP packets lost on a trunk after all retries";
+    FEC_RECOVERED: Counter = "rushroom_media_packets_fec_recovered_total" or "rushroom_media_packets_mended_total",
+        "RTP packets lost on a trunk and recovered by FEC";
+    PARENT_FAILOVERS: Counter = "rushroom_media_parent_failovers_total" or "rushroom_media_parents_silent_total",
+        "Failovers of a relayed stream from a silent parent to its standby";
+    RETRANSMITTED: Counter = "rushroom_media_packets_retransmitted_total",
+        "RTP packets retransmitted, by destination (way): viewer or trunk";
+    DROPPED: Counter = "rushroom_media_dropped_total", "Packets and messages dropped by the SFU, by cause (where)";
+    KEYFRAME_REQUESTS: Counter = "rushroom_media_keyframe_requests_total" or "rushroom_media_keyframe_asks_total",
+        "Keyframe requests sent upstream, by destination (way): publisher or trunk";
+    VIEWERS: Gauge = "rushroom_media_viewers", "Viewers connected to this node";
+    PUBLISHERS: Gauge = "rushroom_media_publishers", "Publishers connected to this node";
+    REFUSED: Counter = "rushroom_media_refused_total", "Media requests refused, by code";
+    JOIN: Histogram = "rushroom_media_join_seconds", "Time from a viewer's offer to the end of its DTLS handshake";
+    RESIDENCE: Histogram = "rushroom_media_residence_seconds",
+        "Time from a packet's arrival at this node until it is sent to a viewer, without the wait of batched audio; samples the oldest packet of one send in 17",
+        buckets = RESIDENCE_BUCKETS;
+    TRUNK_ROUND_TRIP: Histogram = "rushroom_media_trunk_round_trip_seconds", "Round-trip time to a parent relay";
+    DELAY: Histogram = "rushroom_media_delay_seconds",
+        "Video frame delay, by leg: uplink (capture to complete at the origin) or hop (complete at the parent, on average, to complete here); samples one frame in 16";
+    LAYER_CHANGES: Counter = "rushroom_media_layer_changes_total",
+        "Simulcast layer switches of viewers, by direction (to): higher or lower";
+    SHED_LAYERS: Gauge = "rushroom_media_shed_layers" or "rushroom_media_spared_layers",
+        "Simulcast layers that an overloaded send worker (lane) withholds from its viewers; new viewers are refused while all workers are above 0";
+    HLS_STREAMS: Gauge = "rushroom_media_hls_streams", "Streams that this node is packaging for HLS";
+    RECORDED: Counter = "rushroom_media_recorded_segments_total",
+        "Recording segments, by outcome: stored, dropped (the queue to the store was full) or failed (the store returned an error)";
 }
 
 /// Exports the series at zero, so that an alert on an increase also sees the first one.
-fn initialize() {
+pub(crate) fn initialize() {
     for peer in [PeerKind::Publisher, PeerKind::Trunk] {
         packets_in(peer, 0);
     }

@@ -124,7 +124,6 @@ fn significant_text(file: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use base64::engine::general_purpose::STANDARD;
 

@@ -49,8 +49,6 @@ fn encoder_after(probe: Result<(), String>) -> Option<Arc<dyn AacEncoder>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     use super::{detect, encoder_after};
     use sfu::hls::{AacConverter, AacFrame};
     use std::path::Path;

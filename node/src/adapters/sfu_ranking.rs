@@ -126,7 +126,6 @@ impl SessionRequest<'_> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const VIEWER: SessionKind = SessionKind::Viewer {

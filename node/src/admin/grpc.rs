@@ -355,7 +355,6 @@ fn dry_run_reply(plan: &RecoveryPlan) -> pb::RestoreReply {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{Identity, audit_name, authorize_change, pb};
     use pb::change_request::Change;
 

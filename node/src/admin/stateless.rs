@@ -244,7 +244,6 @@ impl AdminBackend for StatelessAdmin {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{DeserializeOwned, api, decode_reply, pb};
     use serde_json::{Value, json};
 

@@ -141,7 +141,6 @@ impl Tunnel for TunnelService {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use placement::roster::Member;
 

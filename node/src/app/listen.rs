@@ -45,7 +45,6 @@ pub(crate) fn raise_open_file_limit() {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::time::Duration;
     use tokio::{net::TcpStream, time::timeout};

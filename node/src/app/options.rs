@@ -282,7 +282,6 @@ pub(super) fn banned_words(config: &Config) -> Arc<WordFilter> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::config::{TomlFile, read};
 

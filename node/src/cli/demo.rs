@@ -19,7 +19,6 @@ pub(super) async fn run(args: DemoArgs) -> Result<ExitCode> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use crate::config::{self, TomlFile};
 
     #[test]

@@ -315,7 +315,6 @@ pub(crate) fn print_stderr(line: &str) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use std::{
         cell::Cell,
         sync::{Arc, Barrier},

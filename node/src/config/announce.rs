@@ -97,7 +97,6 @@ fn usable(name: &str, found: impl Iterator<Item = IpAddr>, bound: &[IpAddr]) -> 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn ips(list: &str) -> Vec<IpAddr> {

@@ -131,7 +131,6 @@ impl<'a> Resolver<'a> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::variable;
     use crate::config::{Config, ConfigError, Environment, Flags, KEYS, TomlFile, read};
 

@@ -112,7 +112,6 @@ impl Update {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::config::{Flags, KEYS, read};
 

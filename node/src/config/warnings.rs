@@ -170,7 +170,6 @@ fn integrations(config: &Config) -> Vec<Warning> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use crate::config::{Flags, read};
 
     const SECRET: &str = "cluster.secret=5bd1e995a1b2c3d4e5f60718293a4b5c6d7e8f90a1b2c3d4e5f60718293a4b5c";

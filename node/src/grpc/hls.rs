@@ -71,7 +71,6 @@ fn decode_error(status: &Status) -> HlsError {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::grpc::{GrpcLimits, PeerMediaService, SfuBackend};
     use async_trait::async_trait;

@@ -1,7 +1,5 @@
 //! Tests the client and server over a real socket with a scripted backend: replies, limits and disconnects.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
 use super::backend::{ClockReading, ShardBackend};
 use super::{ClockEstimates, Clocked, EstimateOptions, GrpcLimits, PeerPool, ShardsService};
 use async_trait::async_trait;

@@ -113,7 +113,6 @@ pub(crate) fn report(config: &Config) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::config::{TomlFile, read};
 

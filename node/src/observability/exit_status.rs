@@ -65,7 +65,6 @@ pub(crate) fn exit_error(why: &str, disk_failed: bool) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

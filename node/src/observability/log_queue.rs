@@ -213,7 +213,6 @@ fn drop_notice(lines: u64, format: LogFormat) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::io::{BufRead as _, BufReader};
     use std::sync::mpsc;

@@ -166,7 +166,6 @@ impl Telemetry {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Unused spans and the libraries' `trace` events must be disabled, or they cost about a seventh of the CPU time.

@@ -148,7 +148,6 @@ fn holds_id(known: &Report, claim: &Report) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn report(grpc: &str, instance: u64, sequence: u64) -> Report {

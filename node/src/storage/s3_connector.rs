@@ -41,7 +41,6 @@ impl HttpService for WithCauses {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use object_store::client::{HttpErrorKind, HttpRequestBody};
 

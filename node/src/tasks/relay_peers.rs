@@ -60,7 +60,6 @@ pub(crate) async fn run(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use placement::roster::Member;
 

@@ -206,7 +206,6 @@ impl AsyncWrite for Conn {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use futures_util::StreamExt as _;
 

@@ -144,7 +144,6 @@ where
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{Identity, TABLE, authorize};
 
     /// Every RPC in the proto files needs a table entry, or it is denied to all clients.

@@ -1,7 +1,5 @@
 //! Tests mutual TLS over real sockets: authentication, authorization, error codes and rotation.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
 use super::error::TlsError;
 use super::issue::{Subject, create_ca, issue_certificate, issue_https_certificate, sign_request};
 use super::load::{LoadedCerts, TlsFiles};

@@ -54,14 +54,11 @@ fn names(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The metric names declared in the crates' `metrics.rs` files.
+/// The current names of all metrics. Another test checks that the reference matches the crates' tables.
 fn declared() -> BTreeSet<String> {
-    let files =
-        ["node", "raft-store", "router", "router/commerce", "sfu"].map(|c| read(&format!("{c}/src/metrics.rs")));
-    let consts = files
-        .iter()
-        .flat_map(|text| text.lines().filter(|line| line.contains("const ")));
-    consts.flat_map(names).collect()
+    let rows = after(&read("docs/reference/metrics.md"), "| `");
+    let first_cells = rows.iter().filter_map(|row| row.split('`').next());
+    first_cells.map(str::to_owned).collect()
 }
 
 /// Strips the suffix of a histogram series, giving the declared name.

@@ -95,7 +95,6 @@ impl<V: Digestible> DigestMap<V> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     impl Digestible for u8 {

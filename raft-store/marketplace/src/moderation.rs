@@ -250,7 +250,6 @@ impl ChatModerations {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn id(text: &str) -> Id {

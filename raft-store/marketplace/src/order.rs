@@ -304,7 +304,6 @@ impl Orders {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::{string::ToString, vec};
 

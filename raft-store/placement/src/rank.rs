@@ -85,7 +85,6 @@ impl Hasher for LittleEndian {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
     #[test]

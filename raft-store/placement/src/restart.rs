@@ -87,7 +87,6 @@ fn is_caught_up(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{Node, PlacementRules, place};
     use std::collections::{BTreeMap, BTreeSet};

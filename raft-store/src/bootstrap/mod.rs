@@ -146,7 +146,6 @@ fn read_text(disk: &impl Disk, path: &Path) -> io::Result<Option<String>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{
         Action::{Bootstrap as Start, Rejoin, Wait},
         DiskState::{Empty, Member},

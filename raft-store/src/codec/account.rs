@@ -313,7 +313,6 @@ impl ProtoCodec for Account {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::Id;
     use marketplace::account::Accounts;

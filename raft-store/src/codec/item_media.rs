@@ -194,7 +194,6 @@ impl ProtoCodec for (AuctionId, Gallery) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::{Actor, Rights};
     use marketplace::item_media::Galleries;

@@ -99,7 +99,6 @@ impl ProtoCodec for (AuctionId, ChatModeration) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::{Actor, Rights};
     use marketplace::moderation::ChatModerations;

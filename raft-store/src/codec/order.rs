@@ -106,7 +106,6 @@ impl ProtoCodec for (AuctionId, Order) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::{Actor, Rights, Sale};
     use marketplace::order::Orders;

@@ -169,7 +169,6 @@ impl ProtoCodec for RecordReply {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

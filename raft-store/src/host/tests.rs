@@ -1,5 +1,4 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
-#![allow(clippy::unwrap_used)]
 
 use super::{Host, LocalReplica, Options, RecoveryError, RestoreSource, replicas::reconcile_replicas};
 use crate::{

@@ -268,7 +268,6 @@ impl FairQueue {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use auction::{Action, Actor, Id, Rights};
 

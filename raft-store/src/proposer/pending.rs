@@ -146,7 +146,6 @@ pub fn key_of(command: &Command) -> Option<IdempotencyKey> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use auction::Id;
 

@@ -66,7 +66,6 @@ fn resumes_by_itself(shard: &Shard, view: &AuctionView, system: &Id) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{recovery::backup::verify_backup, state::snapshot::StateSnapshot, types::ApplyResponse};
     use auction::{ApplyResult, Currency, Definition, RULES_VERSION, Reason, RejectionLimits, ShardTime, Terms};

@@ -135,7 +135,6 @@ impl Captures {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::RejectionLimits;
     use std::time::Duration;

@@ -164,7 +164,6 @@ pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::R
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::storage::disk::OsDisk;
 

@@ -133,7 +133,6 @@ impl Drop for WatchGuard {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::Id;
     use futures_util::FutureExt as _;

@@ -393,7 +393,6 @@ impl Store for Embedded {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn embedded(dir: &Path) -> (Embedded, Arc<watch::Sender<u64>>) {

@@ -307,7 +307,6 @@ async fn upload(archive: &Archive, spool: &Spool, records: &[Record]) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn record(n: u64) -> Record {

@@ -316,7 +316,6 @@ fn order_records(summary: &mut AuctionSummary, order_row: OrderRow) -> Vec<Recor
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn state(phase: Phase, seq: u64, shard_time_ms: u64) -> AuctionState {

@@ -1,7 +1,5 @@
 //! One conformance suite for both backends, embedded and a real three-node Cassandra, plus tests specific to each.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use scylla::{client::session_builder::SessionBuilder, policies::timestamp_generator::MonotonicTimestampGenerator};
 use service::Service;

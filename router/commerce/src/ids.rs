@@ -147,7 +147,6 @@ pub fn base32(n: u64, digits: u32) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -107,7 +107,6 @@ fn is_matroska_truncated(file: &mut (impl Read + Seek), length: u64) -> io::Resu
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -72,7 +72,6 @@ fn convert(webp: &[u8]) -> Result<Bytes, ProcessError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -1,7 +1,5 @@
 //! End-to-end tests with real images and videos.
 
-#![allow(clippy::unwrap_used)]
-
 mod malicious;
 mod phone_media;
 

@@ -135,7 +135,6 @@ fn id_with_tail(name: &str, random: &str) -> Option<Id> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
     #[test]

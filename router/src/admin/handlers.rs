@@ -271,7 +271,6 @@ pub(crate) async fn transfer(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{Access, MapChangeRequest, Rights, User, check_access, to_map_change};
     use auction::Id;
     use placement::MapChange;

@@ -318,7 +318,6 @@ pub(super) async fn serve() -> impl axum::response::IntoResponse {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::auctions::{bidders, commands::bounds};
     use ::api::admin::MapChangeRequest;

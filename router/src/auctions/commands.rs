@@ -633,7 +633,6 @@ pub(crate) fn bounds(pointer: &str, value: serde_json::Value) -> Result<(), Stri
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
     #[test]

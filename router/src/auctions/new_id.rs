@@ -82,7 +82,6 @@ pub(crate) fn new_id(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const HOMED: &str = "m-3f9c0a51d7e2b8846c1f0db0a7ed0002";

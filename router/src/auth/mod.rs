@@ -390,7 +390,6 @@ impl From<&VerifiedToken> for api::User {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
     use ring::signature::Ed25519KeyPair;

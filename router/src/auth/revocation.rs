@@ -66,7 +66,6 @@ impl RevocationList {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn account(n: usize) -> Id {

@@ -73,7 +73,6 @@ fn derive(key: &hmac::Key, purpose: &str, text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn signer(secret: &[u8], old: &[&[u8]]) -> Signer {

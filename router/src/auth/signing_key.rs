@@ -94,7 +94,6 @@ impl SigningKey {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use ring::signature::{ED25519, UnparsedPublicKey};
 

@@ -56,7 +56,6 @@ impl ChatRegistry {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::chat::{ChatLimits, SenderRules};
     use crate::redis_state::RedisState;

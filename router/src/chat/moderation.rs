@@ -193,7 +193,6 @@ pub(crate) async fn settings(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::Rights;
 

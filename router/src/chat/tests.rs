@@ -1,6 +1,5 @@
 //! Sequencing, rate limits, moderation and subscriptions of chat rooms.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::*;
 use crate::presence::PresenceReport;
 

@@ -168,7 +168,6 @@ impl FileCache {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::Id;
     use futures_util::future::join_all;

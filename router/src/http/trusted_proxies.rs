@@ -89,7 +89,6 @@ fn parse_entry(entry: &str) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// trusted | peer | X-Forwarded-For, line by line | client

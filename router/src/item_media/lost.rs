@@ -192,7 +192,6 @@ pub(crate) async fn run(state: Weak<ItemMediaState>, store: MediaStore) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use marketplace::item_media::MediaKind;
 

@@ -435,7 +435,6 @@ pub(crate) async fn run(state: Weak<ItemMediaState>) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -222,7 +222,6 @@ mod tests {
     }
 
     #[test]
-    #[allow(clippy::unwrap_used)]
     fn the_vapid_token_changes_once_an_hour() {
         let signer = SigningKey::from(&SecretKey::from_slice(&[7; 32]).unwrap());
         let token = |now_s| vapid_token(&signer, "https://push.example", "", now_s);

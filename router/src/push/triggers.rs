@@ -103,7 +103,6 @@ pub(super) fn notification_for(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn polled(phase: Phase, leader: &str, is_soon: bool) -> PollState {

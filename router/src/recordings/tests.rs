@@ -1,5 +1,4 @@
 //! Tests with recordings of four-second segments and short event histories.
-#![allow(clippy::unwrap_used)]
 
 use super::*;
 use crate::ports::ClockMark;

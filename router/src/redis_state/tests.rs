@@ -1,7 +1,5 @@
 //! Tests of two edges that share a real Redis, as a single server and as a three-node cluster.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use crate::{
     auth::Tokens,

@@ -277,7 +277,6 @@ impl From<Busy> for Problem {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use auction::Id;
     use futures_util::FutureExt as _;

@@ -166,7 +166,6 @@ impl RetryState {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use auction::{Phase, ShardTime};
 

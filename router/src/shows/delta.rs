@@ -39,7 +39,6 @@ pub(super) fn placed<'a>(old: &[Lot], new: &'a [Lot]) -> Vec<PlacedLot<'a>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

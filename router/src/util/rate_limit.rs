@@ -197,7 +197,6 @@ impl<K: Hash + Eq + Clone> TokenBuckets<K> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
     #[test]

@@ -102,7 +102,6 @@ impl fmt::Debug for WebhookEndpoint {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// The test vector of the Standard Webhooks reference libraries.

@@ -83,7 +83,6 @@ pub(super) fn order_events(view: &AuctionView, lot: &Lot, now_ms: u64) -> Vec<We
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::{Action, Actor, Command, Currency, Definition, Shard, ShardEntry, ShardTime, Terms, TimedCommand};
     use commerce::ids::{fixed_id, short_hash};

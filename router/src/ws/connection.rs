@@ -120,7 +120,6 @@ impl<S: AsyncWrite + Unpin + Send> Outlet for Connection<S> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use futures_util::FutureExt as _;
     use tokio::io::AsyncReadExt as _;

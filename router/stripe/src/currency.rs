@@ -128,7 +128,6 @@ pub(crate) fn stripe_code(currency: Currency) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn currency(code: &str) -> Currency {

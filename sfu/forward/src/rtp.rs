@@ -275,7 +275,6 @@ pub fn rewrite(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use alloc::vec;
     use proptest::prelude::*;

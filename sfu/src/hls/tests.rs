@@ -1,5 +1,4 @@
 //! Packager tests with a simulated publisher and clock. The `ffmpeg` feature adds one that decodes the output.
-#![allow(clippy::unwrap_used)]
 
 #[cfg(feature = "ffmpeg")]
 mod ffmpeg;

@@ -107,7 +107,6 @@ fn describe(live: &LiveStream, now: u64) -> v1::Stream {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{Media, Options, TonicControl};
     use futures_util::FutureExt as _;

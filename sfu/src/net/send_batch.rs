@@ -195,7 +195,6 @@ impl Egress {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::net::Ipv4Addr;
 

@@ -33,7 +33,6 @@ impl Socket {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::net::Ipv4Addr;
     use tokio::runtime::Builder;

@@ -1,7 +1,6 @@
 //! Recording tests with real video (the demo's VP8 clip), packet loss and arbitrary payloads.
 //! The `ffmpeg` feature adds tests in which ffmpeg encodes H.264 input and decodes the output: `cargo test -p sfu --lib
 //! --features ffmpeg record`.
-#![allow(clippy::unwrap_used)]
 
 #[cfg(feature = "ffmpeg")]
 pub(crate) mod ffmpeg;

@@ -133,7 +133,6 @@ impl Writer {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::record::mp4::Tracks;
     use crate::record::segment::sha256;

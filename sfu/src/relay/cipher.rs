@@ -162,7 +162,6 @@ pub(crate) fn key_of(datagram: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn pair() -> (TrunkCipher, TrunkCipher) {

@@ -287,7 +287,6 @@ pub(crate) const DATAGRAM_MAX: usize = 2048;
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use forward::relay::trunk::DATAGRAM_HEADER_LEN;
     use std::time::Duration;

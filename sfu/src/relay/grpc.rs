@@ -147,7 +147,6 @@ impl RelayControl for TonicControl {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::sync::Arc;
 

@@ -338,7 +338,6 @@ impl RelayReceiver {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::testing::fixtures::hub;
 

@@ -508,7 +508,6 @@ impl Upstream {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use forward::relay::tracks::TrackSet;
 

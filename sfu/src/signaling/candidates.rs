@@ -57,7 +57,6 @@ impl Candidates {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn candidates(udp: &[&str], tcp: &[&str]) -> Candidates {

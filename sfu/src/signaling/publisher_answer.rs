@@ -72,7 +72,6 @@ fn announced(line: &str, announce: &[IpAddr]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

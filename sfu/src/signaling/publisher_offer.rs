@@ -115,7 +115,6 @@ pub(crate) fn kinds(offer: &Offer) -> Result<Vec<RtpCodecKind>, MediaError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use crate::{Media, Options, TonicControl};
     use std::sync::Arc;

@@ -330,7 +330,6 @@ impl OfferParser {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::testing::fixtures::offer;
 

@@ -272,7 +272,6 @@ pub(crate) fn is_client(setup: Setup) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::testing::fixtures::offer;
 

@@ -102,7 +102,6 @@ pub(crate) fn restart_response(ufrag: &str, password: &str, candidates: &Candida
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

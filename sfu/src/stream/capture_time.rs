@@ -239,7 +239,6 @@ pub struct CaptureInfo {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use forward::Codec;
 

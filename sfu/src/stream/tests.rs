@@ -1,6 +1,5 @@
 //! Tests of `StreamHub` without sockets. They count keyframe requests and the copies sent to child relays.
 
-#![allow(clippy::unwrap_used)]
 use super::*;
 use crate::Options;
 use crate::testing::fixtures::{CountedSource, Counts, audio_packet, audio_track, hub, packet, packet_of};

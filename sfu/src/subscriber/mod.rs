@@ -493,7 +493,6 @@ fn ntp_now() -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::testing::fixtures::{hub_with_layer, viewer};
     use crate::transport::ice_lite::DtlsIdentity;

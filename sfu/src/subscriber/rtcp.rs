@@ -127,7 +127,6 @@ pub(crate) fn sender_report(report: SenderInfo) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use bytes::Bytes;
     use forward::congestion::twcc::TwccFeedback;

@@ -1,7 +1,5 @@
 //! Counts a viewer's system calls for a fixed stream in simulated time, and checks the audio that it decrypts.
 
-#![allow(clippy::unwrap_used)]
-
 use crate::net::send_batch::SendBatch;
 use crate::signaling::subscriber_answer::Ssrcs;
 use crate::stream::{LiveStream, MediaClock, StreamHub, Track};

@@ -2,8 +2,6 @@
 //!
 //! Only the current thread's allocations are counted, so parallel tests do not interfere.
 
-#![allow(clippy::unwrap_used)]
-
 use crate::net::send_batch::{Egress, SendBatch};
 use crate::stream::MediaClock;
 use crate::subscriber::{ReadCache, Viewer};

@@ -193,7 +193,6 @@ impl Runtime for BudgetedRuntime {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// A handshake record with fragments of the given lengths. Epoch 0 is plaintext.

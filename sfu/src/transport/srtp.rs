@@ -257,7 +257,6 @@ impl SrtcpGcm {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const PROFILES: [ProtectionProfile; 3] = [

@@ -214,7 +214,6 @@ fn crc32(bytes: &[u8]) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// RFC 5769, 2.1: sample request; password `VOkJxbRl1RmTxUk/WvJxBt`, user `evtj:h6vY`.

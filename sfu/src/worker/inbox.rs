@@ -101,7 +101,6 @@ impl Inbox {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// A lost wakeup would block this test, since it waits without a timeout.

@@ -151,7 +151,6 @@ impl Listeners {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

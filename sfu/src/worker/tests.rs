@@ -1,7 +1,5 @@
 //! Tests of one send worker with a real socket, driven on the test's thread.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use crate::net::tcp::TcpConnections;
 use crate::stream::{LiveStream, Track};

@@ -447,7 +447,6 @@ pub(crate) enum BackupCommand {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use clap::Parser;
 

@@ -135,7 +135,6 @@ fn round_trips(o: &ClusterOverview) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use clap::Parser;
     use placement::{ClusterMap, Node, PlacementRules, roster::Roster};

@@ -88,7 +88,6 @@ fn check_missing_policy(members: &[Member]) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::super::Status;
     use super::*;
     use crate::config::{Flags, read};

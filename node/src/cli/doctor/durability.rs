@@ -38,7 +38,6 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::config::{Flags, read};
 

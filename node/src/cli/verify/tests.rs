@@ -1,6 +1,5 @@
 //! Tests the export parser and the verifier's output. `export_verification.rs` covers tampering with a real export.
 
-#![allow(clippy::unwrap_used)]
 use super::*;
 
 const H: &str = "0000000000000000000000000000000000000000000000000000000000000000";

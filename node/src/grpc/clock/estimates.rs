@@ -392,7 +392,6 @@ impl ClockEstimates {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Feeds (sent, received, reading) samples in ms, and expects (time, error, stalled) at `at_ms`.

@@ -1,7 +1,5 @@
 //! Runs both ends of the clock stream in paused time, over a simulated TCP connection with delay, jitter and loss.
 
-#![allow(clippy::unwrap_used)]
-
 use super::server::ClockSource;
 use super::{ClockClient, ClockEstimates, EstimateOptions, PeerHealth, serve};
 use crate::grpc::{ClockReading, PING_INTERVAL, QUIESCED_PONG_DELAY};

@@ -105,7 +105,6 @@ impl Identities {
 
 /// A new public key and its secret key.
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 pub(crate) fn test_keys() -> (Recipients, Identities) {
     use age::secrecy::ExposeSecret as _;
     let key = x25519::Identity::generate();
@@ -116,7 +115,6 @@ pub(crate) fn test_keys() -> (Recipients, Identities) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use age::secrecy::ExposeSecret as _;
 

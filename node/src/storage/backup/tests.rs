@@ -1,7 +1,7 @@
 //! Tests with a real backup in a temporary directory. Every truncated, modified, swapped, deleted or unwritten object
 //! must be detected.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::semicolon_if_nothing_returned)]
+#![allow(clippy::semicolon_if_nothing_returned)]
 
 use super::manifest::sha256;
 use super::{BackupError, BackupManifest, BackupStore};

@@ -1,7 +1,5 @@
 //! Backup and restore of media between in-memory and directory stores, with injected failures.
 
-#![allow(clippy::unwrap_used)]
-
 use super::mirror::{FLUSH_TIMEOUT, SWEEP_DELAY, SWEEP_INTERVAL};
 use super::tree::Tree;
 use super::*;

@@ -1,5 +1,4 @@
 //! Tests the recording store in a temporary directory: reads, crash recovery and retention.
-#![allow(clippy::unwrap_used)]
 
 use super::RecordingStorage;
 use super::sweep::SweepStats;

@@ -1,5 +1,4 @@
 //! Tests of retries, rescans and checkpoints, with a scripted shard and a real embedded archive on a paused clock.
-#![allow(clippy::unwrap_used)]
 
 use super::pass::{Page, Pass, PassError, ShardSource};
 use archive::{Archive, AuctionState, AuctionSummary, Checkpoint, INDEX_VERSION, Phase, project};

@@ -167,7 +167,6 @@ impl BidderApprovals {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// A replica restored from a snapshot matches one that applied every command.

@@ -1,5 +1,4 @@
 //! Shared fixtures for the auction state machine's table and property tests. Each submodule covers one topic.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod batching;
 mod bidding;

@@ -1,5 +1,4 @@
 //! Tests of rules versions: an auction keeps the version that it went live with, whichever build applies its log.
-#![allow(clippy::unwrap_used)]
 
 use super::*;
 

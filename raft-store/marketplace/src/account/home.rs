@@ -49,7 +49,6 @@ impl Account {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::account::{AccountCommand, AccountError, AccountOp, Accounts, LinkOp};
     use alloc::string::String;

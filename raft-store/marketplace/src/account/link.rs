@@ -176,7 +176,6 @@ impl Account {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::account::{AccountCommand, AccountOp, AccountResult, Accounts, Relations};
     use alloc::{format, string::ToString as _};

@@ -1,6 +1,5 @@
 //! Tests of accounts: token rotation, session limits, bans, erasure and the digest.
 
-#![allow(clippy::unwrap_used)]
 use super::*;
 use alloc::{format, string::ToString as _};
 

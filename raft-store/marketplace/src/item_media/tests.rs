@@ -1,7 +1,5 @@
 //! Tests of item media: authorization, leases, retries and job listing.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use JobStatus::{Deleted, Failed, Lost, Ready, Rejected, Waiting, Working};
 use alloc::vec;

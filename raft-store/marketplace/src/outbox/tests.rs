@@ -1,7 +1,5 @@
 //! Tests of which changes write jobs, and of what the marker forbids.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use crate::account::Accounts;
 use alloc::{boxed::Box, format, vec::Vec};

@@ -393,7 +393,6 @@ fn page<'a>(records: impl Iterator<Item = &'a Arc<Record>>, limit: u32) -> Recor
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use alloc::vec;
 

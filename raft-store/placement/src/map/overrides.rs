@@ -121,7 +121,6 @@ pub(crate) fn active_constraints(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{MapChange, Node, PlacementRules, explain, place, plan, plan::OVERRIDE_MAX_MS};
 

@@ -176,7 +176,6 @@ fn spread_leaders(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
     use crate::{Node, ReplicaId};
     use proptest::prelude::*;

@@ -68,7 +68,6 @@ pub(super) fn finish(next: &mut ClusterMap, shard: ShardId) -> Result<Scope, Cha
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
     use crate::{
         ChangeRejection, ClusterMap, MapChange, Node, NodeId, ObservedCluster, Placement, PlacementRules,
         RecoverySource, ReplicaId, ShardId, place, plan, reconcile_once, reconciler::MoveLimits,

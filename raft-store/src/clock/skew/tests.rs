@@ -1,5 +1,4 @@
 //! Skew detection tests: simulated nodes with network delays and faulty clocks, in virtual microseconds.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::*;
 use proptest::prelude::*;
 

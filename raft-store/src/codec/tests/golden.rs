@@ -7,7 +7,6 @@
 //!
 //! A new format needs a new file, and so do new rules, with the commands whose outcome they change.
 //! `GOLDEN=write cargo test -p raft-store golden` writes the missing files.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use crate::{
     codec::{MAX_ENTRY_FORMAT, ProtoCodec},

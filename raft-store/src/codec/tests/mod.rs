@@ -1,5 +1,4 @@
 //! Property tests of the protobuf encodings: random values round-trip, and malformed input is rejected.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod golden;
 mod splice;

@@ -1,5 +1,4 @@
 //! Tests of the Raft RPC client against a fake peer: pipelining, delayed commit notifications and unreachable peers.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::*;
 use crate::config::RaftOptions;

@@ -1,5 +1,4 @@
 //! Tests of forced campaigns and quiesce requests, on a real openraft group without reachable peers.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::*;
 use crate::{

@@ -1,5 +1,4 @@
 //! Tests of one leader epoch on an in-memory log: watermark guarantees, deduplication order and tick entries.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::{
     sim::{LeaderMutant, setup::initial_shard},
     *,

@@ -1,7 +1,5 @@
 //! Erasures, bans and lost rights of a later state, applied to an earlier one.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use crate::state::snapshot::StateSnapshot;
 use auction::RejectionLimits;

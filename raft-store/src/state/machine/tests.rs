@@ -1,5 +1,4 @@
 //! Races between background snapshot builds, snapshot installs and replica shutdown, and yielding during a long replay.
-#![allow(clippy::unwrap_used)]
 
 use super::StateMachine;
 use crate::{

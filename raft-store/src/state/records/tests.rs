@@ -1,5 +1,4 @@
 //! Paged records behave like a table that holds everything in memory, and take almost none.
-#![allow(clippy::unwrap_used)]
 
 use super::*;
 use crate::{

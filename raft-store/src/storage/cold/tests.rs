@@ -1,5 +1,4 @@
 //! Cold store tests: synced records survive crashes, the uncommitted tail is invisible, and corruption is detected.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{ColdDir, ColdStore, FILE_HEADER_LEN, INDEX_ENTRY_LEN, salvage};
 use crate::{

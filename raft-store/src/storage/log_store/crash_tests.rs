@@ -1,5 +1,4 @@
 //! Power loss on the simulated disk, at the points where the WAL and the snapshot file must agree.
-#![allow(clippy::unwrap_used)]
 
 use super::{
     LogStore, RecoveredLog,

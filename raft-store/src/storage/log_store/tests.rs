@@ -1,5 +1,4 @@
 //! Runs openraft's storage test suite on our log and state machine, and checks what survives a reopen.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{LogStore, RecoveredLog, SkippedWrite};
 use crate::{

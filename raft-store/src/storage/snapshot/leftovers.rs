@@ -29,7 +29,6 @@ impl SnapshotDir {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::storage::disk::{AnyDisk, Disk};
 

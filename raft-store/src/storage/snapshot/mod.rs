@@ -372,7 +372,6 @@ impl FileHeader {
 #[cfg(test)]
 mod tests {
     //! Snapshot replacement is atomic under any fault, and corruption is always detected.
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
 
     use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, encode_header};
     use crate::{

@@ -4,7 +4,6 @@
 //! the link task runs.
 //!
 //! Node heartbeats and snapshots are not implemented.
-#![allow(clippy::unwrap_used)]
 
 use super::PeerConnections;
 use crate::config::RaftOptions;

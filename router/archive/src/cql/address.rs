@@ -79,7 +79,6 @@ pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, ArchiveError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

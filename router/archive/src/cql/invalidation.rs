@@ -136,7 +136,6 @@ impl Invalidations {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// After a reader has seen writes to `tea` and `jar`, the writer writes `lists` and the reader polls again `after`

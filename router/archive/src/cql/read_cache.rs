@@ -227,7 +227,6 @@ impl ReadCache {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn rows(ids: std::ops::Range<u64>) -> Vec<ListEntry> {

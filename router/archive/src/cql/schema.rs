@@ -66,7 +66,6 @@ async fn migrate(session: &Session, keyspace: &str, steps: &[String]) -> Result<
 
 #[cfg(test)]
 pub(crate) mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use scylla::client::session_builder::SessionBuilder;
 

@@ -62,7 +62,6 @@ impl Topology {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn topology(sizes: &[u32], is_scylla: bool) -> Topology {

@@ -50,7 +50,6 @@ impl Clip {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::media::CLIP;
 

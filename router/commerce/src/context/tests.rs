@@ -1,5 +1,4 @@
 //! Transactions under lost commits, lost responses, competing leaders and newer formats.
-#![allow(clippy::unwrap_used)]
 
 use super::*;
 use crate::{

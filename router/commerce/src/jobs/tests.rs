@@ -1,5 +1,4 @@
 //! The runner's timers, retries and queues, in virtual time.
-#![allow(clippy::unwrap_used)]
 
 use super::*;
 use crate::{

@@ -1,5 +1,4 @@
 //! The comparison of orders with the records of the card processor.
-#![allow(clippy::unwrap_used)]
 
 use super::{compare::*, *};
 use crate::{

@@ -459,7 +459,6 @@ impl Show {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::{Currency, Terms};
     use serde_json::json;

@@ -1,7 +1,5 @@
 //! The site's settings, documents, consent and applications, with lost and repeated commits.
 
-#![allow(clippy::unwrap_used)]
-
 use super::{
     applications::{self, ApplicationStatus, SellerApplication},
     consents::{self, Consents},

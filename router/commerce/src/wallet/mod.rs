@@ -140,7 +140,6 @@ impl Wallet {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn start(page: &str) -> WalletChange {

@@ -3,8 +3,6 @@
 //! They use the production sandbox. Each forbidden operation is also run outside it as a control, so that a broken test
 //! program cannot pass.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use std::{
     net::{TcpListener, UdpSocket},

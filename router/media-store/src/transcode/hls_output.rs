@@ -65,7 +65,6 @@ async fn check_playlists(out: &Path, names: &[String]) -> Result<f64, ProcessErr
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// Files that a compromised ffmpeg could leave behind.

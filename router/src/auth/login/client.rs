@@ -84,7 +84,6 @@ pub(super) async fn fetch_json<T: DeserializeOwned>(request: RequestBuilder) -> 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[tokio::test]

@@ -93,7 +93,6 @@ pub(crate) fn is_local_path(path: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::options::{Options, Secret};
 

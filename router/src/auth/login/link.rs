@@ -59,7 +59,6 @@ pub(crate) fn verify_proof(signer: &Signer, proof: &str, account: &Id, now_ms: u
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::options::{Options, Secret};
 

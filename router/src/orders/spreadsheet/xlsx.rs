@@ -221,7 +221,6 @@ fn escape_xstring(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::{super::Amount, *};
 
     fn worksheet(file: Vec<u8>) -> String {

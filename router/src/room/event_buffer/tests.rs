@@ -1,7 +1,5 @@
 //! Tests of the cursors over a room's buffers.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
 use super::*;
 use auction::ShardTime;
 

@@ -1,7 +1,5 @@
 //! Tests of the fan-out's pace, frame counts and ordering, with recording sockets.
 
-#![allow(clippy::unwrap_used)]
-
 use super::{round::SLICE_LEN, *};
 use crate::room::event_buffer::Topic;
 use auction::{Event, EventKind, FeedPosition, Id, Outcome, ShardTime};

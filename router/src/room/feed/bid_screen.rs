@@ -179,7 +179,6 @@ impl BidScreen {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use auction::{ApplyResult, Currency, Definition, RULES_VERSION, Shard, ShardEntry, ShardTime, TimedCommand};
     use testkit::Rng;

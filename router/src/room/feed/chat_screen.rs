@@ -125,7 +125,6 @@ impl ChatScreen {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const NOW: u64 = 1_000_000;

@@ -1,7 +1,5 @@
 //! Tests against three servers on loopback: the stateful stand-in, Stripe's own stripe-mock, and canned responses.
 
-#![allow(clippy::unwrap_used)]
-
 mod attempts;
 mod charges;
 mod operator;

@@ -1,6 +1,5 @@
 //! Table and property tests of the RTP-to-capture-time mapping.
 
-#![allow(clippy::unwrap_used)]
 use super::*;
 use proptest::prelude::*;
 

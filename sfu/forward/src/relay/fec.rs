@@ -143,7 +143,6 @@ impl FecPolicy {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::expect_used)]
     use super::*;
     use alloc::vec;
     use proptest::prelude::*;

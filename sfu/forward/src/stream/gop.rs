@@ -194,7 +194,6 @@ impl ReplayPlan {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::subscriber::rtp_munger::RtpMunger;
 

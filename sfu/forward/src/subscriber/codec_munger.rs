@@ -126,7 +126,6 @@ impl CodecMunger {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use alloc::vec;
     use alloc::vec::Vec;

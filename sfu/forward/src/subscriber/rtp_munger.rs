@@ -149,7 +149,6 @@ impl RtpMunger {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use proptest::prelude::*;
     use std::vec::Vec;

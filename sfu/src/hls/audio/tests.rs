@@ -1,8 +1,6 @@
 //! Tests of the converter in paused time. The fake encoder's frames hold one byte per sample, which identifies the
 //! packet that the sample came from, so every test checks the time of every sample.
 
-#![allow(clippy::unwrap_used)]
-
 use super::adts::{self, SILENT_FRAME};
 use super::frame_queue::{ENCODE_TIMEOUT_MAX, FRAMES_MAX};
 use super::opus;

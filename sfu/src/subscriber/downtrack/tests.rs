@@ -1,7 +1,5 @@
 //! Checks the datagrams of a downtrack. By default its viewer has no RTX, so a retransmission repeats an SRTP index.
 
-#![allow(clippy::unwrap_used)]
-
 use super::*;
 use crate::testing::fixtures::{hub_with_layer, negotiate, offer, packet_of, ssrcs};
 use crate::transport::ice_lite::{DtlsIdentity, IceLiteTransport};

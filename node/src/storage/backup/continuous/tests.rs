@@ -1,7 +1,5 @@
 //! A real shard's continuous backup in a temporary directory: restores, damage, encryption and retention.
 
-#![allow(clippy::unwrap_used)]
-
 use super::{ClusterId, ContinuousStore, LogReader};
 use crate::storage::backup::encryption::test_keys;
 use crate::storage::backup::tests::{bid, host_with_auction};

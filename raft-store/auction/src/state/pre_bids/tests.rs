@@ -1,5 +1,4 @@
 //! Tests of pre-bids: their order and prices, what discards them, retries, snapshots and verification.
-#![allow(clippy::unwrap_used)]
 
 use crate::{
     Action, ApprovalStatus, Currency, Definition, Money, Reason, RejectionLimits, Shard, ShardTime, Terms, Vetting,

@@ -1,5 +1,4 @@
 //! Tests of placement and plans under a region policy. The assertions restate the policy independently of `regions`.
-#![allow(clippy::unwrap_used)]
 
 use crate::{
     ChangeRejection, ClusterMap, Constraint, LeaderRegions, MapChange, Node, NodeId, Override, Placement,

@@ -5,7 +5,6 @@
 //! nodes are started, faults stop, and the cluster must converge to the map.
 //!
 //! `RUSHROOM_SEEDS=<n>` runs more seeds. Replay one with `RUSHROOM_SEED=<n> cargo test -p placement reconciler`.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod busy;
 mod regions;

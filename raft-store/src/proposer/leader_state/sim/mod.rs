@@ -21,8 +21,6 @@
 //!
 //! `tests/in_memory/proposer.rs` covers the proposer task, and the host's tests cover sockets and disks.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
 mod checks;
 mod distance;
 mod edges;

@@ -1,7 +1,5 @@
 //! Snapshot transfers under interruption, corruption and a full disk end with an identical file or with none.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
 use super::{ChunkError, IncomingSnapshot, SnapshotId};
 use crate::storage::{
     disk::{

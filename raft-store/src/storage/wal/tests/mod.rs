@@ -1,5 +1,4 @@
 //! WAL tests on real files: recovery, segment rotation and deletion, failures, and golden bytes of the format.
-#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod corruption;
 mod crash;

@@ -252,7 +252,6 @@ async fn confirm(cx: &Context, entry: QueuedDispute) -> Option<QueuedDispute> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{Commerce, testing::MemoryCluster};
     use marketplace::outbox::OUTBOX_VERSION;

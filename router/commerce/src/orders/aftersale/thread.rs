@@ -181,7 +181,6 @@ impl Thread {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::ids::fixed_id;
 

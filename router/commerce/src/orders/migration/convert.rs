@@ -144,7 +144,6 @@ fn add_payment(order: &mut Order, line: usize, sale: &StoredSale) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{
         ids::fixed_id,

@@ -71,7 +71,6 @@ pub fn second_chance_price(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::ids::fixed_id;
     use auction::{Currency, Reserve};

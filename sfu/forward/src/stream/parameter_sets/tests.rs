@@ -1,5 +1,4 @@
 //! Tests with short streams of symbolic packets, delivered in and out of order.
-#![allow(clippy::unwrap_used)]
 
 use super::*;
 use alloc::collections::BTreeMap;

@@ -1,5 +1,4 @@
 //! Tests of the order model. Prices are 10,000 a lot, and shipping is 3,000 and 500 for each further lot.
-#![allow(clippy::unwrap_used)]
 
 mod cards;
 mod properties;
