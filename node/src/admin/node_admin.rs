@@ -242,8 +242,8 @@ impl NodeAdmin {
         // The reconciler acts on a stored preference too. If its transfer comes first, this one fails although the
         // leadership has moved, so only the outcome counts.
         let failure = match transferred {
-            Err(why) if to.is_none() || shard == ShardId::META => return Err(not_now(&why)),
-            Err(why) => why,
+            Err(why) if to.is_none() || shard == ShardId::META => return Err(not_now(&why.to_string())),
+            Err(why) => why.to_string(),
             Ok(()) => "leadership was transferred, but no new leader is known yet".to_owned(),
         };
         let deadline = tokio::time::Instant::now() + NEW_LEADER_TIMEOUT;

@@ -45,6 +45,8 @@ pub(crate) enum LogOpenError {
         "group {group}: the log of replica {replica} is corrupt ({reason}); it must be rebuilt under a new replica id"
     )]
     Corrupt { group: u32, replica: u64, reason: String },
+    #[error("group {group}: entries {missing:?} are missing from the log")]
+    Gap { group: u32, missing: std::ops::Range<u64> },
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -308,10 +310,8 @@ impl LogStore {
         };
         for (index, entry) in entries {
             if index != memory.end() {
-                return Err(format!(
-                    "group {group}: entries {}..{index} are missing from the log",
-                    memory.end()
-                ));
+                let missing = memory.end()..index;
+                return Err(LogOpenError::Gap { group, missing });
             }
             memory.push(CachedEntry::new(entry, now));
         }
