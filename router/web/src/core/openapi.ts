@@ -170,7 +170,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Stream the overview as server-sent events, one per change. */
+        /**
+         * Stream the overview as server-sent events, one per change. The data of each `overview` event is a
+         *     `ClusterOverview`.
+         */
         get: operations["getAdminEvents"];
         put?: never;
         post?: never;
@@ -278,7 +281,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Stop a node as if it had crashed. Demo mode only. */
+        /** Stop a node as if it had crashed. Demo mode only. The request is recorded in the audit log. */
         post: operations["postAdminNodeStop"];
         delete?: never;
         options?: never;
@@ -294,10 +297,48 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * List all orders, of at most 50 auctions a page. For operators, whose reads of addresses are recorded in the audit log,
-         *     and without addresses, notes and tracking numbers for auditors.
+         * List or search all orders, of at most 50 auctions a page. A search may return an empty page with a `next`. For
+         *     operators, whose reads of addresses are recorded in the audit log, and without addresses, notes and tracking numbers
+         *     for auditors.
          */
         get: operations["getAdminOrders"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/orders.csv": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Export the orders that match a search as CSV, without addresses. For operators and auditors. Recorded in the audit
+         *     log. If a read fails, the response is aborted instead of truncated.
+         */
+        get: operations["getAdminOrdersCsv"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/orders.xlsx": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Export the orders that match a search as an Excel workbook, with the same columns and rules as the CSV. */
+        get: operations["getAdminOrdersXlsx"];
         put?: never;
         post?: never;
         delete?: never;
@@ -427,8 +468,65 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Close a case. This neither bans nor cancels anything. For moderators and operators. Recorded in the audit log. */
+        /**
+         * Close a case. It bans nobody, and changes its subject only with `end_show`. For moderators and operators. Recorded
+         *     in the audit log.
+         */
         post: operations["postAdminReportResolve"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/sales": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get the site's sales by currency, day and seller, from all sellers' ledgers. For operators and auditors. It fails if
+         *     a shard is unavailable.
+         */
+        get: operations["getAdminSales"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/seller-applications": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List applications to sell. For operators and auditors. */
+        get: operations["getAdminSellerApplications"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/seller-applications/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Approve or reject a seller. An account need not have applied. For operators. Recorded in the audit log. */
+        put: operations["putAdminSellerApplication"];
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -541,11 +639,65 @@ export interface paths {
         put?: never;
         /**
          * Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
-         *     the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
+         *     the surviving state. Closed auctions that are unreadable on this node are listed in `lost` and are dropped
          *     only with `drop_unreadable`.
          */
         post: operations["postAdminShardUnsafeRecover"];
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/site": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the site's settings. For operators and auditors. */
+        get: operations["getAdminSite"];
+        /** Replace the site's settings. Lots that have opened keep their commission. For operators. Recorded in the audit log. */
+        put: operations["putAdminSite"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/site/documents/{document}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Publish a new version of a document, unless its text is unchanged. For operators. Recorded in the audit log. */
+        put: operations["putAdminSiteDocument"];
+        post?: never;
+        /** Stop hosting a document and asking for consent to it. For operators. Recorded in the audit log. */
+        delete: operations["deleteAdminSiteDocument"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/site/logo": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Replace the site's logo. For operators. Recorded in the audit log. */
+        put: operations["putAdminSiteLogo"];
+        post?: never;
+        /** Remove the site's logo. For operators. Recorded in the audit log. */
+        delete: operations["deleteAdminSiteLogo"];
         options?: never;
         head?: never;
         patch?: never;
@@ -616,6 +768,40 @@ export interface paths {
         put: operations["putAdminUser"];
         post?: never;
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/users/{id}/consents": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get what any user or guest has accepted. For operators and auditors. */
+        get: operations["getAdminUserConsents"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/users/{id}/images": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Remove a user's photo and banner. For moderators and operators. Idempotent, and recorded in the audit log. */
+        delete: operations["deleteAdminUserImages"];
         options?: never;
         head?: never;
         patch?: never;
@@ -1030,7 +1216,7 @@ export interface paths {
         /**
          * Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
          *     (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
-         *     URL.
+         *     URL. It fails with `upload_quota` if the file does not fit in the seller's quota.
          */
         post: operations["postAuctionMedia"];
         delete?: never;
@@ -1086,6 +1272,25 @@ export interface paths {
         /** Pause the countdown. */
         post: operations["postAuctionPause"];
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/pre-bid": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller's pre-bid. */
+        get: operations["getAuctionPreBid"];
+        /** Place or replace a pre-bid on a show's waiting lot, or on a scheduled auction. */
+        put: operations["putAuctionPreBid"];
+        post?: never;
+        /** Withdraw the caller's pre-bid, if there is one. That is possible until the auction opens. */
+        delete: operations["deleteAuctionPreBid"];
         options?: never;
         head?: never;
         patch?: never;
@@ -1584,6 +1789,24 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/consents": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get what the caller has accepted, and has yet to accept. */
+        get: operations["getMeConsents"];
+        put?: never;
+        /** Accept the hosted documents. Fails with `stale` if a version is not the one in force. A repeat changes nothing. */
+        post: operations["postMeConsents"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/export": {
         parameters: {
             query?: never;
@@ -1747,6 +1970,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/images/{image}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Set the caller's photo or banner from a JPEG, PNG, GIF or WebP image of up to 2 MiB. It is cropped around its
+         *     center, and its metadata is removed.
+         */
+        put: operations["putMeImage"];
+        post?: never;
+        /** Remove the caller's photo or banner. Idempotent. */
+        delete: operations["deleteMeImage"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/notifications": {
         parameters: {
             query?: never;
@@ -1754,8 +1998,48 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the followed sellers who went live in the last 24 hours. */
+        /** List the followed sellers who went live in the last 24 hours, and the reminders that were sent. */
         get: operations["getMeNotifications"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/parcels": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the caller's sales by parcel. By default it lists the current orders: those with a lot that is unshipped,
+         *     disputed, due a refund, or on its way for less than 14 days. Reads of addresses are recorded in the audit log.
+         */
+        get: operations["getMeParcels"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/parcels.xlsx": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Export the caller's parcels that are ready to ship as an Excel workbook, with empty columns for the carrier and the
+         *     tracking number. More than 5,000 parcels are refused. The export is recorded in the audit log.
+         */
+        get: operations["getMeParcelsXlsx"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1852,6 +2136,44 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/reminders": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the caller's reminders for queued lots. */
+        get: operations["getMeReminders"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/reminders/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Ask to be notified when a queued lot is next in its live show. A user has up to 200 reminders, and a further one
+         *     replaces the oldest.
+         */
+        put: operations["putMeReminder"];
+        post?: never;
+        /** Delete the caller's reminder for a lot. Idempotent. */
+        delete: operations["deleteMeReminder"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/sales": {
         parameters: {
             query?: never;
@@ -1906,6 +2228,24 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/seller-application": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller's application to sell, and whether the caller may sell. */
+        get: operations["getMeSellerApplication"];
+        /** Apply to sell, or replace an application that is not approved. Refused where selling is open. */
+        put: operations["putMeSellerApplication"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/seller-settings": {
         parameters: {
             query?: never;
@@ -1915,7 +2255,7 @@ export interface paths {
         };
         /** Get the caller's seller settings. */
         get: operations["getMeSellerSettings"];
-        /** Replace the caller's seller settings. Lots that have started keep their shipping fees. */
+        /** Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. */
         put: operations["putMeSellerSettings"];
         post?: never;
         delete?: never;
@@ -2366,6 +2706,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/search/shows": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Search the live and upcoming shows, their queued lots, and descriptions. If nothing matches exactly, each word may
+         *     have one typo. Results may be a few seconds old, and a CDN may cache them for another second.
+         */
+        get: operations["getSearchShows"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/sellers/{id}": {
         parameters: {
             query?: never;
@@ -2375,6 +2735,23 @@ export interface paths {
         };
         /** Get a seller's profile by account id, guest id or handle. */
         get: operations["getSeller"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sellers/{id}/images/{image}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a seller's photo (256x256) or banner (1280x320). Returns 204 if there is none. It may be 70 seconds old. */
+        get: operations["getSellerImage"];
         put?: never;
         post?: never;
         delete?: never;
@@ -2444,7 +2821,7 @@ export interface paths {
         };
         /** Get a show with its lots. */
         get: operations["getShow"];
-        /** Replace a show's title, description, announced start and bidder level. */
+        /** Replace a show's title, description, announced start and bidder level, and its category if one is given. */
         put: operations["putShow"];
         post?: never;
         delete?: never;
@@ -2542,6 +2919,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/shows/{id}/lot-batches": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Add up to 50 drafts to a show's queue: all of them, or none. A draft that the show already has keeps its place. */
+        post: operations["postShowLotBatches"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/shows/{id}/lots": {
         parameters: {
             query?: never;
@@ -2567,7 +2961,8 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        get?: never;
+        /** Get a lot of a show, with its description, media and shipping fees. It need not have started. */
+        get: operations["getShowLot"];
         put?: never;
         post?: never;
         /** Remove a waiting lot from a show. It becomes an ordinary draft. */
@@ -2645,6 +3040,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/shows/{id}/recap": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Sum up a show's orders, during the show or after it. For its seller. A sale appears moments after its close. */
+        get: operations["getShowRecap"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/shows/{id}/stream-key": {
         parameters: {
             query?: never;
@@ -2669,8 +3081,42 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the links to the site's terms, privacy policy and contact. */
+        /** Get the site's name, branding, currencies, categories and links. A change reaches every node within seconds. */
         get: operations["getSite"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/site/documents/{document}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the hosted terms of service or privacy policy. */
+        get: operations["getSiteDocument"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/site/logos/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Download the logo. The site's `logo_url` has its id. */
+        get: operations["getSiteLogo"];
         put?: never;
         post?: never;
         delete?: never;
@@ -2918,7 +3364,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Redirect to an auction's cover image. Returns 204 if it has none. */
+        /** Redirect to an auction's cover image, which a copy of a lot shares with its original. Returns 204 if it has none. */
         get: operations["getItemMediaCover"];
         put?: never;
         post?: never;
@@ -3038,6 +3484,17 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /** @description The acceptance of one version of a document. */
+        AcceptedDocument: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            accepted_ms: number;
+            document: components["schemas"]["DocumentName"];
+            /** Format: int64 */
+            version: number;
+        };
         /** @description An account, as its owner sees it. */
         Account: {
             /** @description The reason for the ban, if the account is banned. */
@@ -3096,9 +3553,15 @@ export interface components {
             bids: components["schemas"]["AccountBid"][];
             bio: string;
             checkouts: components["schemas"]["CheckoutExport"][];
+            /** @description The versions of the terms and the privacy policy that the user has accepted. */
+            consents: components["schemas"]["AcceptedDocument"][];
             /** @description The address that the identity provider reported, if any. */
             email?: string | null;
             following: components["schemas"]["FollowedSeller"][];
+            /** @description The `photo` and the `banner`, as `data:` URLs. */
+            images: {
+                [key: string]: string;
+            };
             /** @description The user's chat messages, newest first. */
             messages?: components["schemas"]["OwnChatRecord"][];
             /** @description The threads of the user's purchases and sales, each oldest first. */
@@ -3106,13 +3569,17 @@ export interface components {
             /** @description Newest first. */
             orders: components["schemas"]["SaleRecord"][];
             payout_account: components["schemas"]["PayoutAccount"];
+            /** @description The pre-bids on auctions that have not opened. */
+            pre_bids: components["schemas"]["AccountPreBid"][];
             /** @description The ratings that the user gave. */
             ratings: components["schemas"]["OrderRating"][];
+            reminders: components["schemas"]["LotReminder"][];
             /**
              * @deprecated
              * @description Use `messages`.
              */
             said: components["schemas"]["OwnChatRecord"][];
+            seller_application?: components["schemas"]["SellerApplication"] | null;
             seller_settings: components["schemas"]["SellerSettings"];
             wallet: components["schemas"]["Wallet"];
         };
@@ -3121,6 +3588,15 @@ export interface components {
          * @description Use `AdminAccountChange`.
          */
         AccountJudgement: components["schemas"]["AdminAccountChange"];
+        /** @description A pre-bid placed by the user. */
+        AccountPreBid: {
+            /**
+             * Format: int64
+             * @description The maximum, in minor units.
+             */
+            amount: number;
+            auction: string;
+        };
         /** @description A login session. */
         AccountSession: {
             device: string;
@@ -3137,6 +3613,59 @@ export interface components {
          * @description Use `RelatedAuction`.
          */
         AccountTie: components["schemas"]["RelatedAuction"];
+        /** @description A replica move in progress. */
+        ActiveMove: components["schemas"]["ReplicaMove"] & {
+            /** @description Why it is blocked. */
+            waits: string | null;
+        };
+        /** @description One second of the whole cluster. */
+        ActivitySample: {
+            /**
+             * Format: int64
+             * @description Accepted bids.
+             */
+            accepted: number;
+            /**
+             * Format: int64
+             * @description The end of the second, in Unix milliseconds.
+             */
+            at_ms: number;
+            /**
+             * Format: int64
+             * @description Bids that got no verdict.
+             */
+            failed: number;
+            /**
+             * Format: double
+             * @description The median bid latency. `null` without bids.
+             */
+            p50_ms: number | null;
+            /**
+             * Format: double
+             * @description The 99th percentile of bid latency. `null` without bids.
+             */
+            p99_ms: number | null;
+            /**
+             * Format: int64
+             * @description Rejected bids.
+             */
+            rejected: number;
+            /**
+             * Format: int64
+             * @description Open WebSockets.
+             */
+            sockets: number;
+            /**
+             * Format: int64
+             * @description The longest clock stall of any shard.
+             */
+            stall_ms: number;
+            /**
+             * Format: int64
+             * @description Video viewers.
+             */
+            viewers: number;
+        };
         /** @description What the caller may do in the admin API. */
         AdminAccess: {
             /** @description Whether nodes can be killed. */
@@ -3198,7 +3727,7 @@ export interface components {
              * Format: int64
              * @description Unix milliseconds, or `null` if it does not expire.
              */
-            expires_ms?: number | null;
+            expires_ms: number | null;
             /** @description The token's name. */
             name: string;
             /** @description What it may do. */
@@ -3209,6 +3738,11 @@ export interface components {
             /** @description Sorted by name, including expired ones. */
             items: components["schemas"]["ApiTokenInfo"][];
         };
+        /**
+         * @description Where an application stands. A revoked approval is `rejected`, and its user may apply again.
+         * @enum {string}
+         */
+        ApprovalStatus: "pending" | "approved" | "rejected";
         /** @description An auction's definition and current state. */
         Auction: {
             /**
@@ -3430,6 +3964,99 @@ export interface components {
          * @enum {string}
          */
         AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "refund" | "refund_part" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer";
+        /** @description The state of continuous backup. The cluster can be restored to any time in the restore window. */
+        BackupHealth: {
+            /**
+             * Format: int64
+             * @description The time since the end of the window or, without one, since the node started to back up.
+             */
+            age_ms: number | null;
+            /** @description The cluster's id in the backup store. `null` until continuous backup first runs. */
+            cluster: string | null;
+            /** @description Whether continuous backup is configured. */
+            enabled: boolean;
+            /** @description Whether backups are encrypted. */
+            encrypted: boolean;
+            /** @description A current failure on any node. */
+            error: string | null;
+            /**
+             * Format: int64
+             * @description The start of the window, in Unix milliseconds. `null` until every shard has been backed up.
+             */
+            restorable_from_ms: number | null;
+            /**
+             * Format: int64
+             * @description The end of the window.
+             */
+            restorable_until_ms: number | null;
+            /** @description Whether the age is higher than `backup.interval_ms` explains. */
+            stale: boolean;
+        };
+        /** @description Describes a backup of one shard. */
+        BackupMetadata: {
+            /**
+             * Format: int64
+             * @description The number of auctions.
+             */
+            auctions: number;
+            /**
+             * Format: int64
+             * @description The size of the backup.
+             */
+            bytes: number;
+            /** @description The digest of the shard's state, in hex. */
+            digest: string;
+            /**
+             * Format: int64
+             * @description The number of events.
+             */
+            events: number;
+            /**
+             * Format: int64
+             * @description The last log index that it includes.
+             */
+            index: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * Format: int32
+             * @description The number of auction shards in the cluster.
+             */
+            shards: number;
+            /**
+             * Format: int64
+             * @description The shard time at that index.
+             */
+            top: number;
+        };
+        /** @description The contents of a verified backup. */
+        BackupSummary: {
+            /**
+             * Format: int64
+             * @description The number of auctions.
+             */
+            auctions: number;
+            /**
+             * Format: int64
+             * @description The number of events.
+             */
+            events: number;
+            /**
+             * Format: int64
+             * @description The last log index that it includes.
+             */
+            index: number;
+        };
+        /** @description A draft in a batch. */
+        BatchLot: {
+            /** @description The id of one of the seller's drafts. */
+            auction: string;
+            /** @description A lot of the show, or an earlier one of this batch, whose images and videos this lot shares. */
+            media_of?: string | null;
+        };
         /** @description A bid. */
         BidInput: {
             /**
@@ -3560,6 +4187,16 @@ export interface components {
             /** @description The levels that sellers may choose, weakest first. */
             bidder_levels: components["schemas"]["BidderLevel"][];
         };
+        /** @description A shard whose next move has to wait. */
+        BlockedShard: {
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /** @description What it waits for. */
+            why: string;
+        };
         /** @description The reason for a cancellation. */
         CancelInput: {
             /** @description Shown to bidders. */
@@ -3585,6 +4222,22 @@ export interface components {
              * @example /wallet
              */
             return_path: string;
+        };
+        /** @description The effects of a change to the cluster map. */
+        ChangePlan: {
+            /** @description The leadership transfers that follow from it. */
+            leaders: components["schemas"]["PlannedLeader"][];
+            /** @description The replica moves that follow from it. */
+            moves: components["schemas"]["PlannedMove"][];
+            /** @description Whether the change was applied. False in a dry run. */
+            stored: boolean;
+            /**
+             * Format: int64
+             * @description The map version against which the change was planned. Send it with the change to apply exactly this plan.
+             */
+            version: number;
+            /** @description Risks that do not prevent the change. */
+            warnings: string[];
         };
         /**
          * @description Why a card payment failed. `abandoned`: its payment page was closed.
@@ -3848,6 +4501,142 @@ export interface components {
             name: string;
             sha256: string;
         };
+        /** @description A node's estimate of wall time, and its health. */
+        ClockStatus: {
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            node: number;
+            /** @description How much faster each peer's monotonic clock runs than this node's, by node id. */
+            rates_ppm: {
+                [key: string]: number;
+            };
+            /** @description Peers to which this node does not transfer leadership. */
+            shunned: number[];
+            /** @description Why this node should not lead, by code, such as `clock_rate` or `disk_full`. */
+            unfit: {
+                [key: string]: string;
+            };
+            /**
+             * Format: int32
+             * @description The number of clocks in the median.
+             */
+            voices: number;
+            /**
+             * Format: int64
+             * @description The error bound that contains a majority of those clocks.
+             */
+            wall_error_ms: number;
+            /**
+             * Format: int64
+             * @description The median of the nodes' wall clocks, in Unix milliseconds.
+             */
+            wall_ms: number;
+            /**
+             * Format: int64
+             * @description This node's wall clock minus the median.
+             */
+            wall_off_ms: number;
+        };
+        /** @description The cluster's recent traffic. Rates are averages over 10 s. */
+        ClusterActivity: {
+            /** @description The nodes that responded. */
+            nodes: components["schemas"]["NodeActivity"][];
+            /** @description One sample per second, oldest first. */
+            samples: components["schemas"]["ActivitySample"][];
+            /** @description The active shards, busiest first. */
+            shards: components["schemas"]["ShardActivity"][];
+            /** @description The 100 most watched streams, most watched first. */
+            streams: components["schemas"]["StreamActivity"][];
+        };
+        /** @description The cluster map, with node liveness, leaders and moves in progress. */
+        ClusterOverview: {
+            /** @description Recent changes of the map, oldest first. */
+            audit: components["schemas"]["MapAuditEntry"][];
+            backup?: components["schemas"]["BackupHealth"] | null;
+            /**
+             * Format: int64
+             * @description The epoch of the cluster map.
+             */
+            epoch: number;
+            /** @description Recently finished moves, oldest first. */
+            history: components["schemas"]["FinishedMove"][];
+            /** @description The meta shard's leader did not respond, so the map may be stale. */
+            may_be_old: boolean;
+            /** @description Replica moves in progress. */
+            moves: components["schemas"]["ActiveMove"][];
+            /**
+             * Format: int64
+             * @description The shard node whose view this is.
+             */
+            node: number;
+            /** @description The shard nodes. */
+            nodes: components["schemas"]["MapNode"][];
+            /** @description The operators' placement overrides. */
+            overrides: components["schemas"]["PlacementOverride"][];
+            /** @description Whether rebalancing is paused. */
+            paused: boolean;
+            region_policy?: components["schemas"]["RegionPolicy"] | null;
+            /** @description All nodes, including the stateless ones. */
+            roster?: components["schemas"]["RosterEntry"][];
+            /** @description Shards that are offline for a restore or unsafe recovery. */
+            sealed: components["schemas"]["RecoveryFence"][];
+            /** @description All shards, starting with the meta shard (0). */
+            shards: components["schemas"]["ShardPlacement"][];
+            /**
+             * Format: int64
+             * @description The map version, on which a change can be made conditional.
+             */
+            version: number;
+            /** @description Shards whose next move has to wait. */
+            waits: components["schemas"]["BlockedShard"][];
+            /** @description Problems with the nodes' configuration or regions. */
+            warnings: string[];
+        };
+        /** @description One node's view of the nodes, shards and streams. */
+        ClusterStatus: {
+            /** @description The clock of each shard node that responded. */
+            clocks: components["schemas"]["ClockStatus"][];
+            /** @description Whether this is a demo cluster, whose nodes can be stopped through the API. */
+            demo: boolean;
+            /**
+             * Format: int64
+             * @description The epoch of the cluster map.
+             */
+            epoch: number;
+            /**
+             * Format: int64
+             * @description The responding node.
+             */
+            me: number;
+            /** @description The shard nodes. */
+            nodes: components["schemas"]["NodeSummary"][];
+            region_policy?: components["schemas"]["RegionPolicy"] | null;
+            /** @description All nodes, including the stateless ones. */
+            roster?: components["schemas"]["RosterEntry"][];
+            /** @description All shards, starting with the meta shard (0). */
+            shards: components["schemas"]["ShardStatus"][];
+            /** @description One entry for each stream on each SFU that responded. */
+            streams: components["schemas"]["StreamStatus"][];
+        };
+        /** @description The cluster version and the nodes' builds. */
+        ClusterVersions: {
+            /**
+             * Format: int32
+             * @description The version of the formats and features that the cluster uses.
+             */
+            cluster_version: number;
+            /** @description The shard nodes. */
+            nodes: components["schemas"]["NodeVersion"][];
+        };
+        /** @description A user's consent to the hosted documents. */
+        ConsentRecord: {
+            /** @description Oldest first. */
+            accepted: components["schemas"]["AcceptedDocument"][];
+            /** @description What the user has yet to accept. */
+            pending: components["schemas"]["DocumentRef"][];
+        };
         /** @description One page of a consistency check. A page can be empty even if more follow. */
         ConsistencyPage: {
             /**
@@ -3880,14 +4669,12 @@ export interface components {
             description: string;
             /** @description The object's type and id, such as `auction tea`. */
             object: string;
-            /**
-             * @description `repaired`, `repairable`, `manual` or `failed`.
-             * @enum {string}
-             */
-            outcome: "sold" | "unsold" | "cancelled";
+            /** @description Whether it was repaired. */
+            outcome: components["schemas"]["ViolationOutcome"];
         };
         /** @description A new API token. */
         CreatedApiToken: {
+            /** @description Its name, scopes and lifetime. */
             info: components["schemas"]["ApiTokenInfo"];
             /** @description The bearer token. It cannot be retrieved again. */
             token: string;
@@ -3907,6 +4694,17 @@ export interface components {
             /** @description Oldest first. A page may be short, or empty, and still have a `next`. */
             items: components["schemas"]["QueuedDispute"][];
             next?: string | null;
+        };
+        /**
+         * @description The terms of service, or the privacy policy.
+         * @enum {string}
+         */
+        DocumentName: "terms" | "privacy";
+        /** @description One version of a hosted document. */
+        DocumentRef: {
+            document: components["schemas"]["DocumentName"];
+            /** Format: int64 */
+            version: number;
         };
         /** @description Measurements of the seller's video encoder. */
         EncoderStatus: {
@@ -3932,6 +4730,36 @@ export interface components {
          * @enum {string}
          */
         EncoderWarning: "b_frames" | "long_keyframe_interval" | "large_packets" | "unsupported_audio";
+        /** @description An auction whose watermark was behind the shard's clock when a leader epoch began. */
+        EpochBacklog: {
+            /** @description Auction id. */
+            auction: string;
+            /**
+             * Format: int64
+             * @description The shard time throughout the epoch's grace period.
+             */
+            base: number;
+            /**
+             * Format: int64
+             * @description The auction's version when the epoch began.
+             */
+            seq: number;
+            /**
+             * Format: int64
+             * @description The auction's watermark, in shard time.
+             */
+            stamp: number;
+            /**
+             * Format: int64
+             * @description The Raft term of the new epoch.
+             */
+            term: number;
+            /**
+             * Format: int32
+             * @description The number of earlier epochs in that term.
+             */
+            turn: number;
+        };
         /** @description One hash-chained change to an auction. */
         Event: {
             /** @description The user whose command caused it. */
@@ -4047,6 +4875,14 @@ export interface components {
             offer?: number | null;
             /** @description The payment's id in that system. A second payment with another id is refused. */
             reference?: string;
+        };
+        /** @description A replica move that has completed or was rolled back. */
+        FinishedMove: components["schemas"]["ReplicaMove"] & {
+            /**
+             * Format: int64
+             * @description When it ended, in Unix milliseconds.
+             */
+            ended_ms: number;
         };
         /** @description A followed seller. */
         FollowedSeller: {
@@ -4331,20 +5167,51 @@ export interface components {
         };
         /** @description A node that is added manually. A node with `cluster.join` set adds itself. */
         JoiningNode: {
+            /** @description Its `host:port` for other nodes. */
             grpc: string;
+            /** @description Its base URL for clients. */
             http: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             id: number;
             /**
              * Format: int64
              * @description The highest cluster version that the node supports.
              */
             newest?: number;
+            /** @description Its region. */
             region: string;
+            /** @description The `host:port` of its media trunk. */
             trunk?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Its relative share of the shards. The default is 1.
+             */
             weight?: number;
+            /** @description Its failure domain. */
             zone: string;
+        };
+        /** @description An Ed25519 public key (RFC 8037). */
+        JsonWebKey: {
+            /** @description The algorithm: `EdDSA`. */
+            alg: string;
+            /** @description The curve: `Ed25519`. */
+            crv: string;
+            /** @description The key id in the header of the tokens that this key verifies. */
+            kid: string;
+            /** @description The key type: `OKP`. */
+            kty: string;
+            /** @description The key's purpose: `sig`. */
+            use: string;
+            /** @description The public key, in base64url. */
+            x: string;
+        };
+        /** @description The public keys that verify the cluster's tokens (RFC 7517). */
+        JsonWebKeySet: {
+            /** @description Newest first. */
+            keys: components["schemas"]["JsonWebKey"][];
         };
         /**
          * @deprecated
@@ -4375,12 +5242,42 @@ export interface components {
              */
             rows?: number | null;
         };
+        /** @description A shard's leader. */
+        LeaderAddress: {
+            /** @description Its base URL. */
+            http: string;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            node: number;
+        };
         /** @description A leadership transfer. */
         LeaderTransfer: {
+            /** @description Runs the checks only. */
             dry_run?: boolean;
+            /** @description The reason for transferring although an auction is about to close. */
             force?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The new leader. By default, any reachable replica.
+             */
             to?: number | null;
+        };
+        /** @description The result of a leadership transfer. */
+        LeaderTransferResult: {
+            /** @description False in a dry run. */
+            done: boolean;
+            /**
+             * Format: int64
+             * @description The new leader or, in a dry run, the likely one.
+             */
+            leader: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
         };
         /** @description A seller's balances in one currency. */
         LedgerBalance: {
@@ -4431,6 +5328,18 @@ export interface components {
             /** @description For `/auth/{provider}?link=`. Valid for ten minutes. */
             ticket: string;
         };
+        /** @description Closed auctions whose records are unreadable. */
+        LostAuctions: {
+            /** @description What is missing from each, by auction id. */
+            auctions: {
+                [key: string]: string;
+            };
+            /**
+             * Format: int64
+             * @description The number of further lost auctions, whose ids are unknown.
+             */
+            unnamed: number;
+        };
         /** @description An auction in a show. */
         Lot: {
             /** @description Auction id. */
@@ -4449,7 +5358,7 @@ export interface components {
              * @description Initial length of the countdown.
              */
             duration_ms: number;
-            /** @description For a relisted lot, the auction that has the item's images and videos. */
+            /** @description For a copy or a relisted lot, the auction that has the item's images and videos. */
             media_of?: string | null;
             /**
              * @description `sold`, `unsold` or `cancelled`, once closed.
@@ -4477,10 +5386,48 @@ export interface components {
             /** @description Absent for a guest. */
             winner_name?: string | null;
         };
+        /** @description Drafts to add to the end of a show's queue. */
+        LotBatch: {
+            /** @description In the order in which they will run. */
+            lots: components["schemas"]["BatchLot"][];
+        };
+        /** @description What a shopper needs to decide on a lot. */
+        LotDetails: {
+            /**
+             * Format: int64
+             * @description The fee for each further lot.
+             */
+            additional_shipping_fee: number;
+            auction: components["schemas"]["Auction"];
+            /** @description The item's images and videos, in display order. A copy without its own has those of the lot's `media_of`. */
+            media: components["schemas"]["ItemMedia"][];
+            /**
+             * Format: int64
+             * @description The fee for a parcel's first lot, in minor units. Neither fee can rise once the lot has taken a pre-bid.
+             */
+            shipping_fee: number;
+        };
         /** @description A new order of the queue. */
         LotOrder: {
             /** @description These lots move to the front in this order, and the others follow. Started lots are ignored. */
             order: string[];
+        };
+        /** @description A reminder for a lot of a show. */
+        LotReminder: {
+            /** @description The lot's auction id. */
+            auction: string;
+            /**
+             * Format: int64
+             * @description Unix milliseconds. Absent until the lot is next.
+             */
+            sent_at_ms?: number | null;
+            show: string;
+            /** @description The lot's title when the reminder was set or sent. */
+            title: string;
+        };
+        /** @description The caller's reminders, most recently set first. */
+        LotReminders: {
+            items: components["schemas"]["LotReminder"][];
         };
         /**
          * @description A lot's progress in its show.
@@ -4492,64 +5439,134 @@ export interface components {
          * @description Use `MapChangeRequest`.
          */
         MapAsk: components["schemas"]["MapChangeRequest"];
+        /** @description A recorded change of the cluster map. */
+        MapAuditEntry: {
+            /**
+             * Format: int64
+             * @description When it was made, in Unix milliseconds.
+             */
+            at_ms: number;
+            /**
+             * Format: int64
+             * @description The resulting map version.
+             */
+            version: number;
+            /** @description What changed. */
+            what: string;
+            /** @description Who requested it. */
+            who: string;
+            /** @description The reason given to force it. */
+            why: string | null;
+        };
         /** @description A change to the cluster map. */
         MapChange: {
             /** @enum {string} */
             kind: "drain";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
         } | {
             /** @enum {string} */
             kind: "resume";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
         } | {
             /** @enum {string} */
             kind: "weight";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The new weight. With 0, the node gets no shards.
+             */
             weight: number;
         } | {
             /** @enum {string} */
             kind: "decommission";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
         } | {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The node that has the replica.
+             */
             from: number;
             /** @enum {string} */
             kind: "move";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard id.
+             */
             shard: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The node that gets it.
+             */
             to: number;
         } | {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The override's lifetime. The default is a week, and the maximum 52 weeks.
+             */
             hours?: number | null;
             /** @enum {string} */
             kind: "pin";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard id.
+             */
             shard: number;
         } | {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The override's lifetime. The default is a week, and the maximum 52 weeks.
+             */
             hours?: number | null;
             /** @enum {string} */
             kind: "exclude";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard id.
+             */
             shard: number;
         } | {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The override's lifetime. The default is a week, and the maximum 52 weeks.
+             */
             hours?: number | null;
             /** @enum {string} */
             kind: "prefer_leader";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard id.
+             */
             shard: number;
         } | {
             /**
@@ -4557,14 +5574,23 @@ export interface components {
              * @enum {string}
              */
             kind: "clear_override" | "lift";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard id.
+             */
             shard: number;
         } | {
             /** @enum {string} */
             kind: "cancel";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The shard whose move is cancelled. By default, all.
+             */
             shard?: number | null;
         } | {
             /** @enum {string} */
@@ -4581,17 +5607,28 @@ export interface components {
         } | {
             /** @enum {string} */
             kind: "upgrade";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The new cluster version.
+             */
             to: number;
         } | {
             /** @enum {string} */
             kind: "restart";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             node: number;
         } | {
+            /** @description Its `host:port` for other nodes. */
             grpc: string;
+            /** @description Its base URL for clients. */
             http: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Node id.
+             */
             id: number;
             /** @enum {string} */
             kind: "join";
@@ -4600,20 +5637,30 @@ export interface components {
              * @description The highest cluster version that the node supports.
              */
             newest?: number;
+            /** @description Its region. */
             region: string;
+            /** @description The `host:port` of its media trunk. */
             trunk?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Its relative share of the shards. The default is 1.
+             */
             weight?: number;
+            /** @description Its failure domain. */
             zone: string;
         } | {
             /** @enum {string} */
             kind: "leader_region";
+            /** @description The region. */
             region: string;
+            /** @description The largest failure that every shard must survive. */
             survive?: components["schemas"]["SurvivalGoal"];
         } | {
             /** @enum {string} */
             kind: "markets";
+            /** @description The regions. */
             regions: string[];
+            /** @description The largest failure that every shard must survive. */
             survive?: components["schemas"]["SurvivalGoal"];
         } | {
             /** @enum {string} */
@@ -4621,11 +5668,68 @@ export interface components {
         };
         /** @description A change to the cluster map, with its options. */
         MapChangeRequest: {
+            /** @description The change. */
             change: components["schemas"]["MapChange"];
+            /** @description Plans the change without applying it. */
             dry_run?: boolean;
+            /** @description The reason for overriding safety checks, for the audit log. */
             force?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Applies the change only if the map has this version.
+             */
             version?: number | null;
+        };
+        /** @description A shard node in the cluster map. Its counts of replicas and leaders leave out the meta shard. */
+        MapNode: {
+            /** @description Whether the responding node's failure detector considers it alive. */
+            alive: boolean;
+            /** @description Its `host:port` for other nodes. */
+            grpc: string;
+            /** @description Whether it holds a replica of the meta shard. Release 0.2.0 sends only `keeps_map`. */
+            has_meta_replica?: boolean | null;
+            /** @description Its base URL for clients. */
+            http: string;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            id: number;
+            /**
+             * @deprecated
+             * @description Deprecated: use `has_meta_replica`.
+             */
+            keeps_map: boolean;
+            /**
+             * Format: int64
+             * @description The number of shards that it leads.
+             */
+            leads: number;
+            /**
+             * Format: int64
+             * @description The number of moves in progress that involve it.
+             */
+            moves: number;
+            /** @description Its region. */
+            region: string;
+            /**
+             * Format: int64
+             * @description The number of replicas that it holds.
+             */
+            replicas: number;
+            /** @description The typical round trip in milliseconds to each shard node outside its LAN, by node id. */
+            round_trips?: {
+                [key: string]: number;
+            };
+            /** @description Its membership state. */
+            standing: components["schemas"]["NodeState"];
+            /**
+             * Format: int32
+             * @description Its relative share of the shards.
+             */
+            weight: number;
+            /** @description Its failure domain. */
+            zone: string;
         };
         /** @description The metadata needed to display an image or video. */
         MediaInfo: {
@@ -4783,8 +5887,8 @@ export interface components {
             /** @description A unique name. The audit log shows the token as `token-NAME`. */
             name: string;
             scopes: [
-                "cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid",
-                ...("cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid")[]
+                "cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid" | "site:write",
+                ...("cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid" | "site:write")[]
             ];
         };
         /** @description An auction's definition. */
@@ -4830,6 +5934,25 @@ export interface components {
             /** @description A single line. */
             title: string;
         };
+        /** @description The versions that the user has seen and accepts. At least one is required. */
+        NewConsent: {
+            /** Format: int64 */
+            privacy?: number | null;
+            /** Format: int64 */
+            terms?: number | null;
+        };
+        /** @description A new version of a document. It needs a text in at least one language. */
+        NewDocument: {
+            en?: string;
+            ko?: string;
+            /** @description A correction, which users who accepted the previous version need not accept again. */
+            minor?: boolean;
+        };
+        /** @description A new logo. */
+        NewLogo: {
+            /** @description A square PNG of 192 to 1,024 pixels and at most 256 KiB, in Base64. */
+            png: string;
+        };
         /** @description A draft to add to a show. */
         NewLot: {
             /** @description The id of one of the seller's drafts. */
@@ -4860,6 +5983,19 @@ export interface components {
             description: string;
             reason: components["schemas"]["OrderProblemReason"];
         };
+        /** @description A pre-bid to place. */
+        NewPreBid: {
+            /**
+             * Format: int64
+             * @description The hidden maximum, in minor units: at least the start price, and below the buy-now price.
+             */
+            amount: number;
+            /**
+             * Format: int32
+             * @description The auction's `version` that the bidder saw. If the seller has edited it since, the pre-bid is `stale`.
+             */
+            version?: number | null;
+        };
         /** @description A rating to give. */
         NewRating: {
             /** @description Shown on the seller's profile. */
@@ -4867,9 +6003,19 @@ export interface components {
             /** Format: int32 */
             stars: number;
         };
+        /** @description A request to be approved as a seller. */
+        NewSellerApplication: {
+            /** @description What the user wants to sell, and how the operator can check it. */
+            message: string;
+        };
         /** @description A show's details. */
         NewShow: {
             bidder_level?: components["schemas"]["BidderLevel"] | null;
+            /**
+             * @description The id of one of the `categories` in `GET /api/v1/site`, or empty for none. An edit that omits it keeps the
+             *     current one. Not stored below cluster version 6.
+             */
+            category?: string | null;
             description?: string;
             /**
              * Format: int64
@@ -4903,6 +6049,75 @@ export interface components {
              */
             offer: number;
         };
+        /** @description One node's traffic. */
+        NodeActivity: {
+            /**
+             * Format: double
+             * @description The rate of bids that its edge handled.
+             */
+            bids_per_s: number;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            id: number;
+        };
+        /** @description The use of one of a node's limited resources. */
+        NodeLoad: {
+            /**
+             * Format: int64
+             * @description The node's limit.
+             */
+            capacity: number;
+            /**
+             * Format: int64
+             * @description The amount in use at the node's last report.
+             */
+            used: number;
+        };
+        /**
+         * @description A shard node's membership state.
+         * @enum {string}
+         */
+        NodeState: "active" | "draining" | "lost" | "decommissioned";
+        /** @description A shard node and its liveness. */
+        NodeSummary: {
+            /** @description Whether the responding node's failure detector considers it alive. */
+            alive: boolean;
+            /** @description Its base URL for clients. */
+            http: string;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            id: number;
+            /** @description Its region. */
+            region: string;
+            /**
+             * Format: int32
+             * @description Its relative share of the shards.
+             */
+            weight: number;
+            /** @description Its failure domain. */
+            zone: string;
+        };
+        /** @description One node's build. */
+        NodeVersion: {
+            /** @description Whether the node responded. */
+            answers: boolean;
+            /** @description Its build. Empty if it did not respond. */
+            build: string;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            id: number;
+            /**
+             * Format: int32
+             * @description The highest cluster version that it supports. 0 if it did not respond.
+             */
+            knows_up_to: number;
+        };
         /** @description A followed seller went live. */
         Notification: {
             /**
@@ -4921,6 +6136,8 @@ export interface components {
         /** @description The notifications of the last 24 hours, newest first. */
         Notifications: {
             items: components["schemas"]["Notification"][];
+            /** @description The reminders for queued lots that were sent in that time. */
+            reminders: components["schemas"]["LotReminder"][];
         };
         /** @description A request for the page on which a seller completes their payout account. */
         OnboardingRequest: {
@@ -5288,6 +6505,63 @@ export interface components {
             status: components["schemas"]["BidderStatus"];
         };
         /**
+         * @description The lots that ship together. A buyer's lots of one show that await checkout are listed as one parcel, and so are
+         *     those whose sale has ended. Amounts are in minor units.
+         */
+        ParcelDetails: {
+            address?: components["schemas"]["ShippingAddress"] | null;
+            buyer: components["schemas"]["OrderParty"];
+            carrier?: string | null;
+            currency: string;
+            /** @description At least one, oldest first. Those in the state `paid` are ready to ship. */
+            lots: components["schemas"]["ParcelLot"][];
+            /**
+             * Format: int64
+             * @description What the buyer has paid, with shipping and less refunds.
+             */
+            paid: number;
+            /**
+             * @description For packing slips and labels: an order number and a check code. It changes with the address and with the lots
+             *     that are ready to ship, and stays the same when they ship.
+             */
+            reference: string;
+            tracking_number?: string | null;
+            /**
+             * Format: int64
+             * @description What the buyer owes, including a payment that is only reported. Shipping is added at checkout.
+             */
+            unpaid: number;
+        };
+        /** @description A page of parcels. */
+        ParcelList: {
+            /** @description Newest order first. A page can be short or empty even if more follow. */
+            items: components["schemas"]["ParcelDetails"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description One lot of a parcel. Amounts are in minor units. */
+        ParcelLot: {
+            /** Format: int64 */
+            amount: number;
+            auction: string;
+            /**
+             * Format: int64
+             * @description When the auction closed, in Unix milliseconds.
+             */
+            created_ms: number;
+            /** @description The lot's order number. */
+            number: string;
+            /**
+             * Format: int32
+             * @description 1 for the winner, and one more for each second-chance offer.
+             */
+            offer: number;
+            /** Format: int64 */
+            shipping_fee: number;
+            state: components["schemas"]["OrderState"];
+            title: string;
+        };
+        /**
          * @deprecated
          * @description Use `ClipPart`.
          */
@@ -5345,6 +6619,146 @@ export interface components {
              */
             index: number;
             lot: components["schemas"]["Lot"];
+        };
+        /** @description A node's suitability for one shard. */
+        PlacementCandidate: {
+            /**
+             * Format: int64
+             * @description The maximum number that it may hold.
+             */
+            bound: number;
+            /** @description Whether it has a replica of this shard. */
+            has: boolean;
+            /**
+             * Format: int64
+             * @description The number of auction shard replicas that it holds.
+             */
+            held: number;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            node: number;
+            /**
+             * Format: int64
+             * @description Its position by score, from 1. `null` if it accepts no shards.
+             */
+            rank: number | null;
+            /** @description Its region. Absent from release 0.2.0. */
+            region?: string | null;
+            /**
+             * Format: double
+             * @description Its rendezvous hashing score; higher is better. `null` if it accepts no shards.
+             */
+            score: number | null;
+            /** @description Its membership state. */
+            standing: components["schemas"]["NodeState"];
+            /** @description Whether it would have one after a rebalance. */
+            wanted: boolean;
+            /**
+             * Format: int32
+             * @description Its relative share of the shards.
+             */
+            weight: number;
+            /** @description Its failure domain. */
+            zone: string;
+        };
+        /**
+         * @description What an override requires of a shard and a node.
+         * @enum {string}
+         */
+        PlacementConstraint: "pin" | "exclude" | "prefer-leader";
+        /** @description Why a shard is placed where it is. */
+        PlacementExplanation: {
+            /** @description All nodes, best first. Those that accept no shards come last. */
+            candidates: components["schemas"]["PlacementCandidate"][];
+            /** @description The target nodes, until the shard has reached them. */
+            goal: number[] | null;
+            /** @description The region that leads the shard under the region policy. */
+            home_region?: string | null;
+            /** @description The ignored overrides with their reasons, and other notes. Release 0.2.0 sends only `void`. */
+            notes?: string[] | null;
+            /** @description The shard's overrides, including ignored ones. */
+            overrides: components["schemas"]["PlacementOverride"][];
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * @deprecated
+             * @description Deprecated: use `notes`.
+             */
+            void: string[];
+        };
+        /** @description An operator's exception to the placement rules. */
+        PlacementOverride: {
+            constraint?: components["schemas"]["PlacementConstraint"] | null;
+            /**
+             * Format: int64
+             * @description The node to which the constraint applies.
+             */
+            node: number;
+            /** @description Who requested it. */
+            owner: string;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * Format: int64
+             * @description When it expires, in Unix milliseconds.
+             */
+            until_ms: number;
+            /** @description Deprecated: use `constraint`. */
+            wish: components["schemas"]["PlacementConstraint"];
+        };
+        /** @description A leadership transfer in a plan. */
+        PlannedLeader: {
+            /**
+             * Format: int64
+             * @description The leader before the change.
+             */
+            from: number | null;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * Format: int64
+             * @description The leader after the change.
+             */
+            to: number | null;
+        };
+        /** @description A replica move in a plan. */
+        PlannedMove: {
+            /**
+             * Format: int64
+             * @description The node that loses a replica. `null` if the move only adds one.
+             */
+            from: number | null;
+            /** @description Why the replica moves. */
+            reason: string;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * Format: int64
+             * @description The node that gets a replica. `null` if the move only removes one.
+             */
+            to: number | null;
+        };
+        /** @description The caller's pre-bid. */
+        PreBid: {
+            /**
+             * Format: int64
+             * @description The hidden maximum, in minor units. `null` if there is none, or once the auction has opened.
+             */
+            amount: number | null;
         };
         /** @description A presigned upload URL. */
         PresignedUrl: {
@@ -5452,6 +6866,20 @@ export interface components {
         QueuedDispute: components["schemas"]["OrderDispute"] & {
             seller: string;
         };
+        /** @description A lot that waits in a show. Fields that a `Lot` also has mean the same. */
+        QueuedLotCard: {
+            auction: string;
+            cover?: string | null;
+            currency: string;
+            seller: string;
+            /** @description Absent for a guest. */
+            seller_name?: string | null;
+            show: string;
+            show_title: string;
+            /** Format: int64 */
+            start_price: number;
+            title: string;
+        };
         /** @description The cost of a checkout in minor units. The sums cover the lots that are still to be paid. */
         Quote: {
             address?: components["schemas"]["ShippingAddress"] | null;
@@ -5474,6 +6902,37 @@ export interface components {
              * @description The `number` of the newest message that the caller has seen.
              */
             up_to: number;
+        };
+        /** @description The latest order of a lot that has sold. After a second-chance offer, it differs from the auction's result. */
+        RecapLot: {
+            /**
+             * Format: int64
+             * @description The price without shipping, in minor units.
+             */
+            amount: number;
+            auction: string;
+            /** @description The buyer's user id. */
+            buyer: string;
+            /**
+             * Format: int32
+             * @description 1 for the winner, and one more for each second-chance offer.
+             */
+            offer: number;
+            status: components["schemas"]["OrderStatus"];
+        };
+        /** @description A show's money in one currency, in minor units. Canceled and refunded sales count for neither sum. */
+        RecapTotal: {
+            currency: string;
+            /**
+             * Format: int64
+             * @description What buyers have paid, with shipping and less partial refunds.
+             */
+            paid: number;
+            /**
+             * Format: int64
+             * @description What buyers owe, including payments that are only reported. Shipping is added at checkout.
+             */
+            unpaid: number;
         };
         /** @description A sale and its clip. */
         Receipt: components["schemas"]["Sale"] & {
@@ -5560,6 +7019,90 @@ export interface components {
             /** @description False if nodes have separate stores, so that other nodes may have other recordings. */
             shared: boolean;
         };
+        /** @description A shard that no node may open until its restore or unsafe recovery has finished. */
+        RecoveryFence: {
+            /** @description `a backup` or `a survivor`. */
+            from: string;
+            /**
+             * Format: int64
+             * @description The node that restores it.
+             */
+            node: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * Format: int64
+             * @description When the fence was set, in Unix milliseconds.
+             */
+            since_ms: number;
+            /** @description The operator's reason. */
+            why: string;
+        };
+        /** @description A shard that a restore or unsafe recovery has recreated. */
+        RecoveryOutcome: {
+            /**
+             * Format: int64
+             * @description The number of auctions.
+             */
+            auctions: number;
+            /**
+             * Format: int64
+             * @description The new epoch of its feeds.
+             */
+            epoch: number;
+            /**
+             * Format: int64
+             * @description The log index from which it continues.
+             */
+            index: number;
+            lost?: components["schemas"]["LostAuctions"] | null;
+            /**
+             * Format: int64
+             * @description The node that holds its first replica.
+             */
+            node: number;
+            /**
+             * Format: int64
+             * @description That replica's id.
+             */
+            replica: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+        };
+        /** @description What a restore or unsafe recovery is going to do. */
+        RecoveryPlan: {
+            /** @description False in the result of a dry run, and absent from a progress event. */
+            done?: boolean | null;
+            image: components["schemas"]["BackupSummary"] | null;
+            /** @description The shard's replicas. `null` in a restore. */
+            left: components["schemas"]["ReplicaReport"][] | null;
+            lost?: components["schemas"]["LostAuctions"] | null;
+            /**
+             * Format: int64
+             * @description The node on which the shard is recreated.
+             */
+            node: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /** @description Always `weighed`. */
+            step: components["schemas"]["RecoveryStep"];
+        };
+        /** @description The result of a restore or unsafe recovery. */
+        RecoveryResult: components["schemas"]["RecoveryPlan"] | components["schemas"]["RecoveryOutcome"];
+        /**
+         * @description A step of a restore or unsafe recovery.
+         * @enum {string}
+         */
+        RecoveryStep: "weighed" | "closed";
         /** @description A refresh token. */
         RefreshRequest: {
             /** @description On logout, ends all of the user's sessions. */
@@ -5574,6 +7117,38 @@ export interface components {
              * @description Use `refresh_token`.
              */
             key: string;
+        };
+        /** @description The regions that lead the shards. Either `leader_region` is set, or `markets` is not empty. */
+        RegionPolicy: {
+            /** @description The region that leads all auction shards. */
+            leader_region: string | null;
+            /** @description The regions among which the auction shards are divided. */
+            markets: string[];
+            /** @description The largest failure that every shard must survive. */
+            survive: components["schemas"]["SurvivalGoal"];
+        };
+        /** @description The response to a restore or unsafe recovery that was rejected. */
+        RejectedRecovery: {
+            /** @description The shard's replicas. `null` in a restore, and absent if the checks did not begin. */
+            left?: components["schemas"]["ReplicaReport"][] | null;
+            lost?: components["schemas"]["LostAuctions"] | null;
+            /** @description The code and the reason. */
+            refused: components["schemas"]["Rejection"];
+        };
+        /** @description The response to a request that was rejected. */
+        RejectedRequest: {
+            /** @description The code and the reason. */
+            refused: components["schemas"]["Rejection"];
+        };
+        /** @description Why a request was rejected. */
+        Rejection: {
+            /** @description A stable code, such as `closes_soon` or `not_leader`. Later releases may add values. */
+            code: string;
+            leader?: components["schemas"]["LeaderAddress"] | null;
+            /** @description Whether repeating the request with `force` overrides the check. */
+            may_be_forced: boolean;
+            /** @description An explanation for the operator. */
+            why: string;
         };
         /** @description An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`. */
         RelatedAuction: {
@@ -5594,6 +7169,76 @@ export interface components {
              * @description The index in the queue, where 0 is next. The default is the end.
              */
             position?: number | null;
+        };
+        /** @description The move of one replica between nodes. */
+        ReplicaMove: {
+            /** @description Whether the move was cancelled and is rolled back. */
+            back: boolean;
+            /**
+             * Format: int64
+             * @description When it was planned, in Unix milliseconds.
+             */
+            began_ms: number;
+            /** @description The operator's reason for forcing the move. */
+            forced: string | null;
+            /**
+             * Format: int64
+             * @description The node that loses a replica. `null` if the move only adds one.
+             */
+            from: number | null;
+            /**
+             * Format: int64
+             * @description The id of that replica.
+             */
+            from_replica: number | null;
+            /**
+             * Format: int64
+             * @description A sequence number, in the order in which moves began.
+             */
+            id: number;
+            /** @description Why the replica moves. */
+            reason: string;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /** @description The last completed step: `planned`, `learner`, `caught up`, `joint`, `handed over` or `removed`. */
+            step: string;
+            /**
+             * Format: int64
+             * @description The node that gets a replica. `null` if the move only removes one.
+             */
+            to: number | null;
+            /**
+             * Format: int64
+             * @description The id of the new replica.
+             */
+            to_replica: number | null;
+        };
+        /** @description The state of one replica before an unsafe recovery. Its role and indexes are `null` unless it is open. */
+        ReplicaReport: {
+            /** @description Whether the node responded. */
+            answers: boolean;
+            /**
+             * Format: int64
+             * @description Its applied log index.
+             */
+            applied: number | null;
+            /** @description That node's base URL. */
+            http: string | null;
+            /**
+             * Format: int64
+             * @description The index of its last log entry.
+             */
+            last: number | null;
+            /**
+             * Format: int64
+             * @description The replica's node.
+             */
+            node: number;
+            /** @description The replica's Raft role. */
+            role: string | null;
         };
         /** @description One user's report. */
         Report: {
@@ -5654,6 +7299,82 @@ export interface components {
             note?: string;
             reason: components["schemas"]["ReportReason"];
         };
+        /** @description All sellers' current balances, in minor units. They do not depend on the period. */
+        ReportedBalances: {
+            /**
+             * Format: int64
+             * @description The commission that the operator has not collected.
+             */
+            commission_owed: number;
+            /**
+             * Format: int64
+             * @description What the payment provider or the operator holds.
+             */
+            escrow: number;
+            /**
+             * Format: int64
+             * @description The refunds that buyers have not received.
+             */
+            refunds_owed: number;
+            /**
+             * Format: int64
+             * @description What buyers still owe.
+             */
+            unpaid: number;
+        };
+        /** @description The sales in one currency. */
+        ReportedCurrency: {
+            balances: components["schemas"]["ReportedBalances"];
+            currency: string;
+            /** @description Every day of the period, oldest first. */
+            days: components["schemas"]["ReportedDay"][];
+            /**
+             * Format: int64
+             * @description The number of sellers with a payment or a refund in the period.
+             */
+            sellers: number;
+            /** @description The 20 of them who were paid most, in descending order. */
+            top_sellers: components["schemas"]["ReportedSeller"][];
+            /** @description The sum of `days`. */
+            totals: components["schemas"]["ReportedTotals"];
+        };
+        /** @description One day's sales. */
+        ReportedDay: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            start_ms: number;
+            totals: components["schemas"]["ReportedTotals"];
+        };
+        /** @description One seller's sales. */
+        ReportedSeller: {
+            /**
+             * Format: int64
+             * @description The commission that the operator has not collected from this seller, of all time.
+             */
+            commission_owed: number;
+            seller: components["schemas"]["OrderParty"];
+            totals: components["schemas"]["ReportedTotals"];
+        };
+        /** @description Sums of ledger entries, in minor units. Each counts when it was posted, so a refund does not change an earlier day. */
+        ReportedTotals: {
+            /**
+             * Format: int64
+             * @description The operator's share, less that of the refunded sales.
+             */
+            commission: number;
+            /**
+             * Format: int64
+             * @description What buyers paid, with shipping.
+             */
+            paid: number;
+            /**
+             * Format: int64
+             * @description What buyers were granted back.
+             */
+            refunds: number;
+        };
         /** @description A revealed reserve price. */
         Reserve: {
             /**
@@ -5686,12 +7407,41 @@ export interface components {
         };
         /** @description A decision on a case. */
         ResolveRequest: {
+            /** @description Also end the reported show, which stops its stream and cancels its running lot. It needs the outcome `actioned`. */
+            end_show?: boolean;
             note?: string;
             /**
              * @description How a case ended.
              * @enum {string}
              */
             outcome: "actioned" | "dismissed";
+        };
+        /** @description A node's roles and load. A load is `null` if the node lacks the role or has not reported. */
+        RosterEntry: {
+            /** @description Whether it is shutting down or being removed, and gets no new clients. */
+            draining: boolean;
+            /** @description Its `host:port` for other nodes. */
+            grpc: string;
+            /** @description Its base URL for clients. */
+            http: string;
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            id: number;
+            publishers: components["schemas"]["NodeLoad"] | null;
+            /** @description Its region. */
+            region: string;
+            /** @description Its roles, such as `shard`, `edge` and `sfu`. */
+            roles: string[];
+            /** @description The typical round trip in milliseconds to each shard node outside its LAN, by node id. */
+            round_trips?: {
+                [key: string]: number;
+            };
+            sockets: components["schemas"]["NodeLoad"] | null;
+            viewers: components["schemas"]["NodeLoad"] | null;
+            /** @description Its failure domain. */
+            zone: string;
         };
         /** @description The rush rule: a raise cuts the time left. */
         Rush: {
@@ -5801,6 +7551,11 @@ export interface components {
              */
             shipping_fee: number;
         };
+        /** @description The site's sales. Currencies are never converted. */
+        SalesReport: {
+            /** @description Each currency in which a lot was ever sold, by its code. */
+            currencies: components["schemas"]["ReportedCurrency"][];
+        };
         /** @description A card that the payment provider keeps. */
         SavedCard: {
             /** @description The card network, such as `visa`. */
@@ -5850,6 +7605,41 @@ export interface components {
              */
             since_ms?: number | null;
         };
+        /** @description An application to sell. */
+        SellerApplication: {
+            /**
+             * Format: int64
+             * @description When it was submitted or decided, in Unix milliseconds.
+             */
+            changed_ms: number;
+            /** @description What the user wrote. Empty if an operator decided without being asked. */
+            message: string;
+            /** @description The user's name when the application was made. */
+            name: string;
+            /** @description What the operator wrote to the user. */
+            note: string;
+            status: components["schemas"]["ApprovalStatus"];
+            user: string;
+        };
+        /** @description A page of applications. It may be empty although another follows. */
+        SellerApplicationPage: {
+            items: components["schemas"]["SellerApplication"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description Whether a user has the approval to sell. */
+        SellerApproval: {
+            application?: components["schemas"]["SellerApplication"] | null;
+            /** @description Whether the user is approved, or needs no approval. Selling needs the seller role too. */
+            may_sell: boolean;
+        };
+        /** @description An operator's decision on a seller. */
+        SellerDecision: {
+            /** @description `false` declines an application, or revokes an approval. */
+            approved: boolean;
+            /** @description Shown to the user. */
+            note?: string;
+        };
         /** @description A seller's latest ratings. */
         SellerRatings: {
             /** @description At most 20, newest first. */
@@ -5877,6 +7667,11 @@ export interface components {
             /** @description At most one rate per currency. Shipping is free in other currencies. */
             shipping: components["schemas"]["ShippingRate"][];
         };
+        /**
+         * @description `open`: every user with the seller role may sell. `approval`: an operator must approve each seller too.
+         * @enum {string}
+         */
+        SellingMode: "open" | "approval";
         /** @description A WebSocket frame sent by the server. */
         ServerFrame: {
             /** @description Optional client frames that this edge supports. */
@@ -6112,11 +7907,114 @@ export interface components {
             /** @description The signed-in user. */
             user: components["schemas"]["User"];
         };
+        /** @description One shard's traffic. */
+        ShardActivity: {
+            /**
+             * Format: int64
+             * @description The number of live auctions.
+             */
+            auctions_live: number;
+            /**
+             * Format: double
+             * @description The rate of bids.
+             */
+            bids_per_s: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description The total clock stall in the last 10 s.
+             */
+            stall_ms: number;
+        };
+        /** @description The nodes that hold a shard. */
+        ShardPlacement: {
+            /** @description The target nodes, until the shard has reached them. */
+            goal: number[] | null;
+            /** @description The region that leads it under the region policy. */
+            home_region?: string | null;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description The leader, if it is known.
+             */
+            leader: number | null;
+            /** @description The Raft ids of those replicas, in the same order. */
+            replica_ids: number[];
+            /** @description The nodes that hold a replica. */
+            replicas: number[];
+        };
         /** @description Options of an unsafe recovery. */
         ShardRecovery: {
+            /** @description Accepts the loss of closed auctions whose records are unreadable. */
+            drop_unreadable?: boolean;
+            /** @description Runs the checks only. */
             dry_run?: boolean;
+            /** @description The reason for discarding the other replicas. */
             force?: string | null;
+            /**
+             * @deprecated
+             * @description Use `drop_unreadable`.
+             */
             give_up_unreadable?: boolean;
+        };
+        /** @description A shard's Raft group and clock. */
+        ShardStatus: {
+            /**
+             * Format: int64
+             * @description The applied log index of the responding node's replica, if it has one.
+             */
+            applied: number | null;
+            /**
+             * Format: int32
+             * @description The number of live auctions.
+             */
+            auctions_live: number;
+            /** @description The backlogs that the responding node's replica saw at recent leader changes. */
+            backlog?: components["schemas"]["EpochBacklog"][];
+            /**
+             * @deprecated
+             * @description Deprecated: use `backlog`.
+             */
+            behind: components["schemas"]["EpochBacklog"][];
+            /**
+             * Format: int64
+             * @description The total time for which the shard's clock has stalled.
+             */
+            held_total_ms: number | null;
+            /** @description The region that leads it under the region policy. */
+            home_region?: string | null;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description The leader, if it is known.
+             */
+            leader: number | null;
+            /**
+             * Format: int64
+             * @description The current shard time, if it is known.
+             */
+            now: number | null;
+            /** @description The nodes that hold a replica. */
+            replicas: number[];
+            /** @description The Raft role of the responding node's replica, if it has one. */
+            role: string | null;
+            /**
+             * Format: int64
+             * @description The Raft term, if a replica reported it.
+             */
+            term: number | null;
         };
         /** @description A shipping address. */
         ShippingAddress: {
@@ -6161,6 +8059,8 @@ export interface components {
         /** @description A show and its lots. The show's id also addresses its stream and its chat. */
         Show: {
             bidder_level?: components["schemas"]["BidderLevel"] | null;
+            /** @description The id of one of the site's categories. The operator may since have removed it. */
+            category?: string | null;
             /** @description URL of the show's own first image, or else that of the current, next or first lot. */
             cover?: string | null;
             /**
@@ -6210,6 +8110,8 @@ export interface components {
         };
         /** @description A show on the home page. Fields that a `Show` also has mean the same. */
         ShowCard: {
+            /** @description The id of one of the site's categories. */
+            category?: string | null;
             /** @description Image URL. */
             cover?: string | null;
             /** @description The running lot's auction id. */
@@ -6253,16 +8155,98 @@ export interface components {
          * @enum {string}
          */
         ShowPhase: "upcoming" | "live" | "ended";
+        /** @description The current state of a show's sales. */
+        ShowRecap: {
+            /** @description The number of buyers, without those whose orders were all canceled. */
+            buyers: number;
+            lots: components["schemas"]["RecapLot"][];
+            /** @description The number of parcels. A buyer's lots that await checkout count as one. */
+            parcels: number;
+            /** @description The number of parcels with a paid lot that has not shipped. */
+            parcels_to_ship: number;
+            totals: components["schemas"]["RecapTotal"][];
+        };
+        /** @description Up to 60 matches of each kind. Those that need their description to match come last. */
+        ShowSearchResults: {
+            /** @description Nothing matched as it was typed, so these results allow one typo in each word. */
+            approximate: boolean;
+            /** @description Live and scheduled auctions that need their description to match. `GET /api/v1/search` finds the others. */
+            auctions: components["schemas"]["Auction"][];
+            /** @description The number of matching lots, which may be more than are listed. */
+            lot_count: number;
+            /** @description In the order of their shows and queues. Only the first matching copy of an item is listed. */
+            lots: components["schemas"]["QueuedLotCard"][];
+            /** @description Some shards did not respond in time, so results may be missing. */
+            partial: boolean;
+            /** @description Live shows, then upcoming ones by start time. */
+            shows: components["schemas"]["ShowCard"][];
+        };
         /**
          * @deprecated
          * @description Use `MutedUser`.
          */
         Silenced: components["schemas"]["MutedUser"];
-        /** @description The links that the operator has configured. */
+        /** @description A category of shows. */
+        SiteCategory: {
+            /** @description What shows refer to. Keep it when you rename the category. */
+            id: string;
+            name: string;
+            /** @description The name for readers of Korean. If it is empty, they see `name`. */
+            name_ko: string;
+        };
+        /** @description A version of a document. In its text, a line that starts with `#` is a heading, and one with `- ` a list item. */
+        SiteDocument: {
+            document: components["schemas"]["DocumentName"];
+            /** @description The English text, or empty. */
+            en: string;
+            /** @description The Korean text, or empty. */
+            ko: string;
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            published_ms: number;
+            /** Format: int64 */
+            version: number;
+        };
+        /** @description The site's name, branding, rules and links. */
         SiteLinks: {
+            categories: components["schemas"]["SiteCategory"][];
             contact_url?: string | null;
+            /** @description The currencies of new lots. Empty allows any. */
+            currencies: string[];
+            /** @description The hosted documents, with the versions in force. */
+            documents: components["schemas"]["DocumentRef"][];
+            /** @description The path of the logo, a square PNG. */
+            logo_url?: string | null;
+            name: string;
+            /** @description The hosted privacy policy, or else the configured link. */
             privacy_url?: string | null;
+            selling: components["schemas"]["SellingMode"];
+            /** @description The hosted terms, or else the configured link. */
             terms_url?: string | null;
+            /** @description The path of the stylesheet that applies the accent colour. */
+            theme_url?: string | null;
+        };
+        /** @description The site's settings. */
+        SiteSettings: {
+            /** @description The accent colour. Pages adjust its lightness until text on and in it is readable. `null` is the built-in one. */
+            accent?: string | null;
+            categories: components["schemas"]["SiteCategory"][];
+            /**
+             * Format: int32
+             * @description The operator's share of each price, in hundredths of a percent. `null` leaves it to `orders.commission_bps`.
+             */
+            commission_bps?: number | null;
+            /** @description The ISO 4217 codes of new lots, with the studio's default first. Empty allows any. */
+            currencies: string[];
+            name: string;
+            /**
+             * Format: int64
+             * @description Send back the revision that you read, to get `stale` instead of overwriting another operator's change.
+             */
+            revision?: number | null;
+            selling: components["schemas"]["SellingMode"];
         };
         /** @description The soft close rule: a late bid extends the auction. */
         SoftClose: {
@@ -6297,6 +8281,18 @@ export interface components {
          * @description Use `SalePage`.
          */
         SoldPage: components["schemas"]["SalePage"];
+        /** @description A video stream and its relay tree. */
+        StreamActivity: {
+            /** @description Auction id. */
+            id: string;
+            /** @description The SFUs that carry it. */
+            nodes: components["schemas"]["StreamRelay"][];
+            /**
+             * Format: int64
+             * @description Viewers on all SFUs.
+             */
+            viewers: number;
+        };
         /**
          * @deprecated
          * @description Use `StreamLocation`.
@@ -6329,6 +8325,53 @@ export interface components {
              * @description The origin node.
              */
             node: number;
+        };
+        /** @description One SFU in a stream's relay tree. */
+        StreamRelay: {
+            /**
+             * Format: int64
+             * @description Node id.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description Packets lost between the parent and this node, after all retransmissions.
+             */
+            lost: number;
+            /** @description Whether the publisher is connected to this SFU. */
+            origin: boolean;
+            /**
+             * Format: int64
+             * @description Packets of the current stream, over all tracks.
+             */
+            packets: number;
+            /**
+             * Format: int64
+             * @description The node from which it receives the stream.
+             */
+            parent: number | null;
+            /**
+             * Format: int64
+             * @description Viewers on this SFU.
+             */
+            viewers: number;
+        };
+        /** @description A video stream on one SFU. */
+        StreamStatus: {
+            /** @description Auction id. */
+            auction: string;
+            /**
+             * Format: int64
+             * @description The SFU's node.
+             */
+            node: number;
+            /** @description Whether the publisher is connected to this SFU. */
+            origin: boolean;
+            /**
+             * Format: int32
+             * @description Viewers on this SFU.
+             */
+            viewers: number;
         };
         /** @description A win that its bidder cancelled, or did not pay for in time. */
         Strike: {
@@ -6439,6 +8482,11 @@ export interface components {
              */
             seq: number;
         };
+        /**
+         * @description What has become of a violation.
+         * @enum {string}
+         */
+        ViolationOutcome: "repaired" | "repairable" | "manual" | "failed";
         /** @description The address that a buyer's wins are shipped to, and the card that they are charged to. */
         Wallet: {
             address?: components["schemas"]["ShippingAddress"];
@@ -6472,7 +8520,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["JsonWebKeySet"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -6740,7 +8788,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["ChangePlan"];
                 };
             };
             /** @description Forbidden */
@@ -6758,7 +8806,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RejectedRequest"];
                 };
             };
             /** @description Unprocessable Entity */
@@ -7427,6 +9475,21 @@ export interface operations {
                 limit?: number;
                 /** @description The previous page's `next`. */
                 cursor?: string;
+                /**
+                 * @description Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
+                 *     ids. Case and hyphens are ignored.
+                 */
+                q?: string;
+                /** @description The order's state. */
+                state?: "awaiting_checkout" | "awaiting_payment" | "payment_reported" | "paid" | "shipped" | "delivered" | "canceled" | "refund_due" | "refunded" | "disputed";
+                /** @description The seller's id. */
+                seller?: string;
+                /** @description The buyer's id. It includes the guests that the account has claimed. */
+                buyer?: string;
+                /** @description The auction closed at or after this time, in Unix milliseconds. */
+                from_ms?: number;
+                /** @description The auction closed before this time. */
+                to_ms?: number;
             };
             header?: never;
             path?: never;
@@ -7441,6 +9504,168 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["OrderList"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminOrdersCsv: {
+        parameters: {
+            query?: {
+                /**
+                 * @description Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
+                 *     ids. Case and hyphens are ignored.
+                 */
+                q?: string;
+                /** @description The order's state. */
+                state?: "awaiting_checkout" | "awaiting_payment" | "payment_reported" | "paid" | "shipped" | "delivered" | "canceled" | "refund_due" | "refunded" | "disputed";
+                /** @description The seller's id. */
+                seller?: string;
+                /** @description The buyer's id. It includes the guests that the account has claimed. */
+                buyer?: string;
+                /** @description The auction closed at or after this time, in Unix milliseconds. */
+                from_ms?: number;
+                /** @description The auction closed before this time. */
+                to_ms?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "text/csv": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminOrdersXlsx: {
+        parameters: {
+            query?: {
+                /**
+                 * @description Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
+                 *     ids. Case and hyphens are ignored.
+                 */
+                q?: string;
+                /** @description The order's state. */
+                state?: "awaiting_checkout" | "awaiting_payment" | "payment_reported" | "paid" | "shipped" | "delivered" | "canceled" | "refund_due" | "refunded" | "disputed";
+                /** @description The seller's id. */
+                seller?: string;
+                /** @description The buyer's id. It includes the guests that the account has claimed. */
+                buyer?: string;
+                /** @description The auction closed at or after this time, in Unix milliseconds. */
+                from_ms?: number;
+                /** @description The auction closed before this time. */
+                to_ms?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet": string;
                 };
             };
             /** @description Bad Request */
@@ -7671,7 +9896,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["ClusterOverview"];
                 };
             };
             /** @description Forbidden */
@@ -8050,6 +10275,229 @@ export interface operations {
             };
         };
     };
+    getAdminSales: {
+        parameters: {
+            query?: {
+                /**
+                 * @description The start of the first day in Unix milliseconds, rounded down to an hour. Send a local midnight to get local
+                 *     days. By default, the last day is the current one in UTC.
+                 */
+                from_ms?: number;
+                /** @description The number of days, of 24 hours each. The default is 30. */
+                days?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SalesReport"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminSellerApplications: {
+        parameters: {
+            query?: {
+                /** @description `pending` (the default; oldest first), or `approved` or `rejected` (most recently decided first). */
+                status?: string;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerApplicationPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAdminSellerApplication: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SellerDecision"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerApplication"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAdminShard: {
         parameters: {
             query?: never;
@@ -8067,7 +10515,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["PlacementExplanation"];
                 };
             };
             /** @description Forbidden */
@@ -8127,7 +10575,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["BackupMetadata"];
                     "application/octet-stream": string;
                 };
             };
@@ -8146,7 +10594,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RejectedRequest"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -8179,7 +10627,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["BackupMetadata"];
                     "application/octet-stream": string;
                 };
             };
@@ -8198,7 +10646,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RejectedRequest"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -8233,7 +10681,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["LeaderTransferResult"];
                 };
             };
             /** @description Forbidden */
@@ -8251,7 +10699,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RejectedRequest"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -8289,7 +10737,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RecoveryResult"];
                 };
             };
             /** @description Forbidden */
@@ -8307,7 +10755,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RejectedRecovery"];
                 };
             };
             /** @description Payload Too Large */
@@ -8351,7 +10799,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RecoveryResult"];
                 };
             };
             /** @description Forbidden */
@@ -8369,7 +10817,377 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["RejectedRecovery"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminSite: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAdminSite: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SiteSettings"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAdminSiteDocument: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                document: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["NewDocument"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteLinks"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Payload Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAdminSiteDocument: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                document: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteLinks"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAdminSiteLogo: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewLogo"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteLinks"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Payload Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAdminSiteLogo: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteLinks"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -8753,6 +11571,129 @@ export interface operations {
             };
         };
     };
+    getAdminUserConsents: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsentRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAdminUserImages: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAdminVersions: {
         parameters: {
             query?: never;
@@ -8768,7 +11709,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["ClusterVersions"];
                 };
             };
             /** @description Forbidden */
@@ -10375,7 +13316,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/jsonl": unknown;
+                    "application/jsonl": string;
                 };
             };
             /** @description Not Found */
@@ -11187,6 +14128,258 @@ export interface operations {
             };
         };
     };
+    getAuctionPreBid: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PreBid"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAuctionPreBid: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewPreBid"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PreBid"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Gateway Timeout */
+            504: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAuctionPreBid: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Gateway Timeout */
+            504: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAuctionReceipt: {
         parameters: {
             query?: {
@@ -11403,7 +14596,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "video/mp4": unknown;
+                    "video/mp4": string;
                 };
             };
             /** @description Partial Content */
@@ -11412,7 +14605,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "video/mp4": unknown;
+                    "video/mp4": string;
                 };
             };
             /** @description Not Modified */
@@ -12152,7 +15345,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["ClusterStatus"];
                 };
             };
             /** @description Forbidden */
@@ -12202,7 +15395,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": unknown;
+                    "application/json": components["schemas"]["ClusterActivity"];
                 };
             };
             /** @description Bad Request */
@@ -12847,6 +16040,122 @@ export interface operations {
             };
         };
     };
+    getMeConsents: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsentRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMeConsents: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["NewConsent"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsentRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getMeExport: {
         parameters: {
             query?: never;
@@ -13469,6 +16778,176 @@ export interface operations {
             };
         };
     };
+    putMeImage: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                image: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/octet-stream": string;
+            };
+        };
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Payload Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteMeImage: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                image: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getMeNotifications: {
         parameters: {
             query?: never;
@@ -13498,6 +16977,173 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeParcels: {
+        parameters: {
+            query?: {
+                /** @description Lists all orders of one of the caller's shows, including its second-chance offers. */
+                show?: string;
+                /** @description Without `show`, lists all orders instead of the current ones. */
+                all?: boolean;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ParcelList"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeParcelsXlsx: {
+        parameters: {
+            query?: {
+                /** @description Only the parcels of one of the caller's shows. */
+                show?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -13836,6 +17482,183 @@ export interface operations {
             };
         };
     };
+    getMeReminders: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LotReminders"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putMeReminder: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteMeReminder: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getMeSales: {
         parameters: {
             query?: {
@@ -13973,6 +17796,122 @@ export interface operations {
             };
             /** @description Service Unavailable */
             503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeSellerApplication: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerApproval"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putMeSellerApplication: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewSellerApplication"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerApproval"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -15953,8 +19892,13 @@ export interface operations {
     getSearch: {
         parameters: {
             query?: {
-                /** @description Words or word prefixes of the title, or of the seller's name. */
+                /** @description Words or word prefixes of the title and the seller's name, or Korean initial consonants of the title. */
                 q?: string;
+                /**
+                 * @description Allows one typo in each word of the title. This scans instead of using the index, so send it only after a search
+                 *     without it has found nothing.
+                 */
+                fuzzy?: boolean;
                 /** @description `live`, `scheduled` or `closed`. */
                 state?: string;
                 /** @description Only this seller's auctions. */
@@ -16025,6 +19969,77 @@ export interface operations {
             };
         };
     };
+    getSearchShows: {
+        parameters: {
+            query?: {
+                /**
+                 * @description Words or word prefixes of the title, the seller's name and the description, or Korean initial consonants.
+                 *     Without it, only shows are listed.
+                 */
+                q?: string;
+                /** @description Only the shows of this category, and their lots. */
+                category?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ShowSearchResults"];
+                };
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getSeller: {
         parameters: {
             query?: never;
@@ -16056,6 +20071,79 @@ export interface operations {
             };
             /** @description Too Many Requests */
             429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getSellerImage: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                image: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/webp": string;
+                };
+            };
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -16845,6 +20933,86 @@ export interface operations {
             };
         };
     };
+    postShowLotBatches: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["LotBatch"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Show"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     putShowLots: {
         parameters: {
             query?: never;
@@ -16987,6 +21155,56 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getShowLot: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                lot: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LotDetails"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -17381,6 +21599,73 @@ export interface operations {
             };
         };
     };
+    getShowRecap: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ShowRecap"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postShowStreamKey: {
         parameters: {
             query?: never;
@@ -17464,6 +21749,116 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["SiteLinks"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getSiteDocument: {
+        parameters: {
+            query?: {
+                /** @description Any version that was ever published. The default is the one in force. */
+                version?: number;
+            };
+            header?: never;
+            path: {
+                document: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteDocument"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getSiteLogo: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/png": string;
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -18163,7 +22558,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "image/webp": unknown;
+                    "image/webp": string;
                 };
             };
             /** @description Partial Content */
@@ -18237,7 +22632,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "image/webp": unknown;
+                    "image/webp": string;
                 };
             };
             /** @description Partial Content */
@@ -18375,7 +22770,7 @@ export interface operations {
                 };
                 content: {
                     "application/vnd.apple.mpegurl": string;
-                    "video/mp4": unknown;
+                    "video/mp4": string;
                 };
             };
             /** @description Bad Request */
@@ -18499,7 +22894,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "image/webp": unknown;
+                    "image/webp": string;
                 };
             };
             /** @description Partial Content */
@@ -18573,7 +22968,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "image/webp": unknown;
+                    "image/webp": string;
                 };
             };
             /** @description Partial Content */
