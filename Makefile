@@ -52,6 +52,7 @@ lint: ## run the format checks and linters
 
 fix: ## format the Rust code
 	$(CARGO) fmt --all $(ARGS)
+	.ci/lint-scripts --format
 
 bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", "failover --kills 20"; ARGS="--help" lists them
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench $(ARGS)

@@ -19,12 +19,19 @@ export const ADDRESS = process.env.ADDRESS ?? '127.0.0.1';
  */
 export async function serve({ command, env, base, route }) {
   // The parent-death signal ends the SFU even if this process is killed.
-  const child = spawn('setpriv', ['--pdeathsig', 'KILL', '--', ...command], { env: { ...process.env, ...env }, stdio: ['ignore', 2, 2] });
+  const child = spawn('setpriv', ['--pdeathsig', 'KILL', '--', ...command], {
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 2, 2],
+  });
   child.on('exit', (code) => process.exit(code || 1));
   const server = createServer(async (request, response) => {
     try {
       const { path, headers } = route(request.url.startsWith('/whip/'));
-      const answer = await fetch(base + path, { method: 'POST', headers: { 'content-type': 'application/sdp', ...headers }, body: await text(request) });
+      const answer = await fetch(base + path, {
+        method: 'POST',
+        headers: { 'content-type': 'application/sdp', ...headers },
+        body: await text(request),
+      });
       const body = await answer.text();
       response.writeHead(answer.status, { 'content-type': 'application/sdp' }).end(body);
     } catch (error) {

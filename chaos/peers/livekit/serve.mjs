@@ -8,7 +8,9 @@ import { ADDRESS, serve } from '../proxy.mjs';
 
 const [API_KEY, API_SECRET] = ['bench', randomBytes(32).toString('hex')];
 /** The names that LiveKit gives the tracks of a WHIP publisher. */
-const SUBSCRIPTIONS = JSON.stringify({ subscribedParticipantTrackNames: { seller: ['synthesized-camera', 'synthesized-microphone'] } });
+const SUBSCRIPTIONS = JSON.stringify({
+  subscribedParticipantTrackNames: { seller: ['synthesized-camera', 'synthesized-microphone'] },
+});
 
 /** @type {(path: string) => string} */
 const resolve = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -17,7 +19,12 @@ const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url
 
 /** @type {(identity: string, grants: Record<string, boolean>) => string} */
 function bearerToken(identity, grants) {
-  const claims = { iss: API_KEY, sub: identity, exp: Math.floor(Date.now() / 1_000) + 3_600, video: { room: 'bench', roomJoin: true, ...grants } };
+  const claims = {
+    iss: API_KEY,
+    sub: identity,
+    exp: Math.floor(Date.now() / 1_000) + 3_600,
+    video: { room: 'bench', roomJoin: true, ...grants },
+  };
   const signed = `${encode({ alg: 'HS256', typ: 'JWT' })}.${encode(claims)}`;
   return `Bearer ${signed}.${createHmac('sha256', API_SECRET).update(signed).digest('base64url')}`;
 }
@@ -31,6 +38,9 @@ await serve({
     // Viewers are hidden, so that LiveKit does not announce each one to all the others.
     headers: isPublisher
       ? { authorization: bearerToken('seller', { canPublish: true, canSubscribe: false }) }
-      : { authorization: bearerToken(randomUUID(), { canPublish: false, canSubscribe: true, hidden: true }), 'x-livekit-clientinfo': SUBSCRIPTIONS },
+      : {
+          authorization: bearerToken(randomUUID(), { canPublish: false, canSubscribe: true, hidden: true }),
+          'x-livekit-clientinfo': SUBSCRIPTIONS,
+        },
   }),
 });

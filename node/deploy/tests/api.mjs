@@ -22,10 +22,17 @@ export class Api {
    * @returns {Promise<any>}
    */
   async call(path, { token, body } = {}) {
-    const headers = { 'content-type': 'application/json', 'idempotency-key': randomUUID(), ...(token && { authorization: `Bearer ${token}` }) };
+    const headers = {
+      'content-type': 'application/json',
+      'idempotency-key': randomUUID(),
+      ...(token && { authorization: `Bearer ${token}` }),
+    };
     const options = { method: body ? 'POST' : 'GET', headers, ca: this.ca };
     const response = await new Promise((resolve, reject) => {
-      (this.ca ? https : http).request(this.base + path, options, resolve).on('error', reject).end(body && JSON.stringify(body));
+      (this.ca ? https : http)
+        .request(this.base + path, options, resolve)
+        .on('error', reject)
+        .end(body && JSON.stringify(body));
     });
     const content = await text(response);
     assert.ok(response.statusCode < 300, `${this.base}${path}: ${response.statusCode} ${content}`);
@@ -39,7 +46,14 @@ export class Api {
 
   /** Creates a draft that lasts an hour, in steps of one cent, and returns its id. @type {(seller: string, title: string) => Promise<string>} */
   async createAuction(seller, title) {
-    const body = { title, currency: 'USD', start_price: 100, increments: [[0, 1]], duration_ms: 3_600_000, guests: true };
+    const body = {
+      title,
+      currency: 'USD',
+      start_price: 100,
+      increments: [[0, 1]],
+      duration_ms: 3_600_000,
+      guests: true,
+    };
     return (await this.call('/api/v1/auctions', { token: seller, body })).id;
   }
 

@@ -9,7 +9,19 @@ import * as b from '../../../router/web/tests/lib/browser.mjs';
 import { ARTIFACTS } from '../../../router/web/tests/lib/cluster.mjs';
 import * as ops from '../../../router/web/tests/lib/console.mjs';
 import { Api } from './api.mjs';
-import { SEGMENT_BYTES, WORK, attempt, createHost, eventually, joinNetwork, run, shell, start, stopAll, volume } from './hosts.mjs';
+import {
+  SEGMENT_BYTES,
+  WORK,
+  attempt,
+  createHost,
+  eventually,
+  joinNetwork,
+  run,
+  shell,
+  start,
+  stopAll,
+  volume,
+} from './hosts.mjs';
 
 const SHARDS = 16;
 const FILES = `${WORK}/rushroom-cluster`;
@@ -33,20 +45,37 @@ const admin = (args) => run(shell(`. ${FILES}/operator/admin.env; rushroom admin
 function asService(host, command) {
   const capabilities = (key) => `-all,+${unit(key).replace('CAP_', '').toLowerCase()}`;
   const ambient = capabilities('AmbientCapabilities');
-  return host.command(['setpriv', `--reuid=${unit('User')}`, `--regid=${unit('Group')}`, '--init-groups', '--no-new-privs',
-    `--inh-caps=${ambient}`, `--ambient-caps=${ambient}`, `--bounding-set=${capabilities('CapabilityBoundingSet')}`, ...command]);
+  return host.command([
+    'setpriv',
+    `--reuid=${unit('User')}`,
+    `--regid=${unit('Group')}`,
+    '--init-groups',
+    '--no-new-privs',
+    `--inh-caps=${ambient}`,
+    `--ambient-caps=${ambient}`,
+    `--bounding-set=${capabilities('CapabilityBoundingSet')}`,
+    ...command,
+  ]);
 }
 
 /** The exit code, and the findings as `STATUS CHECK: MESSAGE` lines. */
 function doctor(host) {
   const { status, stdout, output } = attempt(asService(host, ['rushroom', 'doctor', '--json']));
   assert.match(stdout, /^{/, output);
-  return { status, report: JSON.parse(stdout).findings.map((found) => `${found.status} ${found.check}: ${found.message}`).join('\n') };
+  return {
+    status,
+    report: JSON.parse(stdout)
+      .findings.map((found) => `${found.status} ${found.check}: ${found.message}`)
+      .join('\n'),
+  };
 }
 
 async function addMachine(name) {
   const host = await createHost(`${name}.auction.test`, `192.0.2.${11 + hosts.length}`);
-  for (const [dir, owner] of [['/etc/rushroom', 'root'], ['/var/lib/rushroom', 'rushroom']]) {
+  for (const [dir, owner] of [
+    ['/etc/rushroom', 'root'],
+    ['/var/lib/rushroom', 'rushroom'],
+  ]) {
     run(host.command(['mount', '--bind', volume(`${name}-${owner}`, owner), dir]));
   }
   hosts.push(host);
@@ -55,25 +84,34 @@ async function addMachine(name) {
 
 /** Opens only the ports that `instructions` lists, and installs the host's files with the command that it gives. */
 function prepare(host, instructions) {
-  const rules = [...instructions.matchAll(/^ +([\d-]+)\/(tcp|udp) /gm)].map(([, ports, protocol]) => `${protocol} dport ${ports} accept;`);
+  const rules = [...instructions.matchAll(/^ +([\d-]+)\/(tcp|udp) /gm)].map(
+    ([, ports, protocol]) => `${protocol} dport ${ports} accept;`,
+  );
   const chain = `type filter hook input priority 0; policy drop; iif lo accept; ct state established,related accept; ${rules.join(' ')}`;
   run(host.command(['nft', `table inet firewall { chain input { ${chain} }; }`]));
   run(host.command(shell(`cd ${FILES}/hosts/${host.name}; ${instructions.match(/sudo (install .*)/)[1]}`)));
   host.api = new Api(`https://${host.name}`, readFileSync(`${FILES}/ca/ca.crt`));
 }
 
-const drop = (host, port) => run(host.command(['nft', `table inet fault { chain input { type filter hook input priority -1; ${port} drop; }; }`]));
+const drop = (host, port) =>
+  run(host.command(['nft', `table inet fault { chain input { type filter hook input priority -1; ${port} drop; }; }`]));
 const startService = (host) => start(host.name, asService(host, unit('ExecStart').split(' ')));
 const isReady = (host) => eventually(() => host.api.call('/readyz'));
 
 function keyHash({ name, certificate = readFileSync(`${FILES}/hosts/${name}/https.crt`) }) {
   const { publicKey } = new X509Certificate(certificate);
-  return createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' })).digest('base64');
+  return createHash('sha256')
+    .update(publicKey.export({ type: 'spki', format: 'der' }))
+    .digest('base64');
 }
 
 /** A browser that trusts the keys of these hosts' HTTPS certificates. `Api` verifies their chain and names. */
 function launchBrowser() {
-  return b.launch(['--use-fake-device-for-media-stream', '--use-fake-ui-for-media-stream', `--ignore-certificate-errors-spki-list=${hosts.map(keyHash)}`]);
+  return b.launch([
+    '--use-fake-device-for-media-stream',
+    '--use-fake-ui-for-media-stream',
+    `--ignore-certificate-errors-spki-list=${hosts.map(keyHash)}`,
+  ]);
 }
 
 /** Runs in a page: publishes the camera over WHIP. Browsers offer a camera only in a secure context. */
@@ -91,7 +129,7 @@ async function publishCamera({ id, seller }) {
 
 async function videoPlays() {
   const before = await eventually(() => b.frames(viewer.page));
-  await eventually(async () => assert.ok(await b.frames(viewer.page) > before + 5, 'the viewer decodes no video'));
+  await eventually(async () => assert.ok((await b.frames(viewer.page)) > before + 5, 'the viewer decodes no video'));
 }
 
 /** Two bidders outbid each other through the first three hosts in turn, until `signal` aborts. Returns the price. */
@@ -136,7 +174,7 @@ async function addHostAndRebalance() {
   assert.equal(await ops.replicasOn(page, 4), 0);
   const moves = await ops.rebalance(page, { timeout: 150_000 });
   assert.ok(moves >= SHARDS / 2, `only ${moves} replicas moved`);
-  await eventually(async () => assert.ok(await ops.replicasOn(page, 4) >= SHARDS / 2));
+  await eventually(async () => assert.ok((await ops.replicasOn(page, 4)) >= SHARDS / 2));
   await page.screenshot({ path: `${ARTIFACTS}/deploy-console.png`, fullPage: true });
   assert.match(admin('ops list'), /token-console/);
   assert.deepEqual(errors, []);
@@ -146,13 +184,23 @@ async function addHostAndRebalance() {
 test('three hosts form a cluster from the files and instructions of cluster init', async () => {
   joinNetwork('192.0.2.1');
   for (const name of ['a', 'b', 'c']) await addMachine(name);
-  const instructions = run(['rushroom', 'cluster', 'init', `--hosts=${hosts.map((host) => host.name)}`,
-    `--shards=${SHARDS}`, '--set=auth.guest_sellers=true', `--set=log.segment_bytes=${SEGMENT_BYTES}`]);
+  const instructions = run([
+    'rushroom',
+    'cluster',
+    'init',
+    `--hosts=${hosts.map((host) => host.name)}`,
+    `--shards=${SHARDS}`,
+    '--set=auth.guest_sellers=true',
+    `--set=log.segment_bytes=${SEGMENT_BYTES}`,
+  ]);
   for (const host of hosts) prepare(host, instructions);
   assert.match(readFileSync(`${FILES}/hosts/${hosts[0].name}/rushroom.toml`, 'utf8'), /grpc=c\.auction\.test:8081/);
   const { status, report } = doctor(hosts[0]);
   assert.equal(status, 0, report);
-  assert.match(report, /^ok ports: http.listen: 0.0.0.0:443\/tcp is free[^]*^warning peer: node 3 .* refuses[^]*^ok sandbox: ffmpeg.*\nok sandbox: vips/m);
+  assert.match(
+    report,
+    /^ok ports: http.listen: 0.0.0.0:443\/tcp is free[^]*^warning peer: node 3 .* refuses[^]*^ok sandbox: ffmpeg.*\nok sandbox: vips/m,
+  );
 
   hosts.forEach(startService);
   await Promise.all(hosts.map(isReady));
@@ -170,18 +218,28 @@ test('the doctor passes a healthy host, and names a port that a firewall drops',
   const blocked = doctor(hosts[1]);
   for (const host of [hosts[0], hosts[2]]) run(host.command(['nft', 'delete table inet fault']));
   assert.equal(blocked.status, 1, blocked.report);
-  assert.match(blocked.report, /^failed video relay: node 1 does not respond at 192.0.2.11:5001\/udp[^]*^failed peer: node 3 .* is unreachable/m);
+  assert.match(
+    blocked.report,
+    /^failed video relay: node 1 does not respond at 192.0.2.11:5001\/udp[^]*^failed peer: node 3 .* is unreachable/m,
+  );
 });
 
-test('the timer\'s command renews certificates only when they are due, and the hosts keep serving', async () => {
+test("the timer's command renews certificates only when they are due, and the hosts keep serving", async () => {
   const service = readFileSync('/usr/lib/systemd/user/rushroom-renew@.service', 'utf8');
-  const renew = service.match(/^ExecStart=(.*)$/m)[1].replace('%f', FILES).split(' ');
+  const renew = service
+    .match(/^ExecStart=(.*)$/m)[1]
+    .replace('%f', FILES)
+    .split(' ');
   assert.doesNotMatch(run(renew), /renewed/);
   // The operator's, and both of each host.
   assert.equal(run([...renew, '--within=100d']).match(/: renewed, /g).length, 7);
   assert.match(admin('status'), /3 nodes: 3 up/);
   for (const host of hosts) {
-    host.certificate = run(shell(`openssl s_client -connect ${host.name}:443 -CAfile ${FILES}/ca/ca.crt -verify_hostname ${host.name} -verify_return_error </dev/null`));
+    host.certificate = run(
+      shell(
+        `openssl s_client -connect ${host.name}:443 -CAfile ${FILES}/ca/ca.crt -verify_hostname ${host.name} -verify_return_error </dev/null`,
+      ),
+    );
     assert.notEqual(keyHash(host), keyHash({ name: host.name }));
   }
 });
@@ -209,7 +267,9 @@ test('the console moves shards to a fourth host, and no bid fails', async (t) =>
   const auctions = await auctionInEachShard();
   const bidding = new AbortController();
   t.after(() => bidding.abort());
-  const pairs = await Promise.all(auctions.map(() => Promise.all([hosts[0].api.guest('bidder'), hosts[1].api.guest('bidder')])));
+  const pairs = await Promise.all(
+    auctions.map(() => Promise.all([hosts[0].api.guest('bidder'), hosts[1].api.guest('bidder')])),
+  );
   const prices = Promise.all(auctions.map((auction, index) => bidUntil(bidding.signal, auction, pairs[index])));
   await Promise.all([prices, addHostAndRebalance().finally(() => bidding.abort())]);
 

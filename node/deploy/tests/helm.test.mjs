@@ -4,7 +4,21 @@ import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { Api, sellAndBid } from './api.mjs';
-import { DEPLOY, SEGMENT_BYTES, WORK, attempt, createHost, eventually, inContainer, joinNetwork, run, shell, start, stopAll, volume } from './hosts.mjs';
+import {
+  DEPLOY,
+  SEGMENT_BYTES,
+  WORK,
+  attempt,
+  createHost,
+  eventually,
+  inContainer,
+  joinNetwork,
+  run,
+  shell,
+  start,
+  stopAll,
+  volume,
+} from './hosts.mjs';
 
 const CHART = `${DEPLOY}/helm/rushroom`;
 const VALUES = {
@@ -20,10 +34,18 @@ const TO_JSON = 'import json, sys, yaml; json.dump(list(yaml.safe_load_all(sys.s
 
 after(stopAll);
 writeFileSync(`${WORK}/values.json`, JSON.stringify(VALUES));
-const helm = (command, ...args) => attempt(['helm', command, '--kube-version=1.33.0', ...args, CHART, '--values=values.json'], { env: { PATH: process.env.PATH, HOME: WORK } });
+const helm = (command, ...args) =>
+  attempt(['helm', command, '--kube-version=1.33.0', ...args, CHART, '--values=values.json'], {
+    env: { PATH: process.env.PATH, HOME: WORK },
+  });
 
 function render(...values) {
-  const { status, stdout, output } = helm('template', 'shop', '--namespace=live', ...values.map((value) => `--set=${value}`));
+  const { status, stdout, output } = helm(
+    'template',
+    'shop',
+    '--namespace=live',
+    ...values.map((value) => `--set=${value}`),
+  );
   assert.equal(status, 0, output);
   const objects = JSON.parse(run(['/usr/bin/python3', '-c', TO_JSON], { input: stdout }));
   return (kind, name) => objects.find((object) => object?.kind === kind && object.metadata.name === name);
@@ -32,8 +54,10 @@ function render(...values) {
 /** Creates a pod's volume as the kubelet would. The Secret's keys are the files in WORK/secret. */
 function createVolume(find, pod, { name, configMap, secret }, owner) {
   const dir = volume(`${pod}-${name}`, owner);
-  for (const [file, content] of Object.entries(configMap ? find('ConfigMap', configMap.name).data : {})) writeFileSync(`${dir}/${file}`, content);
-  for (const { key, path } of secret?.items ?? []) run(['install', `--group=${owner}`, `--mode=${secret.defaultMode.toString(8)}`, `secret/${key}`, `${dir}/${path}`]);
+  for (const [file, content] of Object.entries(configMap ? find('ConfigMap', configMap.name).data : {}))
+    writeFileSync(`${dir}/${file}`, content);
+  for (const { key, path } of secret?.items ?? [])
+    run(['install', `--group=${owner}`, `--mode=${secret.defaultMode.toString(8)}`, `secret/${key}`, `${dir}/${path}`]);
   return [name, dir];
 }
 
@@ -43,19 +67,32 @@ async function startPod(find, workload, suffix, ip, host) {
   const [name, user] = [`${workload.metadata.name}-${suffix}`, spec.securityContext.runAsUser];
   host ??= await createHost(`${name}.${workload.spec.serviceName ?? 'pod'}.live.svc.cluster.local`, ip);
   const claims = (workload.spec.volumeClaimTemplates ?? []).map((claim) => claim.metadata);
-  const volumes = Object.fromEntries([...spec.volumes, ...claims].map((source) => createVolume(find, name, source, user)));
+  const volumes = Object.fromEntries(
+    [...spec.volumes, ...claims].map((source) => createVolume(find, name, source, user)),
+  );
   const fields = { 'metadata.name': name, 'metadata.uid': randomUUID(), 'status.podIP': ip };
-  const exec = (container, command = [...container.command, ...container.args]) => inContainer(host, {
-    command,
-    user,
-    env: Object.fromEntries(container.env.map((entry) => [entry.name, entry.value?.replaceAll('$$', () => '$') ?? fields[entry.valueFrom.fieldRef.fieldPath]])),
-    mounts: container.volumeMounts.map((mount) => ({ source: volumes[mount.name], target: mount.mountPath, readOnly: mount.readOnly })),
-  });
+  const exec = (container, command = [...container.command, ...container.args]) =>
+    inContainer(host, {
+      command,
+      user,
+      env: Object.fromEntries(
+        container.env.map((entry) => [
+          entry.name,
+          entry.value?.replaceAll('$$', () => '$') ?? fields[entry.valueFrom.fieldRef.fieldPath],
+        ]),
+      ),
+      mounts: container.volumeMounts.map((mount) => ({
+        source: volumes[mount.name],
+        target: mount.mountPath,
+        readOnly: mount.readOnly,
+      })),
+    });
   const [[sidecar], [node]] = [spec.initContainers, spec.containers];
   const sidecarProcess = start(`${name}-certificates`, exec(sidecar));
   await eventually(() => run(exec(sidecar, sidecar.startupProbe.exec.command)));
   const nodeProcess = start(name, exec(node));
-  const port = (portName) => new Api(`http://${ip}:${node.ports.find((entry) => entry.name === portName).containerPort}`);
+  const port = (portName) =>
+    new Api(`http://${ip}:${node.ports.find((entry) => entry.name === portName).containerPort}`);
   const probe = ({ httpGet }) => eventually(() => port(httpGet.port).call(httpGet.path));
   return {
     host,
@@ -86,15 +123,20 @@ test('the chart passes lint and refuses values that cannot work', () => {
   }
   assert.equal(helm('template', 'shop', '--kube-version=1.29.0', '--set=sandbox=false').status, 0);
   const find = render();
-  for (const role of ['shard', 'edge', 'sfu']) assert.equal(find('PodDisruptionBudget', `shop-rushroom-${role}`).spec.maxUnavailable, 1);
+  for (const role of ['shard', 'edge', 'sfu'])
+    assert.equal(find('PodDisruptionBudget', `shop-rushroom-${role}`).spec.maxUnavailable, 1);
 });
 
 test('only shard pods get the backup settings and credentials, and a new node id restarts no pod', () => {
   const find = render('backup.url=s3://bucket/shop', 'backup.recipients={age1a,age1b}', 'backup.existingSecret=bucket');
   const [node] = find('StatefulSet', 'shop-rushroom-shard').spec.template.spec.containers;
-  assert.deepEqual(node.env.filter(({ name }) => name.includes('BACKUP')).map(({ value }) => value), ['s3://bucket/shop', 'age1a,age1b']);
+  assert.deepEqual(
+    node.env.filter(({ name }) => name.includes('BACKUP')).map(({ value }) => value),
+    ['s3://bucket/shop', 'age1a,age1b'],
+  );
   assert.deepEqual(node.envFrom, [{ secretRef: { name: 'bucket' } }]);
-  for (const role of ['edge', 'sfu']) assert.doesNotMatch(JSON.stringify(find('Deployment', `shop-rushroom-${role}`)), /bucket/);
+  for (const role of ['edge', 'sfu'])
+    assert.doesNotMatch(JSON.stringify(find('Deployment', `shop-rushroom-${role}`)), /bucket/);
 
   const template = (...values) => render(...values)('StatefulSet', 'shop-rushroom-shard').spec.template;
   assert.deepEqual(template('shard.replicas=4', 'shard.nodeIds.3=1004'), template());
@@ -102,16 +144,30 @@ test('only shard pods get the backup settings and credentials, and a new node id
 
 test('the pods form a cluster, scale out, in and out again, and drain on termination', async () => {
   joinNetwork('203.0.113.1');
-  run(shell('rushroom node init-ca --out secret; openssl rand -hex 32 > secret/cluster.secret; echo x > secret/auth.oidc_secret'));
+  run(
+    shell(
+      'rushroom node init-ca --out secret; openssl rand -hex 32 > secret/cluster.secret; echo x > secret/auth.oidc_secret',
+    ),
+  );
   const credentials = '--ca operator/ca.crt --cert operator/operator-admin.crt --key operator/operator-admin.key';
   // As on an operator's machine with one forwarded port, no pod's name resolves.
-  const admin = (args) => run(['unshare', '--mount', ...shell(`mount --bind /dev/null /etc/hosts; rushroom admin ${args} --node 203.0.113.10:8081 ${credentials}`)]);
+  const admin = (args) =>
+    run([
+      'unshare',
+      '--mount',
+      ...shell(`mount --bind /dev/null /etc/hosts; rushroom admin ${args} --node 203.0.113.10:8081 ${credentials}`),
+    ]);
   const nodes = () => admin('status');
   const find = render();
-  const [shard, edge, sfu] = [find('StatefulSet', 'shop-rushroom-shard'), find('Deployment', 'shop-rushroom-edge'), find('Deployment', 'shop-rushroom-sfu')];
+  const [shard, edge, sfu] = [
+    find('StatefulSet', 'shop-rushroom-shard'),
+    find('Deployment', 'shop-rushroom-edge'),
+    find('Deployment', 'shop-rushroom-sfu'),
+  ];
 
   const pods = [];
-  const add = async (workload, suffix) => pods[pods.push(await startPod(find, workload, suffix, `203.0.113.${10 + pods.length}`)) - 1];
+  const add = async (workload, suffix) =>
+    pods[pods.push(await startPod(find, workload, suffix, `203.0.113.${10 + pods.length}`)) - 1];
   const edges = [];
   for (let ordinal = 0; ordinal < shard.spec.replicas; ordinal += 1) await add(shard, ordinal);
   for (const suffix of ['7c9f-abcde', '7c9f-fghij']) edges.push(await add(edge, suffix));
@@ -128,17 +184,33 @@ test('the pods form a cluster, scale out, in and out again, and drain on termina
   const report = run(fourth.exec(['sh', '/etc/rushroom/pod.sh', 'doctor']));
   assert.equal(report.match(/^(ok|warn) +peer /gm).length, 6, report);
   assert.match(report, /ok +config +node 4 with roles shard[^]*ok +sandbox +ffmpeg/);
-  assert.notEqual(attempt(edges[0].exec(['test', '-e', '/run/rushroom/ca/ca.key'])).status, 0, 'an edge can read the CA key');
+  assert.notEqual(
+    attempt(edges[0].exec(['test', '-e', '/run/rushroom/ca/ca.key'])).status,
+    0,
+    'an edge can read the CA key',
+  );
 
   admin('node decommission 4 --wait');
   await fourth.terminate();
   run(shell('rm -r volumes/shop-rushroom-shard-3-*'));
-  const again = await startPod(render('shard.replicas=4', 'shard.nodeIds.3=1004'), shard, 3, fourth.host.ip, fourth.host);
+  const again = await startPod(
+    render('shard.replicas=4', 'shard.nodeIds.3=1004'),
+    shard,
+    3,
+    fourth.host.ip,
+    fourth.host,
+  );
   await again.ready();
   await eventually(() => assert.match(nodes(), /^1004 .* active +yes /m));
 
   assert.match(nodes(), /\bsfu\b/);
-  assert.deepEqual([await relay.terminate(), await pods[1].terminate()], [[0, 0], [0, 0]]);
+  assert.deepEqual(
+    [await relay.terminate(), await pods[1].terminate()],
+    [
+      [0, 0],
+      [0, 0],
+    ],
+  );
   await eventually(() => assert.doesNotMatch(nodes(), /\bsfu\b/));
   await sellAndBid(edges[1].api, edges[0].api);
 });

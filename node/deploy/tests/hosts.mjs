@@ -26,8 +26,18 @@ let hostCount = 0;
  * @returns {{ status: number | null, stdout: string, output: string }}
  */
 export function attempt([program, ...args], options = {}) {
-  const result = spawnSync(program, args, { cwd: WORK, env: ENVIRONMENT, encoding: 'utf8', timeout: WAIT_MS, ...options });
-  return { status: result.status, stdout: result.stdout, output: `${result.stdout}${result.stderr}${result.error ?? ''}` };
+  const result = spawnSync(program, args, {
+    cwd: WORK,
+    env: ENVIRONMENT,
+    encoding: 'utf8',
+    timeout: WAIT_MS,
+    ...options,
+  });
+  return {
+    status: result.status,
+    stdout: result.stdout,
+    output: `${result.stdout}${result.stderr}${result.error ?? ''}`,
+  };
 }
 
 /** Like `attempt`, but the command must succeed. Returns its stdout. @type {(...args: Parameters<typeof attempt>) => string} */
@@ -90,7 +100,10 @@ export function joinNetwork(ip) {
  * @returns {Promise<{ name: string, ip: string, command: (command: string[]) => string[] }>}
  */
 export async function createHost(name, ip) {
-  const holder = spawn('unshare', ['--net', '--mount', ...shell('echo; exec sleep infinity')], { cwd: '/', env: ENVIRONMENT });
+  const holder = spawn('unshare', ['--net', '--mount', ...shell('echo; exec sleep infinity')], {
+    cwd: '/',
+    env: ENVIRONMENT,
+  });
   children.add(holder);
   await once(holder.stdout, 'data');
   const command = (inner) => ['nsenter', `--target=${holder.pid}`, '--net', '--mount', ...inner];
@@ -109,10 +122,24 @@ export async function createHost(name, ip) {
  * @returns {string[]}
  */
 export function inContainer(host, { command, env, user, mounts }) {
-  const binds = mounts.map(({ source, target, readOnly }) => `mount --mkdir --bind -o ${readOnly ? 'ro' : 'rw'} ${source} ${target}`);
+  const binds = mounts.map(
+    ({ source, target, readOnly }) => `mount --mkdir --bind -o ${readOnly ? 'ro' : 'rw'} ${source} ${target}`,
+  );
   const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
-  const privileges = user === 0 ? [] : ['setpriv', `--reuid=${user}`, `--regid=${user}`, '--clear-groups', '--no-new-privs', '--bounding-set=-all'];
-  return host.command(['unshare', '--mount', ...shell([...binds, 'exec "$@"'].join('\n')), 'sh', ...privileges, 'env', ...variables, ...command]);
+  const privileges =
+    user === 0
+      ? []
+      : ['setpriv', `--reuid=${user}`, `--regid=${user}`, '--clear-groups', '--no-new-privs', '--bounding-set=-all'];
+  return host.command([
+    'unshare',
+    '--mount',
+    ...shell([...binds, 'exec "$@"'].join('\n')),
+    'sh',
+    ...privileges,
+    'env',
+    ...variables,
+    ...command,
+  ]);
 }
 
 /** Creates a directory in WORK that belongs to `owner`. @type {(name: string, owner: number | string) => string} */

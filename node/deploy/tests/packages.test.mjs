@@ -3,7 +3,18 @@ import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { Api, sellAndBid } from './api.mjs';
-import { SEGMENT_BYTES, WORK, attempt, createHost, eventually, joinNetwork, run, shell, start, stopAll } from './hosts.mjs';
+import {
+  SEGMENT_BYTES,
+  WORK,
+  attempt,
+  createHost,
+  eventually,
+  joinNetwork,
+  run,
+  shell,
+  start,
+  stopAll,
+} from './hosts.mjs';
 
 let host;
 before(async () => {
@@ -17,10 +28,22 @@ test('the tarball has a stripped binary that serves the web app and takes a bid'
   run(shell('mkdir prefix; tar -xf dist/*.tar.gz -C prefix --strip-components=1'));
   const binary = `${WORK}/prefix/bin/rushroom`;
   assert.doesNotMatch(run(['readelf', '--sections', binary]), /\.symtab|\.debug_(info|line)/);
-  assert.match(run(host.command([binary, '--version'])), /^commit: [0-9a-f]{40}(-dirty)?\ncluster versions.*: 1 to \d+$/m);
-  assert.match(run(shell('zcat prefix/share/doc/rushroom/third-party-licenses.gz'), { maxBuffer: 1 << 26 }), /^preact [^]*^tokio |^tokio [^]*^preact /m);
+  assert.match(
+    run(host.command([binary, '--version'])),
+    /^commit: [0-9a-f]{40}(-dirty)?\ncluster versions.*: 1 to \d+$/m,
+  );
+  assert.match(
+    run(shell('zcat prefix/share/doc/rushroom/third-party-licenses.gz'), { maxBuffer: 1 << 26 }),
+    /^preact [^]*^tokio |^tokio [^]*^preact /m,
+  );
 
-  const settings = [`node.dir=${WORK}/single`, `http.listen=${host.ip}:80`, 'cluster.shards=1', 'auth.guest_sellers=true', `log.segment_bytes=${SEGMENT_BYTES}`];
+  const settings = [
+    `node.dir=${WORK}/single`,
+    `http.listen=${host.ip}:80`,
+    'cluster.shards=1',
+    'auth.guest_sellers=true',
+    `log.segment_bytes=${SEGMENT_BYTES}`,
+  ];
   const node = start('tarball', host.command([binary, 'node', ...settings.flatMap((setting) => ['--set', setting])]));
   const api = new Api(`http://${host.name}`);
   await eventually(() => api.call('/readyz'));
@@ -33,21 +56,32 @@ test('the tarball has a stripped binary that serves the web app and takes a bid'
 test('the Debian package installs a valid configuration, man pages and completions', () => {
   assert.equal(run(['dpkg', '--verify', 'rushroom']), '');
   assert.equal(run(['stat', '--format=%U %a', '/var/lib/rushroom']), 'rushroom 750\n');
-  assert.match(run(host.command(['runuser', '-u', 'rushroom', '--', 'rushroom', 'doctor'])), /ok +config .*\/etc\/rushroom\/rushroom\.toml/);
+  assert.match(
+    run(host.command(['runuser', '-u', 'rushroom', '--', 'rushroom', 'doctor'])),
+    /ok +config .*\/etc\/rushroom\/rushroom\.toml/,
+  );
   assert.match(run(['zcat', '/usr/share/man/man1/rushroom-cluster-init.1.gz']), /^\.TH rushroom-cluster-init 1/m);
-  const complete = '. /usr/share/bash-completion/completions/rushroom; COMP_WORDS=(rushroom doc) COMP_CWORD=1; _rushroom rushroom doc rushroom; echo "$COMPREPLY"';
+  const complete =
+    '. /usr/share/bash-completion/completions/rushroom; COMP_WORDS=(rushroom doc) COMP_CWORD=1; _rushroom rushroom doc rushroom; echo "$COMPREPLY"';
   assert.equal(run(['bash', '-c', complete]), 'doctor\n');
 });
 
-test('systemd accepts the units, and rates the node\'s exposure at most 3.5 of 10', () => {
+test("systemd accepts the units, and rates the node's exposure at most 3.5 of 10", () => {
   const unit = '/usr/lib/systemd/system/rushroom.service';
   const renewal = ['service', 'timer'].map((kind) => `/usr/lib/systemd/user/rushroom-renew@srv-cluster.${kind}`);
-  const { status, output } = attempt(['systemd-analyze', 'verify', '--man=no', '--recursive-errors=no', unit, ...renewal]);
+  const { status, output } = attempt([
+    'systemd-analyze',
+    'verify',
+    '--man=no',
+    '--recursive-errors=no',
+    unit,
+    ...renewal,
+  ]);
   assert.deepEqual([status, output], [0, '']);
   run(['systemd-analyze', 'security', '--offline=true', '--threshold=35', unit]);
 });
 
-test('the gateway\'s unit is valid and confined, and its launcher names a missing setting', () => {
+test("the gateway's unit is valid and confined, and its launcher names a missing setting", () => {
   const unit = '/usr/lib/systemd/system/rushroom-gateway.service';
   const verified = attempt(['systemd-analyze', 'verify', '--man=no', '--recursive-errors=no', unit]);
   assert.deepEqual([verified.status, verified.output], [0, '']);

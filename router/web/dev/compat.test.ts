@@ -34,8 +34,10 @@ const OPTIONAL: Record<string, string[]> = {
   'css.properties.cursor': ['src/styles/'],
 };
 
-const isOptional = ([key, file]: Use): boolean => Object.entries(OPTIONAL)
-  .some(([prefix, files]) => key.startsWith(prefix) && files.some((path) => file.startsWith(path)));
+const isOptional = ([key, file]: Use): boolean =>
+  Object.entries(OPTIONAL).some(
+    ([prefix, files]) => key.startsWith(prefix) && files.some((path) => file.startsWith(path)),
+  );
 
 let uses: Use[];
 beforeAll(() => {
@@ -43,27 +45,47 @@ beforeAll(() => {
 }, 300_000);
 
 it('uses only features that every supported browser has', () => {
-  const missing = uses.filter((use) => !isOptional(use)).flatMap(([key, file]) => lacking(key, BROWSERS).map((browser) => `${file}: ${browser} lacks ${key}`));
+  const missing = uses
+    .filter((use) => !isOptional(use))
+    .flatMap(([key, file]) => lacking(key, BROWSERS).map((browser) => `${file}: ${browser} lacks ${key}`));
   expect([...new Set(missing)]).toEqual([]);
 });
 
 it('finds globals, members, static members, mixins, event handlers and styles', () => {
-  expect(uses.map(([key]) => key)).toEqual(expect.arrayContaining([
-    'api.ResizeObserver', 'api.AbortSignal.throwIfAborted', 'api.AbortSignal.timeout_static', 'api.Response.json', 'api.RTCPeerConnection.track_event',
-    'api.ServiceWorkerRegistration.pushManager', 'javascript.builtins.Array.findLast', 'css.selectors.has',
-  ]));
+  expect(uses.map(([key]) => key)).toEqual(
+    expect.arrayContaining([
+      'api.ResizeObserver',
+      'api.AbortSignal.throwIfAborted',
+      'api.AbortSignal.timeout_static',
+      'api.Response.json',
+      'api.RTCPeerConnection.track_event',
+      'api.ServiceWorkerRegistration.pushManager',
+      'javascript.builtins.Array.findLast',
+      'css.selectors.has',
+    ]),
+  );
 });
 
 it('knows what iOS 16 lacks', () => {
-  for (const key of ['api.AbortSignal.any_static', 'api.MediaSource', 'javascript.builtins.Object.groupBy']) expect(lacking(key, ['ios16'])).toEqual(['ios16']);
+  for (const key of ['api.AbortSignal.any_static', 'api.MediaSource', 'javascript.builtins.Object.groupBy'])
+    expect(lacking(key, ['ios16'])).toEqual(['ios16']);
   expect(lacking('api.AbortSignal.any_static', ['ios17.4'])).toEqual([]);
-  const css = '@starting-style { a:user-valid { text-wrap: balance; color: color-mix(in srgb, red, blue); height: 2lh; top: 0 } }';
-  expect(cssFeatures(css).filter((key) => lacking(key, ['ios16']).length > 0)).toEqual(expect.arrayContaining([
-    'css.at-rules.starting-style', 'css.selectors.user-valid', 'css.properties.text-wrap', 'css.types.color.color-mix', 'css.types.length.lh',
-  ]));
+  const css =
+    '@starting-style { a:user-valid { text-wrap: balance; color: color-mix(in srgb, red, blue); height: 2lh; top: 0 } }';
+  expect(cssFeatures(css).filter((key) => lacking(key, ['ios16']).length > 0)).toEqual(
+    expect.arrayContaining([
+      'css.at-rules.starting-style',
+      'css.selectors.user-valid',
+      'css.properties.text-wrap',
+      'css.types.color.color-mix',
+      'css.types.length.lh',
+    ]),
+  );
 });
 
 it('documents the browsers that the build targets', () => {
-  const docs = readFileSync(new URL('../../../docs/limitations.md', import.meta.url), 'utf8').toLowerCase().replace(/\s/g, '');
+  const docs = readFileSync(new URL('../../../docs/limitations.md', import.meta.url), 'utf8')
+    .toLowerCase()
+    .replace(/\s/g, '');
   expect(BROWSERS.filter((browser) => !docs.includes(browser))).toEqual([]);
 });

@@ -24,7 +24,8 @@ function safeStore(open: () => Storage): Store {
   return {
     get,
     getJson: (key) => attempt((): unknown => JSON.parse(get(key) ?? 'null')),
-    set: (key, value) => attempt(() => (value === undefined ? open().removeItem(key) : open().setItem(key, value))) !== null,
+    set: (key, value) =>
+      attempt(() => (value === undefined ? open().removeItem(key) : open().setItem(key, value))) !== null,
   };
 }
 

@@ -18,12 +18,18 @@ const FPS = 10;
 const OPTIONS = { timeout: 180_000 };
 let cluster;
 
-before(async () => {
-  assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
-  execFileSync('sh', ['-ec', `ip link add media type veth peer nowhere; ip address add ${ADDRESS}/24 dev media; ip link set media up; ip link set nowhere up
-    ip route add default dev media`]);
-  cluster = await startCluster('clients', { RUSHROOM_MEDIA_IP: ADDRESS });
-}, { timeout: 90_000 });
+before(
+  async () => {
+    assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
+    execFileSync('sh', [
+      '-ec',
+      `ip link add media type veth peer nowhere; ip address add ${ADDRESS}/24 dev media; ip link set media up; ip link set nowhere up
+    ip route add default dev media`,
+    ]);
+    cluster = await startCluster('clients', { RUSHROOM_MEDIA_IP: ADDRESS });
+  },
+  { timeout: 90_000 },
+);
 after(async () => {
   await cluster?.stop();
   execFileSync('ip', ['link', 'delete', 'media']);
@@ -32,7 +38,11 @@ after(async () => {
 const url = (path) => cluster.base(cluster.nodes()[0]) + path;
 
 function post(path, body, token) {
-  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID(), ...(token && { Authorization: `Bearer ${token}` }) };
+  const headers = {
+    'Content-Type': 'application/json',
+    'Idempotency-Key': crypto.randomUUID(),
+    ...(token && { Authorization: `Bearer ${token}` }),
+  };
   return cluster.api(cluster.nodes()[0], `/api/v1${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
 }
 
@@ -40,7 +50,11 @@ function post(path, body, token) {
 async function startAuction(id) {
   const seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
   const rush = { cut_per_raise_ppm: 300_000, cut_ppm_max: 200_000, floor_ms: 10_000 };
-  await post('/auctions', { id, title: 'Desk lamp', currency: 'USD', start_price: 10_000, duration_ms: 600_000, guests: true, rush }, seller.token);
+  await post(
+    '/auctions',
+    { id, title: 'Desk lamp', currency: 'USD', start_price: 10_000, duration_ms: 600_000, guests: true, rush },
+    seller.token,
+  );
   await post(`/auctions/${id}/start`, {}, seller.token);
   return seller;
 }
@@ -62,7 +76,8 @@ function prepareSeller(session, frameRate) {
   localStorage.setItem('rushroom.session.seller', JSON.stringify(session));
   const { mediaDevices } = navigator;
   const getUserMedia = mediaDevices.getUserMedia.bind(mediaDevices);
-  mediaDevices.getUserMedia = (constraints) => getUserMedia({ ...constraints, video: { width: 320, height: 240, frameRate } });
+  mediaDevices.getUserMedia = (constraints) =>
+    getUserMedia({ ...constraints, video: { width: 320, height: 240, frameRate } });
 }
 
 const sessions = (page) => page.evaluate(() => window.sessions);
@@ -79,7 +94,11 @@ async function play(t, viewer, frames, check) {
 }
 
 test('ffmpeg publishes 20 s of video in one WHIP session', OPTIONS, async (t) => {
-  assert.match(execFileSync(FFMPEG, ['-hide_banner', '-muxers'], { encoding: 'utf8' }), / whip /, 'set WHIP_FFMPEG to ffmpeg 8 or later');
+  assert.match(
+    execFileSync(FFMPEG, ['-hide_banner', '-muxers'], { encoding: 'utf8' }),
+    / whip /,
+    'set WHIP_FFMPEG to ffmpeg 8 or later',
+  );
   const chromium = await b.launch();
   t.after(() => chromium.close());
   const seller = await startAuction('ffmpeg');
@@ -88,12 +107,19 @@ test('ffmpeg publishes 20 s of video in one WHIP session', OPTIONS, async (t) =>
   await page.addInitScript(countSessions);
   await page.goto(url('/a/ffmpeg'));
 
-  const encode = `-nostdin -loglevel warning -re -f lavfi -i testsrc2=size=160x120:rate=${FPS} -re -f lavfi -i sine=sample_rate=48000
-    -c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -g ${FPS} -c:a libopus -ac 2 -f whip`.split(/\s+/);
-  const ffmpeg = spawn(FFMPEG, [...encode, '-authorization', key.token, key.url], { stdio: ['ignore', 'ignore', 'inherit'] });
+  const encode =
+    `-nostdin -loglevel warning -re -f lavfi -i testsrc2=size=160x120:rate=${FPS} -re -f lavfi -i sine=sample_rate=48000
+    -c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -g ${FPS} -c:a libopus -ac 2 -f whip`.split(
+      /\s+/,
+    );
+  const ffmpeg = spawn(FFMPEG, [...encode, '-authorization', key.token, key.url], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   t.after(() => ffmpeg.kill('SIGKILL'));
   // ffmpeg never reconnects, so every frame belongs to its first session.
-  await play(t, page, 20 * FPS, () => assert.equal(ffmpeg.exitCode ?? ffmpeg.signalCode, null, 'ffmpeg is still publishing'));
+  await play(t, page, 20 * FPS, () =>
+    assert.equal(ffmpeg.exitCode ?? ffmpeg.signalCode, null, 'ffmpeg is still publishing'),
+  );
   assert.deepEqual(errors, []);
 });
 
@@ -103,7 +129,9 @@ async function publish(t, id, encode) {
   t.after(() => chromium.close());
   const key = await post(`/auctions/${id}/stream-key`, {}, (await startAuction(id)).token);
   const args = `-nostdin -loglevel warning -re -f lavfi ${encode} -f whip`.split(/\s+/);
-  const ffmpeg = spawn(FFMPEG, [...args, '-authorization', key.token, key.url], { stdio: ['ignore', 'ignore', 'inherit'] });
+  const ffmpeg = spawn(FFMPEG, [...args, '-authorization', key.token, key.url], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   t.after(() => ffmpeg.kill('SIGKILL'));
   const { page } = await b.person(chromium, { width: 800, height: 600 });
   await page.addInitScript(countSessions);
@@ -113,12 +141,18 @@ async function publish(t, id, encode) {
 test('an audio-only stream plays in one WHEP session', OPTIONS, async (t) => {
   const page = await publish(t, 'radio', '-i sine=sample_rate=48000 -c:a libopus -ac 2');
   await page.goto(url('/a/radio'));
-  await page.waitForFunction(() => document.querySelector('[data-picture=audio] video')?.currentTime > 13, null, { timeout: 60_000 });
+  await page.waitForFunction(() => document.querySelector('[data-picture=audio] video')?.currentTime > 13, null, {
+    timeout: 60_000,
+  });
   assert.equal(await sessions(page), 1);
 });
 
 test('a viewer waits for a keyframe interval of 10 s in one WHEP session', OPTIONS, async (t) => {
-  const page = await publish(t, 'gop', `-i testsrc2=size=160x120:rate=${FPS} -c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -g ${10 * FPS}`);
+  const page = await publish(
+    t,
+    'gop',
+    `-i testsrc2=size=160x120:rate=${FPS} -c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -g ${10 * FPS}`,
+  );
   // Joins once the first keyframe is too old for the node to replay. ffmpeg ignores keyframe requests.
   await sleep(3_000);
   await page.goto(url('/a/gop'));
@@ -126,27 +160,42 @@ test('a viewer waits for a keyframe interval of 10 s in one WHEP session', OPTIO
 });
 
 /** Runs ffmpeg to its end and returns its output. */
-const run = (args, ...more) => execFileSync(FFMPEG, [...`-nostdin -y -loglevel error ${args}`.split(/\s+/), ...more], { encoding: 'utf8' });
+const run = (args, ...more) =>
+  execFileSync(FFMPEG, [...`-nostdin -y -loglevel error ${args}`.split(/\s+/), ...more], { encoding: 'utf8' });
 
 /** Encodes a file with these x264 options, and publishes it unchanged to the first node. Opens the studio on the last node. */
 async function publishFile(t, id, { seconds, x264, lang }) {
   const file = join(ARTIFACTS, `${id}.mkv`);
-  run(`-f lavfi -i testsrc2=size=160x120:rate=${FPS} -f lavfi -i sine=sample_rate=48000 -t ${seconds} -c:v libx264 -sc_threshold 0 ${x264} -c:a libopus -ac 2`, file);
+  run(
+    `-f lavfi -i testsrc2=size=160x120:rate=${FPS} -f lavfi -i sine=sample_rate=48000 -t ${seconds} -c:v libx264 -sc_threshold 0 ${x264} -c:a libopus -ac 2`,
+    file,
+  );
   const chromium = await b.launch();
   t.after(() => chromium.close());
   const seller = await startAuction(id);
   const { page: studio } = await b.person(chromium, { lang });
-  await studio.addInitScript((session) => localStorage.setItem('rushroom.session.seller', JSON.stringify(session)), seller);
+  await studio.addInitScript(
+    (session) => localStorage.setItem('rushroom.session.seller', JSON.stringify(session)),
+    seller,
+  );
   await studio.goto(`${cluster.base(cluster.nodes().at(-1))}/studio/${id}`);
   await studio.waitForSelector(b.at('console'));
 
   const key = await post(`/auctions/${id}/stream-key`, {}, seller.token);
   // ffmpeg's WHIP muxer refuses B-frames if it finds them. Without probing it does not, but then needs decode timestamps,
   // and Annex B parameter sets to read the profile from.
-  const copy = `-c copy -bsf:v h264_mp4toannexb,setts=pts=PTS:dts=STARTPTS+(N-2)/${FPS}/TB -f whip -authorization ${key.token} ${key.url}`.split(' ');
-  const ffmpeg = spawn(FFMPEG, ['-nostdin', '-loglevel', 'error', '-re', '-nofind_stream_info', '-i', file, ...copy], { stdio: ['ignore', 'ignore', 'inherit'] });
+  const copy =
+    `-c copy -bsf:v h264_mp4toannexb,setts=pts=PTS:dts=STARTPTS+(N-2)/${FPS}/TB -f whip -authorization ${key.token} ${key.url}`.split(
+      ' ',
+    );
+  const ffmpeg = spawn(FFMPEG, ['-nostdin', '-loglevel', 'error', '-re', '-nofind_stream_info', '-i', file, ...copy], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   t.after(() => ffmpeg.kill('SIGKILL'));
-  const get = (path) => cluster.api(cluster.nodes().at(-1), `/api/v1/auctions/${id}/${path}`, { headers: { Authorization: `Bearer ${seller.token}` } });
+  const get = (path) =>
+    cluster.api(cluster.nodes().at(-1), `/api/v1/auctions/${id}/${path}`, {
+      headers: { Authorization: `Bearer ${seller.token}` },
+    });
   return { file, studio, get, exit: once(ffmpeg, 'exit') };
 }
 
@@ -182,7 +231,10 @@ test('the studio on another node tells the seller to shorten the keyframe interv
 });
 
 test('the studio warns about B-frames, and the recording has every frame', OPTIONS, async (t) => {
-  const { file, studio, get, exit } = await publishFile(t, 'b-frames', { seconds: 12, x264: `-bf 3 -b_strategy 0 -g ${2 * FPS}` });
+  const { file, studio, get, exit } = await publishFile(t, 'b-frames', {
+    seconds: 12,
+    x264: `-bf 3 -b_strategy 0 -g ${2 * FPS}`,
+  });
   assert.match(await studio.textContent('[data-warning=b_frames]'), /Set B-frames to 0/);
   assert.deepEqual(await exit, [0, null]);
   let recording;
@@ -213,9 +265,15 @@ test('Firefox sells and watches without reconnecting', OPTIONS, async (t) => {
   await seller.locator(`${b.at('go-live')}:not([aria-disabled=true])`).click();
 
   // A page that sees no incoming bytes reconnects within 2 s.
-  await play(t, viewer, 8 * FPS, async () => assert.ok((await sessions(seller)) <= 1, 'the seller keeps its first WHIP session'));
+  await play(t, viewer, 8 * FPS, async () =>
+    assert.ok((await sessions(seller)) <= 1, 'the seller keeps its first WHIP session'),
+  );
   await viewer.screenshot({ path: join(ARTIFACTS, 'firefox-viewer.png') });
   await seller.screenshot({ path: join(ARTIFACTS, 'firefox-seller.png') });
-  assert.match(await seller.$eval('.air-state', (status) => status.textContent), /[1-9]\d*\s*×\s*[1-9]/, 'the studio shows the size that it sends');
+  assert.match(
+    await seller.$eval('.air-state', (status) => status.textContent),
+    /[1-9]\d*\s*×\s*[1-9]/,
+    'the studio shows the size that it sends',
+  );
   assert.deepEqual(errors, []);
 });

@@ -16,7 +16,10 @@ async function createShow(seller) {
   const details = { title: 'Pottery night', category: 'art', start_at_ms: Date.now() + HOUR_MS };
   const show = await post(seller, '/shows', details);
   const lots = [];
-  for (const [title, description] of [['Oak stand', 'Made in Icheon'], ['달항아리 Porcelain jar', '']]) {
+  for (const [title, description] of [
+    ['Oak stand', 'Made in Icheon'],
+    ['달항아리 Porcelain jar', ''],
+  ]) {
     const terms = { currency: 'KRW', start_price: 10_000, duration_ms: 600_000 };
     const lot = await post(seller, '/auctions', { title, description, ...terms });
     await post(seller, `/shows/${show.id}/lots`, { auction: lot.id });
@@ -26,7 +29,10 @@ async function createShow(seller) {
 }
 
 async function addImages({ page }) {
-  for (const [kind, pot] of [['photo', 'jar'], ['banner', 'vase']]) {
+  for (const [kind, pot] of [
+    ['photo', 'jar'],
+    ['banner', 'vase'],
+  ]) {
     await page.getByLabel(`Choose ${kind}`).setInputFiles(await photo(page, pot));
     await page.getByRole('button', { name: `Remove ${kind}` }).waitFor();
   }
@@ -49,7 +55,12 @@ test('a queued lot is found, and its reminder arrives', { timeout: 120_000 }, as
   await page.getByText('No shows in this category right now').waitFor();
 
   const [stand, jar] = show.lots;
-  for (const [text, lot] of [['icheon', stand], ['sora jar', jar], ['ㄷㅎㅇㄹ', jar], ['porcelian', jar]]) {
+  for (const [text, lot] of [
+    ['icheon', stand],
+    ['sora jar', jar],
+    ['ㄷㅎㅇㄹ', jar],
+    ['porcelian', jar],
+  ]) {
     await page.goto(url(`/search?q=${encodeURIComponent(text)}`));
     await page.waitForSelector(b.at('found'));
     const links = await page.$$eval(`${b.at('found')} .card a`, (all) => all.map((a) => a.getAttribute('href')));

@@ -54,13 +54,25 @@ async function startRushroom(chrome) {
   await seller.page.waitForSelector(`${b.at('console')}[data-phase=live]`);
   await seller.context.close();
   const base = cluster.base(act.node(cluster, 1));
-  return { whip: `${base}/whip/${id}`, headers: { authorization: headers.Authorization }, playlist: `${base}/hls/${id}/index.m3u8` };
+  return {
+    whip: `${base}/whip/${id}`,
+    headers: { authorization: headers.Authorization },
+    playlist: `${base}/hls/${id}/index.m3u8`,
+  };
 }
 
 /** @type {() => Promise<Endpoints>} */
 async function startMediamtx() {
-  const env = { ...process.env, MTX_HLS: 'true', MTX_HLSPARTDURATION: `${PART_MS}ms`, MTX_WEBRTCADDITIONALHOSTS: process.env.ADDRESS ?? '127.0.0.1' };
-  const child = spawn(join(options.peers, 'bin/mediamtx'), [join(options.peers, 'mediamtx/mediamtx.yml')], { env, stdio: ['ignore', 2, 2] });
+  const env = {
+    ...process.env,
+    MTX_HLS: 'true',
+    MTX_HLSPARTDURATION: `${PART_MS}ms`,
+    MTX_WEBRTCADDITIONALHOSTS: process.env.ADDRESS ?? '127.0.0.1',
+  };
+  const child = spawn(join(options.peers, 'bin/mediamtx'), [join(options.peers, 'mediamtx/mediamtx.yml')], {
+    env,
+    stdio: ['ignore', 2, 2],
+  });
   await once(child, 'spawn');
   cleanups.push(() => child.kill());
   await eventually('MediaMTX listens', () => fetch('http://127.0.0.1:8889').catch(() => undefined));
@@ -101,17 +113,27 @@ async function publish(page, { whip, headers }) {
       if (track.kind !== 'video') continue;
       // Without this hint a busy machine changes the resolution, which interrupts the HLS stream.
       track.contentHint = 'detail';
-      transceiver.setCodecPreferences(RTCRtpReceiver.getCapabilities('video').codecs.filter(({ mimeType }) => mimeType === 'video/H264'));
+      transceiver.setCodecPreferences(
+        RTCRtpReceiver.getCapabilities('video').codecs.filter(({ mimeType }) => mimeType === 'video/H264'),
+      );
     }
     await peer.setLocalDescription();
     return peer;
   });
   const body = await connection.evaluate((peer) => peer.localDescription.sdp);
-  const response = await fetch(whip, { method: 'POST', headers: { 'content-type': 'application/sdp', ...headers }, body });
+  const response = await fetch(whip, {
+    method: 'POST',
+    headers: { 'content-type': 'application/sdp', ...headers },
+    body,
+  });
   const answer = await response.text();
   assert.equal(response.status, 201, `${whip} refused the offer: ${answer}`);
   await connection.evaluate((peer, sdp) => peer.setRemoteDescription({ type: 'answer', sdp }), answer);
-  await eventually(`the publisher is connected to ${whip}`, () => connection.evaluate((peer) => peer.connectionState), (state) => state === 'connected');
+  await eventually(
+    `the publisher is connected to ${whip}`,
+    () => connection.evaluate((peer) => peer.connectionState),
+    (state) => state === 'connected',
+  );
 }
 
 /**
@@ -149,7 +171,12 @@ async function measure(chrome, publisher, playlist) {
   await page.goto(blank);
   await page.unroute(blank);
   await page.addScriptTag({ path: HLS_JS });
-  const { frames, errors, ...rest } = await page.evaluate(play, { playlist, config: HLS_CONFIG, settleMs: SETTLE_MS, sampleMs: SAMPLE_MS });
+  const { frames, errors, ...rest } = await page.evaluate(play, {
+    playlist,
+    config: HLS_CONFIG,
+    settleMs: SETTLE_MS,
+    sampleMs: SAMPLE_MS,
+  });
   await context.close();
   assert.ok(frames.length >= MIN_SAMPLES, `${playlist} showed only ${frames.length} frames; player errors: ${errors}`);
   const drawn = await publisher.evaluate(() => window.drawTimes);
@@ -158,7 +185,9 @@ async function measure(chrome, publisher, playlist) {
 
 /** @type {() => Promise<Record<string, unknown>>} */
 async function run() {
-  const starters = Object.entries({ rushroom: startRushroom, mediamtx: startMediamtx }).filter(([name]) => (options.only ?? name) === name);
+  const starters = Object.entries({ rushroom: startRushroom, mediamtx: startMediamtx }).filter(
+    ([name]) => (options.only ?? name) === name,
+  );
   assert.ok(starters.length > 0, `--only must be rushroom or mediamtx, not ${options.only}`);
   assert.ok(PART_MS > 0 && ROUNDS >= 1, '--part-ms and --rounds must be positive numbers');
   const chrome = await b.launch();
@@ -168,18 +197,32 @@ async function run() {
   const { page: publisher } = await b.person(chrome, { width: 500, height: 300 });
   await publisher.evaluate(startSource);
   for (const server of servers) await publish(publisher, server);
-  for (const { playlist } of servers) await eventually(`${playlist} is served`, async () => (await fetch(playlist)).status, (status) => status === 200, 60_000);
+  for (const { playlist } of servers)
+    await eventually(
+      `${playlist} is served`,
+      async () => (await fetch(playlist)).status,
+      (status) => status === 200,
+      60_000,
+    );
   for (let round = 0; round < ROUNDS; round += 1) {
     // The delay depends on when a player starts within a part, so the rounds must not keep in step with the parts.
     await sleep(Math.random() * PART_MS);
-    await Promise.all(servers.map(async ({ playlist, rounds }) => rounds.push(await measure(chrome, publisher, playlist))));
+    await Promise.all(
+      servers.map(async ({ playlist, rounds }) => rounds.push(await measure(chrome, publisher, playlist))),
+    );
   }
   const result = { bench: 'hls-delay', part_ms: PART_MS };
   for (const { name, rounds } of servers) {
     const delays = rounds.map(({ delayMs }) => delayMs);
     const { partTarget, holdBack } = rounds.at(-1);
     const stalls = rounds.reduce((sum, round) => sum + round.stalls, 0);
-    result[name] = { delay_ms: median(delays), rounds_ms: delays, stalls, part_target_s: partTarget, part_hold_back_s: holdBack };
+    result[name] = {
+      delay_ms: median(delays),
+      rounds_ms: delays,
+      stalls,
+      part_target_s: partTarget,
+      part_hold_back_s: holdBack,
+    };
   }
   if (!options.only) result.ratio = Number((result.rushroom.delay_ms / result.mediamtx.delay_ms).toFixed(2));
   return result;

@@ -27,12 +27,18 @@ let varnish;
 const edge = () => act.node(cluster, EDGE);
 const playlistOf = (id, base = CDN) => `${base}/hls/${id}/index.m3u8`;
 
-before(async () => {
-  chrome = await b.launch();
-  // With all capacity reserved for bidders, every spectator gets HLS.
-  cluster = await startCluster('hls', { RUSHROOM_MEDIA_HLS_BASE_URL: CDN, RUSHROOM_MEDIA_WEBRTC_RESERVE_PERCENT: '100' });
-  varnish = await startVarnish(cluster.base(edge()));
-}, { timeout: 150_000 });
+before(
+  async () => {
+    chrome = await b.launch();
+    // With all capacity reserved for bidders, every spectator gets HLS.
+    cluster = await startCluster('hls', {
+      RUSHROOM_MEDIA_HLS_BASE_URL: CDN,
+      RUSHROOM_MEDIA_WEBRTC_RESERVE_PERCENT: '100',
+    });
+    varnish = await startVarnish(cluster.base(edge()));
+  },
+  { timeout: 150_000 },
+);
 afterEach(async (t) => {
   await b.wreckage(t);
   await Promise.all(chrome?.contexts().map((context) => context.close()) ?? []);
@@ -48,7 +54,12 @@ async function fetchText(url, headers = {}) {
   return { status: response.status, cacheControl: response.headers.get('cache-control'), body: await response.text() };
 }
 
-const playlistIsServed = (id) => eventually('Varnish serves the playlist', () => fetchText(playlistOf(id)), ({ status }) => status === 200);
+const playlistIsServed = (id) =>
+  eventually(
+    'Varnish serves the playlist',
+    () => fetchText(playlistOf(id)),
+    ({ status }) => status === 200,
+  );
 
 async function streamOf(resource, headers) {
   const read = () => cluster.api(edge(), `/api/v1/${resource}`, { headers });
@@ -68,7 +79,10 @@ test('the stream of a draft is served by neither the edge nor the cache', OPTION
   await streamOf(`auctions/${id}`, credentials);
   // The seller's request goes first, so that a response to it would be in the cache for the anonymous one.
   for (const base of [cluster.base(edge()), CDN]) {
-    for (const [who, headers] of [['the seller', credentials], ['a stranger', {}]]) {
+    for (const [who, headers] of [
+      ['the seller', credentials],
+      ['a stranger', {}],
+    ]) {
       const { status, cacheControl, body } = await fetchText(playlistOf(id, base), headers);
       const seen = `${who} at ${base} received ${status} (${cacheControl}): ${body}`;
       assert.deepEqual([status, cacheControl], [409, 'no-store'], seen);
@@ -80,12 +94,18 @@ test('the stream of a draft is served by neither the edge nor the cache', OPTION
 });
 
 test('origin requests do not grow with the audience', OPTIONS, async (t) => {
-  assert.ok(Number.isInteger(MANY_VIEWERS) && MANY_VIEWERS > FEW_VIEWERS, `HLS_VIEWERS must be an integer above ${FEW_VIEWERS}`);
+  assert.ok(
+    Number.isInteger(MANY_VIEWERS) && MANY_VIEWERS > FEW_VIEWERS,
+    `HLS_VIEWERS must be an integer above ${FEW_VIEWERS}`,
+  );
   const { seller, id } = await draftOnAir('Popular vase');
   await act.start(seller);
   await playlistIsServed(id);
   const measure = async (viewers) => {
-    const { joining, playing, requests, bytes } = await measureCrowd(varnish, playlistOf(id), { viewers, parts: CROWD_PARTS });
+    const { joining, playing, requests, bytes } = await measureCrowd(varnish, playlistOf(id), {
+      viewers,
+      parts: CROWD_PARTS,
+    });
     const seen = `${viewers} viewers made ${requests} requests each for ${bytes} bytes, which caused ${playing} origin requests`;
     t.diagnostic(`${seen}; joining caused ${joining} more`);
     assert.ok(bytes > 0 && playing >= CROWD_PARTS, seen);
@@ -113,7 +133,9 @@ async function glassToGlassMs(seller, viewer) {
   const shown = await viewer.page.$eval(HLS_VIDEO, async (video) => {
     const frames = [];
     while (frames.length < 25) {
-      const { expectedDisplayTime } = await new Promise((resolve) => video.requestVideoFrameCallback((_, frame) => resolve(frame)));
+      const { expectedDisplayTime } = await new Promise((resolve) =>
+        video.requestVideoFrameCallback((_, frame) => resolve(frame)),
+      );
       const counter = window['__counterOf'](video);
       if (counter !== null) frames.push({ counter, at: performance.timeOrigin + expectedDisplayTime });
     }
@@ -137,7 +159,10 @@ async function pageCatchesUp(seller, viewer, what) {
 
 /** The packager runs whose files a page has received. */
 function generationsOf(requests) {
-  const paths = requests.of('hls').filter(({ status }) => status === 200).map(({ url }) => url.pathname.split('/'));
+  const paths = requests
+    .of('hls')
+    .filter(({ status }) => status === 200)
+    .map(({ url }) => url.pathname.split('/'));
   return new Set(paths.filter((path) => path.length === 5).map((path) => path[3]));
 }
 
@@ -156,7 +181,10 @@ test('hls.js and gohlslib play a show with audio, across lots and the death of i
   const gohlslib = startGohlslib(t, playlistOf(show));
 
   await startLot(seller, viewer, 'Tea bowl');
-  const [session] = await Promise.all([gohlslib.advances('the first lot'), pageCatchesUp(seller, viewer, 'in the first lot')]);
+  const [session] = await Promise.all([
+    gohlslib.advances('the first lot'),
+    pageCatchesUp(seller, viewer, 'in the first lot'),
+  ]);
   const generations = generationsOf(requests);
   await seller.page.waitForSelector(`${b.at('outcome')}[data-outcome=unsold]`);
   await startLot(seller, viewer, 'Teapot');
@@ -166,7 +194,10 @@ test('hls.js and gohlslib play a show with audio, across lots and the death of i
 
   const [measuredMs, announced] = [await glassToGlassMs(seller, viewer), await announcedDelay(viewer)];
   t.diagnostic(`HLS delay in Chromium, from drawing to display: ${measuredMs} ms; the page announces ${announced} s`);
-  assert.ok(Math.abs(announced * 1_000 - measuredMs) <= NOTICE_TOLERANCE_MS, `the page announces ${announced} s for a delay of ${measuredMs} ms`);
+  assert.ok(
+    Math.abs(announced * 1_000 - measuredMs) <= NOTICE_TOLERANCE_MS,
+    `the page announces ${announced} s for a delay of ${measuredMs} ms`,
+  );
 
   const origin = act.node(cluster, (await streamOf(`shows/${show}`)).node);
   assert.notEqual(origin.id, EDGE, 'the origin is not the edge behind Varnish');
@@ -179,9 +210,17 @@ test('hls.js and gohlslib play a show with audio, across lots and the death of i
 
   const urls = requests.of('hls').map(({ url }) => url);
   assert.deepEqual([...new Set(urls.map((url) => url.origin))], [CDN], 'all HLS requests go to the CDN');
-  assert.ok(urls.some((url) => url.searchParams.has('_HLS_part')), `no blocking reload among ${urls.slice(0, 10).join(' ')}`);
-  assert.deepEqual(requests.of('offer').filter(({ status }) => status === 201), [], 'the spectator never used an SFU');
+  assert.ok(
+    urls.some((url) => url.searchParams.has('_HLS_part')),
+    `no blocking reload among ${urls.slice(0, 10).join(' ')}`,
+  );
+  assert.deepEqual(
+    requests.of('offer').filter(({ status }) => status === 201),
+    [],
+    'the spectator never used an SFU',
+  );
   assert.deepEqual([viewer.loads(), viewer.errors, seller.errors], [1, [], []]);
   await Promise.all([gohlslib.stop(), seller.context.close(), viewer.context.close()]);
-  for (const number of [session, nextSession]) t.diagnostic(`gohlslib: ${JSON.stringify(await gohlslib.verify(number))}`);
+  for (const number of [session, nextSession])
+    t.diagnostic(`gohlslib: ${JSON.stringify(await gohlslib.verify(number))}`);
 });

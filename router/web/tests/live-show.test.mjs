@@ -19,16 +19,26 @@ const [JAR, VASE, BOWL] = ['White porcelain moon jar', 'Celadon maebyeong vase',
 let cluster;
 let chrome;
 
-before(async () => { [chrome, cluster] = await Promise.all([b.launch(), startCluster('live-show')]); }, { timeout: 90_000 });
+before(
+  async () => {
+    [chrome, cluster] = await Promise.all([b.launch(), startCluster('live-show')]);
+  },
+  { timeout: 90_000 },
+);
 afterEach((t) => b.wreckage(t));
-after(async () => { await chrome?.close(); await cluster?.stop(); });
+after(async () => {
+  await chrome?.close();
+  await cluster?.stop();
+});
 
 const url = (node, path) => cluster.base(act.node(cluster, node)) + path;
 
 /** Counts the connections that a page opens from now on. */
 function countConnections({ page }) {
   const counts = { sockets: 0, whep: 0, whip: 0 };
-  page.on('websocket', () => { counts.sockets += 1; });
+  page.on('websocket', () => {
+    counts.sockets += 1;
+  });
   page.on('response', (response) => {
     const kind = /^\/(whep|whip)\//.exec(new URL(response.url()).pathname)?.[1];
     if (kind && response.status() === 201) counts[kind] += 1;
@@ -65,14 +75,19 @@ async function enterLobby(shopper, node, show, name) {
 async function videoAdvances({ page }) {
   await page.waitForSelector(b.at('video'));
   const least = (await b.frames(page)) + 5;
-  await page.waitForFunction((frames) => document.querySelector('[data-testid=video]').getVideoPlaybackQuality().totalVideoFrames >= frames, least);
+  await page.waitForFunction(
+    (frames) => document.querySelector('[data-testid=video]').getVideoPlaybackQuality().totalVideoFrames >= frames,
+    least,
+  );
 }
 
 async function startLot(seller, shoppers, title, pot) {
   const lot = await seller.page.getAttribute(studio.row(title), 'data-lot');
   await showPot(seller.page, pot);
   await act.start(seller, 'next-lot');
-  await Promise.all([seller, ...shoppers].map(({ page }) => page.waitForSelector(`[data-lot="${lot}"][data-phase=live]`)));
+  await Promise.all(
+    [seller, ...shoppers].map(({ page }) => page.waitForSelector(`[data-lot="${lot}"][data-phase=live]`)),
+  );
   await Promise.all(shoppers.map(videoAdvances));
   return lot;
 }
@@ -82,7 +97,9 @@ const hasStanding = ({ page }, standing) => page.waitForSelector(`${b.at('leader
 
 async function expectResult(everyone, outcome, winner, price) {
   for (const { page } of everyone) {
-    const result = page.locator(`${b.at('outcome')}[data-outcome=${outcome}]${winner ? `[data-winner^=guest-${winner}]` : ''}`);
+    const result = page.locator(
+      `${b.at('outcome')}[data-outcome=${outcome}]${winner ? `[data-winner^=guest-${winner}]` : ''}`,
+    );
     await result.waitFor({ timeout: 90_000 });
     if (price) assert.equal(await result.locator(b.at('price')).getAttribute('data-minor'), String(price));
   }
@@ -126,88 +143,121 @@ async function followOrder(seller, buyerPage, lot) {
   await orders.awaitStatus(seller.page, 'delivered');
 }
 
-test('a three-lot show keeps its audience through a leader failure, and an order is delivered', { timeout: 420_000 }, async (t) => {
-  const seller = await b.person(chrome, { width: 1440, height: 900 });
-  const mina = await b.person(chrome, { lang: 'ko', width: 390, height: 844 });
-  const tom = await b.person(chrome, { width: 1440, height: 900 });
-  const [shoppers, everyone] = [[mina, tom], [seller, mina, tom]];
-  const show = await prepareShow(seller);
-  for (const [path, ready] of [['/', 'main h1'], [`/s/${show}`, b.at('up-next')]]) {
-    const bytes = await firstLoadBytes(path, ready);
-    t.diagnostic(`${path} loads ${bytes} bytes of gzipped JavaScript`);
-    assert.ok(bytes < FIRST_LOAD_MAX_BYTES, `${path}: ${bytes} bytes`);
-  }
+test(
+  'a three-lot show keeps its audience through a leader failure, and an order is delivered',
+  { timeout: 420_000 },
+  async (t) => {
+    const seller = await b.person(chrome, { width: 1440, height: 900 });
+    const mina = await b.person(chrome, { lang: 'ko', width: 390, height: 844 });
+    const tom = await b.person(chrome, { width: 1440, height: 900 });
+    const [shoppers, everyone] = [
+      [mina, tom],
+      [seller, mina, tom],
+    ];
+    const show = await prepareShow(seller);
+    for (const [path, ready] of [
+      ['/', 'main h1'],
+      [`/s/${show}`, b.at('up-next')],
+    ]) {
+      const bytes = await firstLoadBytes(path, ready);
+      t.diagnostic(`${path} loads ${bytes} bytes of gzipped JavaScript`);
+      assert.ok(bytes < FIRST_LOAD_MAX_BYTES, `${path}: ${bytes} bytes`);
+    }
 
-  const connections = [countConnections(seller), await enterLobby(mina, 3, show, 'Mina'), await enterLobby(tom, 1, show, 'Tom')];
-  await b.shot(mina.page, 'live-show-lobby-phone');
-  await act.onAir(seller, 'camera');
-  await Promise.all(shoppers.map(videoAdvances));
-  await studio.quickAdd(seller, { title: BOWL, price: '5,000', seconds: 10, photo: await photo(seller.page, 'bowl') });
-  await act.say(seller, 'Welcome! Three pieces tonight, starting with the moon jar.');
-  await act.say(tom, 'Any chips on the rim?');
-  await act.say(mina, '달항아리 기다렸어요!');
-  await act.chatHas(everyone, '달항아리');
-  await seller.page.waitForSelector(`${studio.row(BOWL)} .photo.there`, { timeout: 60_000 });
+    const connections = [
+      countConnections(seller),
+      await enterLobby(mina, 3, show, 'Mina'),
+      await enterLobby(tom, 1, show, 'Tom'),
+    ];
+    await b.shot(mina.page, 'live-show-lobby-phone');
+    await act.onAir(seller, 'camera');
+    await Promise.all(shoppers.map(videoAdvances));
+    await studio.quickAdd(seller, {
+      title: BOWL,
+      price: '5,000',
+      seconds: 10,
+      photo: await photo(seller.page, 'bowl'),
+    });
+    await act.say(seller, 'Welcome! Three pieces tonight, starting with the moon jar.');
+    await act.say(tom, 'Any chips on the rim?');
+    await act.say(mina, '달항아리 기다렸어요!');
+    await act.chatHas(everyone, '달항아리');
+    await seller.page.waitForSelector(`${studio.row(BOWL)} .photo.there`, { timeout: 60_000 });
 
-  // The first lot closes by the clock, which large raises cut to its last seconds.
-  const jar = await startLot(seller, shoppers, JAR, 'jar');
-  await act.tap(mina);
-  await hasStanding(mina, 'leading');
-  await tom.page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
-  await bidByKeyboard(tom);
-  await act.everyoneSees(everyone, 11_000);
-  await hasStanding(mina, 'outbid');
-  await studio.onOneScreen(seller.page, ['.camera', '#chat-text', '[data-verb=pause]']);
-  await studio.onOneScreen(mina.page, ['#chat-text', b.at('bid-now'), b.at('countdown')]);
-  await Promise.all([b.shot(seller.page, 'live-show-studio'), b.shot(mina.page, 'live-show-room-phone'), b.shot(tom.page, 'live-show-room')]);
-  await act.everyoneSees(everyone, await act.custom(mina, 22_000));
-  await bidByKeyboard(tom);
-  await act.everyoneSees(everyone, 23_000);
-  await act.everyoneSees(everyone, await act.custom(mina, 46_000));
-  await bidByKeyboard(tom);
-  await act.everyoneSees(everyone, 47_000);
-  await act.custom(mina, 94_000);
-  await expectResult(everyone, 'sold', 'mina', 94_000);
-  await b.shot(mina.page, 'live-show-won-phone');
-  await mina.page.click(`.room-dock ${b.at('checkout')}`);
-  await mina.page.waitForSelector(`${b.at('checkout-sheet')} #address-country`);
-  await b.shot(mina.page, 'live-show-checkout-phone');
-  await mina.page.keyboard.press('Escape');
-  await mina.page.waitForSelector(b.at('checkout-sheet'), { state: 'detached' });
+    // The first lot closes by the clock, which large raises cut to its last seconds.
+    const jar = await startLot(seller, shoppers, JAR, 'jar');
+    await act.tap(mina);
+    await hasStanding(mina, 'leading');
+    await tom.page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
+    await bidByKeyboard(tom);
+    await act.everyoneSees(everyone, 11_000);
+    await hasStanding(mina, 'outbid');
+    await studio.onOneScreen(seller.page, ['.camera', '#chat-text', '[data-verb=pause]']);
+    await studio.onOneScreen(mina.page, ['#chat-text', b.at('bid-now'), b.at('countdown')]);
+    await Promise.all([
+      b.shot(seller.page, 'live-show-studio'),
+      b.shot(mina.page, 'live-show-room-phone'),
+      b.shot(tom.page, 'live-show-room'),
+    ]);
+    await act.everyoneSees(everyone, await act.custom(mina, 22_000));
+    await bidByKeyboard(tom);
+    await act.everyoneSees(everyone, 23_000);
+    await act.everyoneSees(everyone, await act.custom(mina, 46_000));
+    await bidByKeyboard(tom);
+    await act.everyoneSees(everyone, 47_000);
+    await act.custom(mina, 94_000);
+    await expectResult(everyone, 'sold', 'mina', 94_000);
+    await b.shot(mina.page, 'live-show-won-phone');
+    await mina.page.click(`.room-dock ${b.at('checkout')}`);
+    await mina.page.waitForSelector(`${b.at('checkout-sheet')} #address-country`);
+    await b.shot(mina.page, 'live-show-checkout-phone');
+    await mina.page.keyboard.press('Escape');
+    await mina.page.waitForSelector(b.at('checkout-sheet'), { state: 'detached' });
 
-  // The second lot loses its leader between two bids.
-  const vase = await startLot(seller, shoppers, VASE, 'vase');
-  await bidByKeyboard(tom);
-  await hasStanding(tom, 'leading');
-  await mina.page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
-  const { shard } = await cluster.api(act.node(cluster, 1), `/api/v1/auctions/${vase}`);
-  const { shards } = await cluster.api(act.node(cluster, 1), '/api/v1/cluster');
-  assert.equal(shards.find(({ id }) => id === shard).leader, DOOMED_NODE);
-  await cluster.kill(act.node(cluster, DOOMED_NODE));
-  await act.tap(mina);
-  await act.everyoneSees(everyone, 11_000);
-  await hasStanding(tom, 'outbid');
-  await b.press(tom.page, b.at('buy-now'));
-  await b.press(tom.page, b.at('yes'));
-  await expectResult(everyone, 'sold', 'tom', 90_000);
+    // The second lot loses its leader between two bids.
+    const vase = await startLot(seller, shoppers, VASE, 'vase');
+    await bidByKeyboard(tom);
+    await hasStanding(tom, 'leading');
+    await mina.page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
+    const { shard } = await cluster.api(act.node(cluster, 1), `/api/v1/auctions/${vase}`);
+    const { shards } = await cluster.api(act.node(cluster, 1), '/api/v1/cluster');
+    assert.equal(shards.find(({ id }) => id === shard).leader, DOOMED_NODE);
+    await cluster.kill(act.node(cluster, DOOMED_NODE));
+    await act.tap(mina);
+    await act.everyoneSees(everyone, 11_000);
+    await hasStanding(tom, 'outbid');
+    await b.press(tom.page, b.at('buy-now'));
+    await b.press(tom.page, b.at('yes'));
+    await expectResult(everyone, 'sold', 'tom', 90_000);
 
-  // The third lot lasts 10 s and gets no bid.
-  const bowl = await startLot(seller, shoppers, BOWL, 'bowl');
-  await expectResult(everyone, 'unsold');
-  await act.say(seller, 'Thanks for coming!');
-  await act.chatHas(everyone, 'Thanks for coming!');
-  await act.chatHas(everyone, 'Any chips on the rim?');
-  await Promise.all(shoppers.map(videoAdvances));
-  await seller.page.click(b.at('end-show'));
-  await seller.page.click(b.at('yes'));
-  await Promise.all(shoppers.map(({ page }) => page.waitForSelector(b.at('show-ended'))));
-  assert.match(await seller.page.textContent(b.at('show-summary')), /2 lots sold · ₩184,000/);
-  const { lots } = await cluster.api(act.node(cluster, 3), `/api/v1/shows/${show}`);
-  assert.deepEqual(lots.map(({ auction, outcome }) => [auction, outcome]), [[jar, 'sold'], [vase, 'sold'], [bowl, 'unsold']]);
-  const viewer = { sockets: 1, whep: 1, whip: 0 };
-  assert.deepEqual(connections, [{ sockets: 0, whep: 0, whip: 1 }, viewer, viewer]);
+    // The third lot lasts 10 s and gets no bid.
+    const bowl = await startLot(seller, shoppers, BOWL, 'bowl');
+    await expectResult(everyone, 'unsold');
+    await act.say(seller, 'Thanks for coming!');
+    await act.chatHas(everyone, 'Thanks for coming!');
+    await act.chatHas(everyone, 'Any chips on the rim?');
+    await Promise.all(shoppers.map(videoAdvances));
+    await seller.page.click(b.at('end-show'));
+    await seller.page.click(b.at('yes'));
+    await Promise.all(shoppers.map(({ page }) => page.waitForSelector(b.at('show-ended'))));
+    assert.match(await seller.page.textContent(b.at('show-summary')), /2 lots sold · ₩184,000/);
+    const { lots } = await cluster.api(act.node(cluster, 3), `/api/v1/shows/${show}`);
+    assert.deepEqual(
+      lots.map(({ auction, outcome }) => [auction, outcome]),
+      [
+        [jar, 'sold'],
+        [vase, 'sold'],
+        [bowl, 'unsold'],
+      ],
+    );
+    const viewer = { sockets: 1, whep: 1, whip: 0 };
+    assert.deepEqual(connections, [{ sockets: 0, whep: 0, whip: 1 }, viewer, viewer]);
 
-  await mina.page.click(`${b.at('show-ended')} ${b.at('checkout')}`);
-  await followOrder(seller, mina.page, jar);
-  assert.deepEqual(everyone.flatMap(({ errors }) => errors), []);
-});
+    await mina.page.click(`${b.at('show-ended')} ${b.at('checkout')}`);
+    await followOrder(seller, mina.page, jar);
+    assert.deepEqual(
+      everyone.flatMap(({ errors }) => errors),
+      [],
+    );
+  },
+);

@@ -18,11 +18,16 @@ import { DESKTOP, PHONE, screenRecorder } from './lib/screens.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 import * as studio from './lib/studio.mjs';
 
-const stage = stageWithProvider('marketplace', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
-  RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga'),
-  // The test's own API calls borrow a page's token, and cannot renew it.
-  RUSHROOM_AUTH_TOKEN_S: '3600',
-}), 'direct', startEmptyNode);
+const stage = stageWithProvider(
+  'marketplace',
+  ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
+    RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga'),
+    // The test's own API calls borrow a page's token, and cannot renew it.
+    RUSHROOM_AUTH_TOKEN_S: '3600',
+  }),
+  'direct',
+  startEmptyNode,
+);
 const { url, member, post } = shopOf(stage, 'marketplace');
 const { capture, faults } = screenRecorder('marketplace');
 
@@ -46,7 +51,12 @@ const CATALOGUE = [
   `${BOWL};5,000;2만;20분;bowl.png;Wood-fired`,
   ...CUPS.map((title) => `${title};8천;;30초;;`),
 ].join('\r\n');
-const TOM_ADDRESS = { ...orders.ADDRESS, name: 'Tom Hale', postal_code: '47545', line1: '부산광역시 연제구 중앙대로 1001' };
+const TOM_ADDRESS = {
+  ...orders.ADDRESS,
+  name: 'Tom Hale',
+  postal_code: '47545',
+  line1: '부산광역시 연제구 중앙대로 1001',
+};
 const CHECKOUT = b.at('checkout-sheet');
 
 const get = (person, path) => post(person, path, {}, 'GET');
@@ -92,7 +102,10 @@ async function acceptTerms({ page }) {
 
 async function addProfileImages({ page }) {
   await page.goto(url('/me'));
-  for (const [kind, pot] of [['photo', 'bowl'], ['banner', 'vase']]) {
+  for (const [kind, pot] of [
+    ['photo', 'bowl'],
+    ['banner', 'vase'],
+  ]) {
     await page.getByLabel(`Choose ${kind}`).setInputFiles(await photo(page, pot));
     await page.getByRole('button', { name: `Remove ${kind}` }).waitFor();
   }
@@ -358,7 +371,11 @@ async function followParcel({ buyer: { page }, lots, tracking }) {
 
 async function readSales(operator) {
   const { page } = operator;
-  await eventually('all sales are listed', () => get(operator, '/admin/orders'), ({ items }) => items.length === 3);
+  await eventually(
+    'all sales are listed',
+    () => get(operator, '/admin/orders'),
+    ({ items }) => items.length === 3,
+  );
   await page.goto(url('/staff?tab=orders'));
   await page.waitForSelector('[data-sold]');
   await capture(page, 'sales-dashboard', figure('paid'));
@@ -366,66 +383,70 @@ async function readSales(operator) {
   assert.equal(await page.textContent(figure('commission')), '₩9,920');
 }
 
-test('an empty node becomes a marketplace that ships its first parcels', {
-  timeout: 1_200_000,
-}, async (t) => {
-  const operator = await member('olga', DESKTOP);
-  const home = await get(operator, '/home');
-  assert.deepEqual([...home.items, ...home.shows], []);
-  await brandSite(operator);
+test(
+  'an empty node becomes a marketplace that ships its first parcels',
+  {
+    timeout: 1_200_000,
+  },
+  async (t) => {
+    const operator = await member('olga', DESKTOP);
+    const home = await get(operator, '/home');
+    assert.deepEqual([...home.items, ...home.shows], []);
+    await brandSite(operator);
 
-  const seller = await member('sora', DESKTOP);
-  await installCamera(seller.page);
-  await readTerms(seller);
-  await addProfileImages(seller);
-  await applyToSell(seller);
-  await approve(operator, seller);
+    const seller = await member('sora', DESKTOP);
+    await installCamera(seller.page);
+    await readTerms(seller);
+    await addProfileImages(seller);
+    await applyToSell(seller);
+    await approve(operator, seller);
 
-  const show = await createShow(seller);
-  const taps = await importLots(seller);
-  t.diagnostic(`importing 100 lots with their photos took ${taps} taps after choosing the file`);
-  assert.ok(taps > 0 && taps < 10, `${taps} taps`);
-  await setUpShipping(seller);
-  const { lots } = await get(seller, `/shows/${show}`);
-  assert.deepEqual(
-    lots.map(({ title, start_price: price }) => [title, price]),
-    [[JAR, 30_000], [VASE, 12_000], [BOWL, 5_000], ...CUPS.map((title) => [title, 8_000])],
-  );
-  const [jar, vase, bowl] = lots.map(({ auction }) => auction);
+    const show = await createShow(seller);
+    const taps = await importLots(seller);
+    t.diagnostic(`importing 100 lots with their photos took ${taps} taps after choosing the file`);
+    assert.ok(taps > 0 && taps < 10, `${taps} taps`);
+    await setUpShipping(seller);
+    const { lots } = await get(seller, `/shows/${show}`);
+    assert.deepEqual(
+      lots.map(({ title, start_price: price }) => [title, price]),
+      [[JAR, 30_000], [VASE, 12_000], [BOWL, 5_000], ...CUPS.map((title) => [title, 8_000])],
+    );
+    const [jar, vase, bowl] = lots.map(({ auction }) => auction);
 
-  const [mina, tom] = [await member('mina', { lang: 'ko', ...PHONE }), await member('tom', DESKTOP)];
-  for (const shopper of [mina, tom]) {
-    await shopper.page.goto(url('/'));
-    await acceptTerms(shopper);
-  }
-  const bytes = await roomBytes(mina, show);
-  t.diagnostic(`the room loads ${bytes} bytes of gzipped JavaScript`);
-  if (bytes >= FIRST_LOAD_MAX_BYTES) faults.push(`the room's first load is ${bytes} bytes`);
-  await findAndPreBid(mina, show, vase);
+    const [mina, tom] = [await member('mina', { lang: 'ko', ...PHONE }), await member('tom', DESKTOP)];
+    for (const shopper of [mina, tom]) {
+      await shopper.page.goto(url('/'));
+      await acceptTerms(shopper);
+    }
+    const bytes = await roomBytes(mina, show);
+    t.diagnostic(`the room loads ${bytes} bytes of gzipped JavaScript`);
+    if (bytes >= FIRST_LOAD_MAX_BYTES) faults.push(`the room's first load is ${bytes} bytes`);
+    await findAndPreBid(mina, show, vase);
 
-  await seller.page.click(b.at('open-studio'));
-  await act.onAir(seller, 'camera');
-  await startLot(seller, jar, 'jar');
-  await browseToRoom(tom, seller, show);
-  await reviewReport(operator, tom, show);
-  await sellJar(tom);
-  await startLot(seller, vase, 'vase');
-  await sellVase(mina, tom, vase);
-  await verifyPreBid(vase);
-  await startLot(seller, bowl, 'bowl');
-  await sellBowl(mina);
-  await endShow(seller);
+    await seller.page.click(b.at('open-studio'));
+    await act.onAir(seller, 'camera');
+    await startLot(seller, jar, 'jar');
+    await browseToRoom(tom, seller, show);
+    await reviewReport(operator, tom, show);
+    await sellJar(tom);
+    await startLot(seller, vase, 'vase');
+    await sellVase(mina, tom, vase);
+    await verifyPreBid(vase);
+    await startLot(seller, bowl, 'bowl');
+    await sellBowl(mina);
+    await endShow(seller);
 
-  const parcels = [
-    { buyer: tom, lots: [jar], address: TOM_ADDRESS, total: '₩93,000', tracking: '688912340001' },
-    { buyer: mina, lots: [vase, bowl], address: orders.ADDRESS, total: '₩37,500', tracking: '688912340002' },
-  ];
-  await confirmPayments(seller, [tom, mina]);
-  await previewTrackingImport(seller);
-  await shipFromSlips(seller, parcels);
-  for (const parcel of parcels) await followParcel(parcel);
-  await readSales(operator);
+    const parcels = [
+      { buyer: tom, lots: [jar], address: TOM_ADDRESS, total: '₩93,000', tracking: '688912340001' },
+      { buyer: mina, lots: [vase, bowl], address: orders.ADDRESS, total: '₩37,500', tracking: '688912340002' },
+    ];
+    await confirmPayments(seller, [tom, mina]);
+    await previewTrackingImport(seller);
+    await shipFromSlips(seller, parcels);
+    for (const parcel of parcels) await followParcel(parcel);
+    await readSales(operator);
 
-  assert.deepEqual(faults, []);
-  await leave(operator, seller, mina, tom);
-});
+    assert.deepEqual(faults, []);
+    await leave(operator, seller, mina, tom);
+  },
+);

@@ -6,7 +6,14 @@ import * as b from './lib/browser.mjs';
 import { startCluster } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import * as act from './lib/people.mjs';
-import { HLS_VIDEO, WEBRTC_PLAYING, announcedDelay, hlsAdvances, hlsChimes, watchVideoRequests } from './lib/player.mjs';
+import {
+  HLS_VIDEO,
+  WEBRTC_PLAYING,
+  announcedDelay,
+  hlsAdvances,
+  hlsChimes,
+  watchVideoRequests,
+} from './lib/player.mjs';
 import { mediaPort, setting, wall } from './lib/wall.mjs';
 
 /** Each SFU has room for one spectator and one bidder. Node 3 is the only SFU of its region. */
@@ -19,13 +26,16 @@ let chrome;
 let seller;
 let auction;
 
-before(async () => {
-  [chrome, cluster] = await Promise.all([b.launch(), startCluster('overflow', CAPACITY)]);
-  seller = await b.person(chrome, { width: 800, height: 600 });
-  auction = await act.create(cluster, seller, { title: 'Lantern for a full house', seconds: 600 });
-  await act.onAir(seller);
-  await act.start(seller);
-}, { timeout: 120_000 });
+before(
+  async () => {
+    [chrome, cluster] = await Promise.all([b.launch(), startCluster('overflow', CAPACITY)]);
+    seller = await b.person(chrome, { width: 800, height: 600 });
+    auction = await act.create(cluster, seller, { title: 'Lantern for a full house', seconds: 600 });
+    await act.onAir(seller);
+    await act.start(seller);
+  },
+  { timeout: 120_000 },
+);
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await chrome?.close();
@@ -45,7 +55,9 @@ function recordPaints() {
   };
   window.paints = [];
   const record = () => {
-    const visible = [...stage.querySelectorAll('video')].filter((video) => video.checkVisibility({ opacityProperty: true, visibilityProperty: true }));
+    const visible = [...stage.querySelectorAll('video')].filter((video) =>
+      video.checkVisibility({ opacityProperty: true, visibilityProperty: true }),
+    );
     window.paints.push({
       transport: stage.dataset.transport ?? 'webrtc',
       brightness: visible.length > 0 ? Math.min(...visible.map(brightness)) : 0,
@@ -57,7 +69,10 @@ function recordPaints() {
 }
 
 test('a spectator overflows to HLS, bids, and returns to WebRTC without a black frame', OPTIONS, async (t) => {
-  const [first, late] = [await b.person(chrome, { width: 390, height: 844 }), await b.person(chrome, { width: 390, height: 844 })];
+  const [first, late] = [
+    await b.person(chrome, { width: 390, height: 844 }),
+    await b.person(chrome, { width: 390, height: 844 }),
+  ];
   t.after(() => Promise.all([first, late].map(({ context }) => context.close())));
   const [firstRequests, requests] = [first, late].map(watchVideoRequests);
   await act.enter(cluster, first, act.node(cluster, 3), auction, 'Mina');
@@ -69,8 +84,16 @@ test('a spectator overflows to HLS, bids, and returns to WebRTC without a black 
   await act.enter(cluster, late, act.node(cluster, 3), auction, 'Tom');
   await hlsAdvances(late, 'when the SFU is nearly full');
   const [offer, next] = requests.all;
-  assert.deepEqual([offer.kind, offer.status], ['offer', 503], `the player is loaded only after a refusal: ${JSON.stringify(requests.all.slice(0, 5))}`);
-  assert.equal(next.kind, 'script', 'the page recognizes the refusal by its detail, and loads the player instead of retrying');
+  assert.deepEqual(
+    [offer.kind, offer.status],
+    ['offer', 503],
+    `the player is loaded only after a refusal: ${JSON.stringify(requests.all.slice(0, 5))}`,
+  );
+  assert.equal(
+    next.kind,
+    'script',
+    'the page recognizes the refusal by its detail, and loads the player instead of retrying',
+  );
   t.diagnostic(`the page announces a delay of ${await announcedDelay(late)} s`);
   assert.match(await late.page.textContent(b.at('video-delay')), /Video delayed \d+/);
   await late.page.click(b.at('sound'));
@@ -85,20 +108,43 @@ test('a spectator overflows to HLS, bids, and returns to WebRTC without a black 
   await late.page.waitForSelector(WEBRTC_PLAYING);
   await act.pictureMoves(late, 'after the bid');
   const readPaints = () => late.page.evaluate(() => window.paints);
-  await eventually('WebRTC has been painted 30 times', async () => (await readPaints()).filter(({ transport }) => transport === 'webrtc').length, (count) => count >= 30);
+  await eventually(
+    'WebRTC has been painted 30 times',
+    async () => (await readPaints()).filter(({ transport }) => transport === 'webrtc').length,
+    (count) => count >= 30,
+  );
   const paints = await readPaints();
-  assert.deepEqual(paints.map(({ transport }) => transport).filter((transport, i, all) => transport !== all[i - 1]), ['hls', 'webrtc']);
-  assert.deepEqual(paints.filter(({ brightness, veil }) => brightness < BRIGHTNESS_MIN || veil !== undefined), [], `dark or covered paints among ${paints.length}`);
-  assert.equal(await late.page.locator(`${HLS_VIDEO}, ${b.at('video-delay')}`).count(), 0, 'the HLS player and its notice are gone');
+  assert.deepEqual(
+    paints.map(({ transport }) => transport).filter((transport, i, all) => transport !== all[i - 1]),
+    ['hls', 'webrtc'],
+  );
+  assert.deepEqual(
+    paints.filter(({ brightness, veil }) => brightness < BRIGHTNESS_MIN || veil !== undefined),
+    [],
+    `dark or covered paints among ${paints.length}`,
+  );
+  assert.equal(
+    await late.page.locator(`${HLS_VIDEO}, ${b.at('video-delay')}`).count(),
+    0,
+    'the HLS player and its notice are gone',
+  );
   assert.equal(await late.page.$eval(b.at('video'), (video) => video.muted), false, 'the sound stays on');
   await b.shot(late.page, 'overflow-webrtc-en-390');
 
-  assert.deepEqual(firstRequests.all.slice(settled).filter(({ kind }) => kind === 'hls'), [], 'a WebRTC viewer requests no HLS');
+  assert.deepEqual(
+    firstRequests.all.slice(settled).filter(({ kind }) => kind === 'hls'),
+    [],
+    'a WebRTC viewer requests no HLS',
+  );
   assert.deepEqual([late.loads(), first.errors, late.errors], [1, [], []]);
 });
 
 test('a viewer whose UDP and TCP media are blocked gets HLS', OPTIONS, async (t) => {
-  wall(...cluster.nodes().flatMap((node) => [`udp dport ${mediaPort(node)} drop`, `tcp dport ${setting(node, 'tcp_port')} drop`]));
+  wall(
+    ...cluster
+      .nodes()
+      .flatMap((node) => [`udp dport ${mediaPort(node)} drop`, `tcp dport ${setting(node, 'tcp_port')} drop`]),
+  );
   t.after(() => wall());
   const viewer = await b.person(chrome, { lang: 'ko' });
   const requests = watchVideoRequests(viewer);

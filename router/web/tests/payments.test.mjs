@@ -7,10 +7,14 @@ import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { leave, shopOf, write } from './lib/shop.mjs';
 
-const stage = stageWithProvider('payments', ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
-  RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga'),
-  RUSHROOM_ORDERS_COMMISSION_BPS: '500',
-}), 'stripe');
+const stage = stageWithProvider(
+  'payments',
+  ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
+    RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga'),
+    RUSHROOM_ORDERS_COMMISSION_BPS: '500',
+  }),
+  'stripe',
+);
 const { url, member, post, look, openOrder } = shopOf(stage, 'payments');
 const phone = (lang) => ({ lang, width: 390, height: 844 });
 const SHEET = b.at('wallet-sheet');
@@ -59,7 +63,15 @@ async function goLive(seller) {
   const { id } = await post(seller, '/shows', { title: 'Teaware', bidder_level: 'card' });
   const lots = [];
   for (const title of ['Moon jar', 'Celadon teapot', 'Two tea cups']) {
-    const lot = await post(seller, '/auctions', { title, currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000, bidder_level: 'card' });
+    const lot = await post(seller, '/auctions', {
+      title,
+      currency: 'KRW',
+      start_price: 10_000,
+      buy_now: 20_000,
+      increments: [[0, 1_000]],
+      duration_ms: 600_000,
+      bidder_level: 'card',
+    });
     await post(seller, `/shows/${id}/lots`, { auction: lot.id });
     lots.push(lot.id);
   }
@@ -94,7 +106,9 @@ async function buy({ page }, title, progress) {
   await page.waitForSelector(`.dock-item:has-text("${title}")`);
   await page.click(b.at('buy-now'));
   await page.click(b.at('yes'));
-  return page.textContent(`.dock-stack:has(${b.at('outcome')}:has-text("${title}")) ${b.at('win-status')}[data-progress=${progress}]`);
+  return page.textContent(
+    `.dock-stack:has(${b.at('outcome')}:has-text("${title}")) ${b.at('win-status')}[data-progress=${progress}]`,
+  );
 }
 
 async function payAfterDecline(buyer) {
@@ -158,7 +172,10 @@ async function rate(buyer, seller, show) {
   await page.fill('textarea[name=comment]', '환불도 빨랐어요');
   await page.click(`${b.at('rating')} button[type=submit]`);
   await page.waitForSelector(`${b.at('rating')} [data-stars="5"]`);
-  for (const [name, path] of [['room', `/s/${show.id}`], ['profile', `/u/${seller.id}`]]) {
+  for (const [name, path] of [
+    ['room', `/s/${show.id}`],
+    ['profile', `/u/${seller.id}`],
+  ]) {
     await page.goto(url(path));
     assert.match(await page.textContent(b.at('reputation')), /^5\.0 \(1\)\D*3\D*$/, 'one rating, and three lots sold');
     await glance(page, `reputation-${name}`);
@@ -187,7 +204,11 @@ async function reportProblem({ seller, buyer, operator }, lot) {
   await page.click(`[data-dispute="${lot}"] a`);
   await page.waitForSelector('[data-by=buyer]:has-text("nothing came")');
   const fetchLink = async (selector) => fetch(new URL(await page.getAttribute(selector, 'href'), page.url()));
-  assert.match(await (await fetchLink(`${b.at('evidence')} a[download]`)).text(), new RegExp(buyer.id), 'the bid log names the winner');
+  assert.match(
+    await (await fetchLink(`${b.at('evidence')} a[download]`)).text(),
+    new RegExp(buyer.id),
+    'the bid log names the winner',
+  );
   const clip = await fetchLink(b.at('clip'));
   assert.equal(clip.status, 200);
   assert.match(clip.headers.get('content-type'), /^video\//);
@@ -198,53 +219,61 @@ async function reportProblem({ seller, buyer, operator }, lot) {
 /** Each charge at the simulated Stripe, with its refunds and transfers, smallest first. */
 async function books(stripe) {
   const { charges } = await (await fetch(`${stripe}/control/books`)).json();
-  const rows = charges.map(({ amount, refunds, transfers }) => ({ amount, refunds: refunds.map((one) => one.amount), transfers: transfers.map((one) => one.amount) }));
+  const rows = charges.map(({ amount, refunds, transfers }) => ({
+    amount,
+    refunds: refunds.map((one) => one.amount),
+    transfers: transfers.map((one) => one.amount),
+  }));
   return rows.toSorted((x, y) => x.amount - y.amount || x.refunds.length - y.refunds.length);
 }
 
-test('wins are charged to saved cards, and the seller is paid for what is delivered and not disputed', { timeout: 300_000 }, async () => {
-  const seller = await member('sora', phone('en'));
-  const stripe = await onboard(seller);
-  const [minji, ben] = await Promise.all([member('minji', phone('ko')), member('ben', phone('en'))]);
-  const show = await goLive(seller);
-  const [jar, ...parcel] = show.lots;
+test(
+  'wins are charged to saved cards, and the seller is paid for what is delivered and not disputed',
+  { timeout: 300_000 },
+  async () => {
+    const seller = await member('sora', phone('en'));
+    const stripe = await onboard(seller);
+    const [minji, ben] = await Promise.all([member('minji', phone('ko')), member('ben', phone('en'))]);
+    const show = await goLive(seller);
+    const [jar, ...parcel] = show.lots;
 
-  await getReady(ben, show, 'declined');
-  await ben.page.waitForSelector(b.at('video'));
-  await act.pictureMoves(ben, 'the video after saving a card');
-  assert.match(await buy(ben, 'Moon jar', 'failed'), /\d:\d\d/, 'the room shows the deadline');
-  // Encoding is most of this test's cost, and only the first lot needs a clip.
-  await seller.page.click(b.at('stop-video'));
-  await glance(ben.page, 'declined');
-  await payAfterDecline(ben);
-  await openOrder(ben, jar, 'paid');
+    await getReady(ben, show, 'declined');
+    await ben.page.waitForSelector(b.at('video'));
+    await act.pictureMoves(ben, 'the video after saving a card');
+    assert.match(await buy(ben, 'Moon jar', 'failed'), /\d:\d\d/, 'the room shows the deadline');
+    // Encoding is most of this test's cost, and only the first lot needs a clip.
+    await seller.page.click(b.at('stop-video'));
+    await glance(ben.page, 'declined');
+    await payAfterDecline(ben);
+    await openOrder(ben, jar, 'paid');
 
-  await act.start(seller, 'next-lot');
-  await getReady(minji, show, 'success');
-  assert.match(await buy(minji, 'Celadon teapot', 'paid'), /23,000.*(모의 결제|Simulated)/);
-  await glance(minji.page, 'charged');
-  await act.start(seller, 'next-lot');
-  assert.match(await buy(minji, 'Two tea cups', 'paid'), /20,500/, 'a later lot pays the additional fee');
-  await minji.page.goto(url('/me'));
-  assert.match(await minji.page.textContent(b.at('wallet-card')), /Visa •••• 4242/);
-  await look(minji.page, 'wallet');
-  await seller.page.click(b.at('end-show'));
-  await seller.page.click(b.at('yes'));
-  await seller.page.waitForSelector(b.at('show-summary'));
+    await act.start(seller, 'next-lot');
+    await getReady(minji, show, 'success');
+    assert.match(await buy(minji, 'Celadon teapot', 'paid'), /23,000.*(모의 결제|Simulated)/);
+    await glance(minji.page, 'charged');
+    await act.start(seller, 'next-lot');
+    assert.match(await buy(minji, 'Two tea cups', 'paid'), /20,500/, 'a later lot pays the additional fee');
+    await minji.page.goto(url('/me'));
+    assert.match(await minji.page.textContent(b.at('wallet-card')), /Visa •••• 4242/);
+    await look(minji.page, 'wallet');
+    await seller.page.click(b.at('end-show'));
+    await seller.page.click(b.at('yes'));
+    await seller.page.waitForSelector(b.at('show-summary'));
 
-  await deliverParcel(seller, minji, parcel);
-  await rate(minji, seller, show);
-  const operator = await member('olga', phone('en'));
-  await reportProblem({ seller, buyer: ben, operator }, jar);
-  await seller.page.goto(url('/sales?tab=earnings'));
-  await seller.page.waitForSelector(`${b.at('payout-account')}[data-status=ready]`);
-  await seller.page.waitForSelector(b.at('net-sales'));
-  await look(seller.page, 'earnings');
+    await deliverParcel(seller, minji, parcel);
+    await rate(minji, seller, show);
+    const operator = await member('olga', phone('en'));
+    await reportProblem({ seller, buyer: ben, operator }, jar);
+    await seller.page.goto(url('/sales?tab=earnings'));
+    await seller.page.waitForSelector(`${b.at('payout-account')}[data-status=ready]`);
+    await seller.page.waitForSelector(b.at('net-sales'));
+    await look(seller.page, 'earnings');
 
-  assert.deepEqual(await books(stripe), [
-    { amount: 20_500, refunds: [], transfers: [19_500] },
-    { amount: 23_000, refunds: [], transfers: [] },
-    { amount: 23_000, refunds: [4_000], transfers: [18_200] },
-  ]);
-  await leave(seller, minji, ben, operator);
-});
+    assert.deepEqual(await books(stripe), [
+      { amount: 20_500, refunds: [], transfers: [19_500] },
+      { amount: 23_000, refunds: [], transfers: [] },
+      { amount: 23_000, refunds: [4_000], transfers: [18_200] },
+    ]);
+    await leave(seller, minji, ben, operator);
+  },
+);

@@ -12,9 +12,12 @@ const OPTIONS = { timeout: 180_000 };
 let cluster;
 let chrome;
 
-before(async () => {
-  [chrome, cluster] = await Promise.all([b.launch(), startCluster('prepare')]);
-}, { timeout: 90_000 });
+before(
+  async () => {
+    [chrome, cluster] = await Promise.all([b.launch(), startCluster('prepare')]);
+  },
+  { timeout: 90_000 },
+);
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await chrome?.close();
@@ -74,9 +77,15 @@ test('lots are made from photos, and a duplicate runs as numbered lots with its 
   await page.click(`${b.at('add-lot-form')} button[type=submit]`);
   await waitForLots(page, 4);
   const lots = await lotsOf(show);
-  assert.deepEqual(lots.map((lot) => [lot.title, lot.media_of]), [
-    ['Moon jar', undefined], ['vase', undefined], ['Moon jar #1', lots[0].auction], ['Moon jar #2', lots[0].auction],
-  ]);
+  assert.deepEqual(
+    lots.map((lot) => [lot.title, lot.media_of]),
+    [
+      ['Moon jar', undefined],
+      ['vase', undefined],
+      ['Moon jar #1', lots[0].auction],
+      ['Moon jar #2', lots[0].auction],
+    ],
+  );
 
   await page.fill('#moderator-name', '@nobody');
   await page.press('#moderator-name', 'Enter');

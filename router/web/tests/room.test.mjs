@@ -18,10 +18,26 @@ let chrome;
 let seller;
 
 const node = () => act.node(cluster, 1);
-const post = (path, body, token = seller?.token) => cluster.api(node(), `/api/v1${path}`, {
-  method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json', 'Idempotency-Key': randomUUID(), ...(token && { Authorization: `Bearer ${token}` }) },
-});
-const draft = (title) => post('/auctions', { title, currency: 'KRW', start_price: 10_000, increments: [[0, 1_000]], duration_ms: 600_000, buy_now: 900_000, guests: true });
+const post = (path, body, token = seller?.token) =>
+  cluster.api(node(), `/api/v1${path}`, {
+    method: 'POST',
+    body: JSON.stringify(body),
+    headers: {
+      'Content-Type': 'application/json',
+      'Idempotency-Key': randomUUID(),
+      ...(token && { Authorization: `Bearer ${token}` }),
+    },
+  });
+const draft = (title) =>
+  post('/auctions', {
+    title,
+    currency: 'KRW',
+    start_price: 10_000,
+    increments: [[0, 1_000]],
+    duration_ms: 600_000,
+    buy_now: 900_000,
+    guests: true,
+  });
 const standing = (page, is) => page.waitForSelector(`${b.at('leader')}[data-standing=${is}]`);
 const showsMax = (page) => page.waitForSelector(`${b.at('maximum')}:has-text("100,000")`);
 
@@ -40,25 +56,41 @@ async function rival(auction, name) {
 /** Collects the bids that a page sends from its next load on, as `[amount, isMax]`. */
 function sentBids(page) {
   const sent = new Map();
-  page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
-    const frame = JSON.parse(payload);
-    if (frame.t === 'bid') sent.set(frame.id, [frame.amount, frame.max === true]);
-  }));
+  page.on('websocket', (socket) =>
+    socket.on('framesent', ({ payload }) => {
+      const frame = JSON.parse(payload);
+      if (frame.t === 'bid') sent.set(frame.id, [frame.amount, frame.max === true]);
+    }),
+  );
   return () => [...sent.values()];
 }
 
 /** Waits until each element lies wholly on screen with nothing over it. */
-const onScreen = (page, selectors) => page.waitForFunction((all) => all.every((selector) => {
-  const element = document.querySelector(selector);
-  const { top, bottom, left, right } = element.getBoundingClientRect();
-  return top >= 0 && bottom <= innerHeight && left >= 0 && right <= innerWidth && element.contains(document.elementFromPoint((left + right) / 2, (top + bottom) / 2));
-}), selectors);
+const onScreen = (page, selectors) =>
+  page.waitForFunction(
+    (all) =>
+      all.every((selector) => {
+        const element = document.querySelector(selector);
+        const { top, bottom, left, right } = element.getBoundingClientRect();
+        return (
+          top >= 0 &&
+          bottom <= innerHeight &&
+          left >= 0 &&
+          right <= innerWidth &&
+          element.contains(document.elementFromPoint((left + right) / 2, (top + bottom) / 2))
+        );
+      }),
+    selectors,
+  );
 
-before(async () => {
-  cluster = await startCluster('room');
-  chrome = await b.launch();
-  seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
-}, { timeout: 90_000 });
+before(
+  async () => {
+    cluster = await startCluster('room');
+    chrome = await b.launch();
+    seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
+  },
+  { timeout: 90_000 },
+);
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await cluster?.stop();
@@ -103,7 +135,11 @@ test('a max bid placed by keyboard shows in a second tab and after a reload, unt
   assert.equal(await ann.page.inputValue('#amount'), '100,000');
   await ann.page.keyboard.press('Enter');
   await ann.page.waitForSelector(b.at('large-bid'));
-  assert.equal((await cluster.api(node(), `/api/v1/auctions/${auction.id}`)).bids, 0, 'nothing is sent before the confirmation');
+  assert.equal(
+    (await cluster.api(node(), `/api/v1/auctions/${auction.id}`)).bids,
+    0,
+    'nothing is sent before the confirmation',
+  );
   await b.press(ann.page, b.at('yes'));
   await showsMax(tab);
   await tab.close();
@@ -135,12 +171,19 @@ test('translated pages stay current, and the bid button sends the amount that it
   const { page } = ann;
   const sent = sentBids(page);
   await act.enter(cluster, ann, node(), auction, 'Ann');
-  await host.page.addInitScript((session) => localStorage.setItem('rushroom.session.seller', session), JSON.stringify(seller));
+  await host.page.addInitScript(
+    (session) => localStorage.setItem('rushroom.session.seller', session),
+    JSON.stringify(seller),
+  );
   await host.page.goto(`${cluster.base(node())}/studio/${auction.id}`);
   await b.awaitPrice(host.page, auction.price);
   await Promise.all([translate(page), translate(host.page)]);
-  await (await rival(auction, 'Bob'))(25_000);
-  await (await rival(auction, 'Cho'))(90_000);
+  await (
+    await rival(auction, 'Bob')
+  )(25_000);
+  await (
+    await rival(auction, 'Cho')
+  )(90_000);
   await act.everyoneSees([ann, host], 90_000);
 
   assert.equal(await page.textContent(b.at('bid-now')), 'Bid ₩91,000');
@@ -162,52 +205,65 @@ test('translated pages stay current, and the bid button sends the amount that it
   await host.page.waitForSelector('html[lang=ko]');
   const labels = await host.page.locator('main :is(h1, h2, [data-tab], [data-action])').allTextContents();
   assert.ok(labels.length > 0);
-  assert.deepEqual(labels.filter((label) => !/[가-힣]/.test(label)), []);
+  assert.deepEqual(
+    labels.filter((label) => !/[가-힣]/.test(label)),
+    [],
+  );
   for (const { errors, context } of [ann, host]) {
     assert.deepEqual(errors, []);
     await context.close();
   }
 });
 
-test('the one bid button follows the typed amount, and ignores stray taps but not a rising price', OPTIONS, async () => {
-  const auction = await liveAuction('Water dropper');
-  const ann = await b.person(chrome, PHONE);
-  const { page } = ann;
-  const sent = sentBids(page);
-  const button = b.at('bid-now');
-  await act.enter(cluster, ann, node(), auction, 'Ann');
-  await page.click(b.at('custom-bid'));
-  await page.fill('#amount', '14000');
-  await page.click('[data-step-by="1"]');
-  assert.equal(await page.textContent(button), 'Set max ₩15,000');
-  await page.uncheck('#max');
-  assert.deepEqual(await page.getByRole('button', { name: /^Bid\b/ }).allTextContents(), ['Bid ₩15,000']);
-  await b.shot(page, 'room-custom-en-390');
-  for (const [typed, label] of [['1.2.3', 'Bid'], ['1000000', 'Buy now ₩900,000']]) {
-    await page.fill('#amount', typed);
-    assert.equal(await page.textContent(button), label);
-  }
-  await b.strayTap(page, b.at('yes'), () => page.click(button));
-  await page.click(b.at('no'));
-  await b.strayTap(page, `${button}[data-minor="10000"]`, () => page.click(b.at('custom-bid')));
-  assert.equal(await page.textContent(button), 'Bid ₩10,000', 'closing the panel discards its amount');
+test(
+  'the one bid button follows the typed amount, and ignores stray taps but not a rising price',
+  OPTIONS,
+  async () => {
+    const auction = await liveAuction('Water dropper');
+    const ann = await b.person(chrome, PHONE);
+    const { page } = ann;
+    const sent = sentBids(page);
+    const button = b.at('bid-now');
+    await act.enter(cluster, ann, node(), auction, 'Ann');
+    await page.click(b.at('custom-bid'));
+    await page.fill('#amount', '14000');
+    await page.click('[data-step-by="1"]');
+    assert.equal(await page.textContent(button), 'Set max ₩15,000');
+    await page.uncheck('#max');
+    assert.deepEqual(await page.getByRole('button', { name: /^Bid\b/ }).allTextContents(), ['Bid ₩15,000']);
+    await b.shot(page, 'room-custom-en-390');
+    for (const [typed, label] of [
+      ['1.2.3', 'Bid'],
+      ['1000000', 'Buy now ₩900,000'],
+    ]) {
+      await page.fill('#amount', typed);
+      assert.equal(await page.textContent(button), label);
+    }
+    await b.strayTap(page, b.at('yes'), () => page.click(button));
+    await page.click(b.at('no'));
+    await b.strayTap(page, `${button}[data-minor="10000"]`, () => page.click(b.at('custom-bid')));
+    assert.equal(await page.textContent(button), 'Bid ₩10,000', 'closing the panel discards its amount');
 
-  const rivals = [await rival(auction, 'Bob'), await rival(auction, 'Cho')];
-  await b.enabled(page, button);
-  await b.strayTap(page, `${button}[data-minor="31000"]`, () => rivals[0](30_000));
-  await b.enabled(page, button);
-  await b.strayTap(page, `${button}[data-minor="32000"]`, () => rivals[1](31_000));
-  await standing(page, 'leading');
+    const rivals = [await rival(auction, 'Bob'), await rival(auction, 'Cho')];
+    await b.enabled(page, button);
+    await b.strayTap(page, `${button}[data-minor="31000"]`, () => rivals[0](30_000));
+    await b.enabled(page, button);
+    await b.strayTap(page, `${button}[data-minor="32000"]`, () => rivals[1](31_000));
+    await standing(page, 'leading');
 
-  await page.click(b.at('custom-bid'));
-  await page.fill('#amount', '40000');
-  assert.equal(await page.textContent(button), 'Set max ₩40,000');
-  await page.click(button);
-  await page.waitForSelector(b.at('maximum'));
-  assert.deepEqual(sent(), [[32_000, false], [40_000, true]]);
-  assert.deepEqual(ann.errors, []);
-  await ann.context.close();
-});
+    await page.click(b.at('custom-bid'));
+    await page.fill('#amount', '40000');
+    assert.equal(await page.textContent(button), 'Set max ₩40,000');
+    await page.click(button);
+    await page.waitForSelector(b.at('maximum'));
+    assert.deepEqual(sent(), [
+      [32_000, false],
+      [40_000, true],
+    ]);
+    assert.deepEqual(ann.errors, []);
+    await ann.context.close();
+  },
+);
 
 test('a refused chat message returns to the field', OPTIONS, async () => {
   const auction = await liveAuction('Tea bowl');
@@ -319,7 +375,10 @@ test('a pre-bid shows although its response was an error, and is outbid when the
   const startIn = (ms) => post(`/auctions/${auction.id}/schedule`, { start_at_ms: Date.now() + ms });
   await startIn(3_600_000);
   // These two raise the price past Ann's pre-bid, which then has no event.
-  for (const [name, amount] of [['Bob', 30_000], ['Cho', 25_000]]) {
+  for (const [name, amount] of [
+    ['Bob', 30_000],
+    ['Cho', 25_000],
+  ]) {
     const { token } = await post('/auth/guest', { name, role: 'bidder' }, null);
     const headers = { 'Content-Type': 'application/json', Authorization: `Bearer ${token}` };
     const request = { method: 'PUT', body: JSON.stringify({ amount }), headers };

@@ -42,21 +42,24 @@ async function until(signal, isDone) {
   await until(signal, isDone);
 }
 
-before(async (t) => {
-  assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
-  cluster = await startCluster('rtmp', { RUSHROOM_MEDIA_RTMP_URL: RTMP, RUSHROOM_MEDIA_SRT_URL: SRT });
-  execFileSync('ip', ['address', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
-  balancer = createServer(forward).listen(0, '127.0.0.1');
-  await once(balancer, 'listening');
-  const env = { ...process.env, RUSHROOM_URL: `http://127.0.0.1:${balancer.address().port}` };
-  gateway = spawn(join(GATEWAY, 'rushroom-gateway'), { env, stdio: ['ignore', 'pipe', 'pipe'] });
-  for (const output of [gateway.stdout, gateway.stderr]) output.on('data', (chunk) => (gatewayLog += chunk));
-  await until(t.signal, () => {
-    assert.equal(gateway.exitCode, null, gatewayLog);
-    return gatewayLog.includes('[SRT] listener opened');
-  });
-  chromium = await b.launch();
-}, { timeout: 120_000 });
+before(
+  async (t) => {
+    assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
+    cluster = await startCluster('rtmp', { RUSHROOM_MEDIA_RTMP_URL: RTMP, RUSHROOM_MEDIA_SRT_URL: SRT });
+    execFileSync('ip', ['address', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
+    balancer = createServer(forward).listen(0, '127.0.0.1');
+    await once(balancer, 'listening');
+    const env = { ...process.env, RUSHROOM_URL: `http://127.0.0.1:${balancer.address().port}` };
+    gateway = spawn(join(GATEWAY, 'rushroom-gateway'), { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    for (const output of [gateway.stdout, gateway.stderr]) output.on('data', (chunk) => (gatewayLog += chunk));
+    await until(t.signal, () => {
+      assert.equal(gateway.exitCode, null, gatewayLog);
+      return gatewayLog.includes('[SRT] listener opened');
+    });
+    chromium = await b.launch();
+  },
+  { timeout: 120_000 },
+);
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await chromium?.close();
@@ -73,7 +76,11 @@ after(async () => {
 const lastNode = () => cluster.nodes().at(-1);
 
 function post(path, body, token) {
-  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID(), ...(token && { Authorization: `Bearer ${token}` }) };
+  const headers = {
+    'Content-Type': 'application/json',
+    'Idempotency-Key': crypto.randomUUID(),
+    ...(token && { Authorization: `Bearer ${token}` }),
+  };
   return cluster.api(lastNode(), `/api/v1${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
 }
 
@@ -81,10 +88,19 @@ function post(path, body, token) {
 async function startAuction(id) {
   const { token } = await post('/auth/guest', { name: 'Sora', role: 'seller' });
   const rush = { cut_per_raise_ppm: 300_000, cut_ppm_max: 200_000, floor_ms: 10_000 };
-  await post('/auctions', { id, title: 'Desk lamp', currency: 'USD', start_price: 10_000, duration_ms: 600_000, guests: true, rush }, token);
+  await post(
+    '/auctions',
+    { id, title: 'Desk lamp', currency: 'USD', start_price: 10_000, duration_ms: 600_000, guests: true, rush },
+    token,
+  );
   await post(`/auctions/${id}/start`, {}, token);
   const settings = await post(`/auctions/${id}/stream-key`, {}, token);
-  return { token, rtmp: `${settings.rtmp_url}/${settings.rtmp_key}`, srt: settings.srt_url, key: settings.rtmp_key.split('?key=')[1] };
+  return {
+    token,
+    rtmp: `${settings.rtmp_url}/${settings.rtmp_key}`,
+    srt: settings.srt_url,
+    key: settings.rtmp_key.split('?key=')[1],
+  };
 }
 
 /** Runs Debian's ffmpeg, which has SRT, until the test ends. */
@@ -95,8 +111,13 @@ function ffmpeg(t, options, ...more) {
 }
 
 /** Publishes H.264 and a mono AAC tone at 44.1 kHz, which the republisher must resample. */
-const publish = (t, url) => ffmpeg(t, `-re -f lavfi -i testsrc2=size=160x120:rate=${FPS} -re -f lavfi -i sine=frequency=${TONE_HZ}:sample_rate=44100
-  -c:v libx264 -preset ultrafast -tune zerolatency -g ${FPS} -c:a aac -f ${url.startsWith('srt:') ? 'mpegts' : 'flv'}`, url);
+const publish = (t, url) =>
+  ffmpeg(
+    t,
+    `-re -f lavfi -i testsrc2=size=160x120:rate=${FPS} -re -f lavfi -i sine=frequency=${TONE_HZ}:sample_rate=44100
+  -c:v libx264 -preset ultrafast -tune zerolatency -g ${FPS} -c:a aac -f ${url.startsWith('srt:') ? 'mpegts' : 'flv'}`,
+    url,
+  );
 
 const exitCode = async (child) => (await once(child, 'exit'))[0];
 
@@ -146,8 +167,12 @@ async function plays(page) {
 /** The command lines of a process's descendants. A process may exit during the walk. */
 function descendants(pid) {
   try {
-    const children = readdirSync(`/proc/${pid}/task`).flatMap((task) => readFileSync(`/proc/${pid}/task/${task}/children`, 'utf8').match(/\d+/g) ?? []);
-    return children.filter(runs).flatMap((child) => [readFileSync(`/proc/${child}/cmdline`, 'utf8')].concat(descendants(child)));
+    const children = readdirSync(`/proc/${pid}/task`).flatMap(
+      (task) => readFileSync(`/proc/${pid}/task/${task}/children`, 'utf8').match(/\d+/g) ?? [],
+    );
+    return children
+      .filter(runs)
+      .flatMap((child) => [readFileSync(`/proc/${child}/cmdline`, 'utf8')].concat(descendants(child)));
   } catch (error) {
     if (!['ENOENT', 'ESRCH'].includes(error.code)) throw error;
     return runs(pid) ? descendants(pid) : [];
@@ -157,24 +182,28 @@ function descendants(pid) {
 const countLogged = (text) => gatewayLog.split(text).length - 1;
 
 for (const protocol of ['rtmp', 'srt']) {
-  test(`a viewer decodes the video and audio that ffmpeg publishes by ${protocol.toUpperCase()}`, OPTIONS, async (t) => {
-    const auction = await startAuction(protocol);
-    const encoder = publish(t, auction[protocol]);
-    const { page, errors } = await watch(t, protocol);
-    await plays(page);
-    assert.equal(countLogged(`republish ${protocol}: publishing`), 1, 'one WHIP session');
-    assert.deepEqual(errors, []);
+  test(
+    `a viewer decodes the video and audio that ffmpeg publishes by ${protocol.toUpperCase()}`,
+    OPTIONS,
+    async (t) => {
+      const auction = await startAuction(protocol);
+      const encoder = publish(t, auction[protocol]);
+      const { page, errors } = await watch(t, protocol);
+      await plays(page);
+      assert.equal(countLogged(`republish ${protocol}: publishing`), 1, 'one WHIP session');
+      assert.deepEqual(errors, []);
 
-    const commands = descendants(gateway.pid).join('\n');
-    assert.ok(commands.includes(`/whip/${protocol}`));
-    assert.ok(!commands.includes(auction.key), 'the key is in no command line');
-    encoder.kill('SIGINT');
-    await until(t.signal, () => descendants(gateway.pid).length === 0);
-    assert.ok(!gatewayLog.includes(auction.key), 'the key is not logged');
-  });
+      const commands = descendants(gateway.pid).join('\n');
+      assert.ok(commands.includes(`/whip/${protocol}`));
+      assert.ok(!commands.includes(auction.key), 'the key is in no command line');
+      encoder.kill('SIGINT');
+      await until(t.signal, () => descendants(gateway.pid).length === 0);
+      assert.ok(!gatewayLog.includes(auction.key), 'the key is not logged');
+    },
+  );
 }
 
-test('only the auction\'s own key publishes', OPTIONS, async (t) => {
+test("only the auction's own key publishes", OPTIONS, async (t) => {
   const [auction, other] = [await startAuction('guarded'), await startAuction('other')];
   const extended = auction.key.replace(/\.(\d{13})\./, (_, expiryMs) => `.${Number(expiryMs) + 1}.`);
   const keys = ['', 'wrong', extended, other.key, auction.token];
@@ -183,16 +212,20 @@ test('only the auction\'s own key publishes', OPTIONS, async (t) => {
   urls.pop();
   const refusals = countLogged('code 401');
   const codes = await Promise.all(urls.map((url) => exitCode(publish(t, url))));
-  assert.ok(codes.every((code) => code > 0), `exit codes: ${codes}`);
+  assert.ok(
+    codes.every((code) => code > 0),
+    `exit codes: ${codes}`,
+  );
   await until(t.signal, () => countLogged('code 401') >= refusals + urls.length);
   assert.equal(countLogged('republish guarded'), 0);
-  for (const secret of [extended, other.key, auction.token]) assert.ok(!gatewayLog.includes(secret), 'a refused key is not logged');
+  for (const secret of [extended, other.key, auction.token])
+    assert.ok(!gatewayLog.includes(secret), 'a refused key is not logged');
 });
 
 test('reading from the gateway needs both the key and a loopback address', OPTIONS, async (t) => {
   const auction = await startAuction('private');
   publish(t, auction.rtmp);
-  await until(t.signal, () => gatewayLog.includes('is reading from path \'live/private\''));
+  await until(t.signal, () => gatewayLog.includes("is reading from path 'live/private'"));
   const read = (url) => exitCode(ffmpeg(t, '-i', url, '-frames:v', '1', '-f', 'null', '-'));
   const local = auction.rtmp.replace(ADDRESS, '127.0.0.1');
   const refused = [auction.rtmp, auction.srt.replace('publish:', 'read:'), local.split('?')[0]];
@@ -202,10 +235,13 @@ test('reading from the gateway needs both the key and a loopback address', OPTIO
 test('the republisher rejects shell syntax in a path or a key', OPTIONS, () => {
   const marker = join(ARTIFACTS, `rtmp-marker-${process.pid}`);
   for (const code of [`$(touch ${marker})`, `';touch ${marker};'`, `\nfile '${marker}'`]) {
-    for (const [path, query] of [[`live/a${code}`, 'key=a'], ['live/a', `key=a${code}`]]) {
+    for (const [path, query] of [
+      [`live/a${code}`, 'key=a'],
+      ['live/a', `key=a${code}`],
+    ]) {
       const env = { PATH: process.env.PATH, MTX_PATH: path, MTX_QUERY: query };
       const { status, stderr } = spawnSync(join(GATEWAY, 'republish'), { env, encoding: 'utf8' });
-      assert.deepEqual([status, stderr], [1, 'republish: the stream\'s path or key is malformed\n']);
+      assert.deepEqual([status, stderr], [1, "republish: the stream's path or key is malformed\n"]);
     }
   }
   assert.ok(!existsSync(marker));
@@ -232,12 +268,15 @@ for (const signal of ['SIGSTOP', 'SIGKILL']) {
     const origin = balancedNode();
     unhealthy.add(origin.id);
     process.kill(origin.pid, signal);
-    t.after(async () => {
-      if (signal === 'SIGKILL') return;
-      process.kill(origin.pid, 'SIGCONT');
-      await until(undefined, async () => (await fetch(`${cluster.base(origin)}/readyz`)).ok);
-      unhealthy.delete(origin.id);
-    }, { timeout: 60_000 });
+    t.after(
+      async () => {
+        if (signal === 'SIGKILL') return;
+        process.kill(origin.pid, 'SIGCONT');
+        await until(undefined, async () => (await fetch(`${cluster.base(origin)}/readyz`)).ok);
+        unhealthy.delete(origin.id);
+      },
+      { timeout: 60_000 },
+    );
     await until(t.signal, () => countLogged(`republish ${id}: publishing`) > 1);
     await plays(page);
     assert.equal(encoder.exitCode, null);

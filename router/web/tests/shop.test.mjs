@@ -25,7 +25,15 @@ async function createShow(seller, title, lotTitles) {
   const show = await post(seller, '/shows', { title });
   const lots = [];
   for (const lotTitle of lotTitles) {
-    const lot = await post(seller, '/auctions', { title: lotTitle, currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000, guests: true });
+    const lot = await post(seller, '/auctions', {
+      title: lotTitle,
+      currency: 'KRW',
+      start_price: 10_000,
+      buy_now: 20_000,
+      increments: [[0, 1_000]],
+      duration_ms: 600_000,
+      guests: true,
+    });
     await post(seller, `/shows/${show.id}/lots`, { auction: lot.id });
     lots.push(lot.id);
   }
@@ -40,7 +48,8 @@ async function winAll(seller, buyer, show) {
   }
 }
 
-const awaitTotal = (page, minor) => page.waitForSelector(`${b.at('total')}[data-minor="${minor}"]:has-text("${minor.toLocaleString('en')}")`);
+const awaitTotal = (page, minor) =>
+  page.waitForSelector(`${b.at('total')}[data-minor="${minor}"]:has-text("${minor.toLocaleString('en')}")`);
 
 async function download({ page }, button) {
   const [file] = await Promise.all([page.waitForEvent('download'), page.click(b.at(button))]);
@@ -66,7 +75,10 @@ test('the studio asks for payment instructions and shipping rates before the fir
   const { page } = seller;
   await page.goto(url('/studio'));
   await page.waitForSelector(b.at('checklist'));
-  assert.deepEqual(await page.$$eval('[data-step][data-done=false]', (steps) => steps.map(({ dataset }) => dataset.step)), ['instructions', 'shipping']);
+  assert.deepEqual(
+    await page.$$eval('[data-step][data-done=false]', (steps) => steps.map(({ dataset }) => dataset.step)),
+    ['instructions', 'shipping'],
+  );
   await look(page, 'checklist');
 
   // A seller who skips the checklist is reminded beside the button that starts the lot.
@@ -84,96 +96,120 @@ test('the studio asks for payment instructions and shipping rates before the fir
   await b.shot(page, 'shop-setup');
   await page.click(`${b.at('setup-dialog')} button[type=submit]`);
   await page.waitForSelector(b.at('setup-reminder'), { state: 'detached' });
-  assert.deepEqual(await post(seller, '/me/seller-settings', undefined, 'GET'), { shipping: [{ currency: 'KRW', fee: 3_000, additional_fee: 0 }], payment_instructions: 'Test Bank 123-456' });
+  assert.deepEqual(await post(seller, '/me/seller-settings', undefined, 'GET'), {
+    shipping: [{ currency: 'KRW', fee: 3_000, additional_fee: 0 }],
+    payment_instructions: 'Test Bank 123-456',
+  });
   await leave(seller);
 });
 
-test('a guest combines two wins, keeps them at sign-in, and the order is paid, shipped and delivered', options, async () => {
-  const [seller, buyer] = await Promise.all([member('sora'), b.person(stage.chrome, PHONE)]);
-  const { page } = buyer;
-  await saveSettings(seller);
-  const show = await createShow(seller, 'Teaware', ['Teapot', '=1+1 cups']);
-  await page.goto(url('/'));
-  await page.click(b.at('sign-in'));
-  await b.signIn(page, 'bidder', '민지');
-  await page.waitForSelector(b.at('account-menu'));
-  await winAll(seller, buyer, show);
+test(
+  'a guest combines two wins, keeps them at sign-in, and the order is paid, shipped and delivered',
+  options,
+  async () => {
+    const [seller, buyer] = await Promise.all([member('sora'), b.person(stage.chrome, PHONE)]);
+    const { page } = buyer;
+    await saveSettings(seller);
+    const show = await createShow(seller, 'Teaware', ['Teapot', '=1+1 cups']);
+    await page.goto(url('/'));
+    await page.click(b.at('sign-in'));
+    await b.signIn(page, 'bidder', '민지');
+    await page.waitForSelector(b.at('account-menu'));
+    await winAll(seller, buyer, show);
 
-  await page.goto(url(`/checkout/${show.lots[0]}`));
-  await awaitTotal(page, 43_500);
-  await translate(page);
-  await page.click('#combine');
-  await awaitTotal(page, 23_000);
-  await page.click('#combine');
-  await awaitTotal(page, 43_500);
-  await page.click(`${b.at('checkout')} button[type=submit]`);
-  await page.waitForSelector('#address-name[aria-invalid=true]:focus');
-  // Only the server knows the format of a postal code.
-  for (const [field, value] of Object.entries({ ...ADDRESS, postal_code: '12' })) await page.fill(`#address-${field}`, value);
-  await page.click(`${b.at('checkout')} button[type=submit]`);
-  await page.waitForSelector('#address-postal_code[aria-invalid=true]:focus');
-  await look(page, 'checkout');
-  // As pasted from a contacts app, with direction marks and a zero-width space.
-  await checkOut(page, { ...ADDRESS, phone: `\u202d${ADDRESS.phone}\u202c`, postal_code: `${ADDRESS.postal_code}\u200b` });
-  await awaitStatus(page, 'awaiting_payment');
-  assert.equal(await page.textContent(b.at('instructions')), 'Test Bank 123-456\n<b>Sora</b>');
-  await look(page, 'pay');
+    await page.goto(url(`/checkout/${show.lots[0]}`));
+    await awaitTotal(page, 43_500);
+    await translate(page);
+    await page.click('#combine');
+    await awaitTotal(page, 23_000);
+    await page.click('#combine');
+    await awaitTotal(page, 43_500);
+    await page.click(`${b.at('checkout')} button[type=submit]`);
+    await page.waitForSelector('#address-name[aria-invalid=true]:focus');
+    // Only the server knows the format of a postal code.
+    for (const [field, value] of Object.entries({ ...ADDRESS, postal_code: '12' }))
+      await page.fill(`#address-${field}`, value);
+    await page.click(`${b.at('checkout')} button[type=submit]`);
+    await page.waitForSelector('#address-postal_code[aria-invalid=true]:focus');
+    await look(page, 'checkout');
+    // As pasted from a contacts app, with direction marks and a zero-width space.
+    await checkOut(page, {
+      ...ADDRESS,
+      phone: `\u202d${ADDRESS.phone}\u202c`,
+      postal_code: `${ADDRESS.postal_code}\u200b`,
+    });
+    await awaitStatus(page, 'awaiting_payment');
+    assert.equal(await page.textContent(b.at('instructions')), 'Test Bank 123-456\n<b>Sora</b>');
+    await look(page, 'pay');
 
-  await page.click(`${b.at('account-menu')} summary`);
-  await page.click(b.at('sign-out'));
-  await page.waitForSelector(`[role=alertdialog] ${b.at('way-oidc')}`);
-  await b.shot(page, 'shop-sign-out');
-  await signInAs(page, 'minji');
-  await page.waitForSelector(`${b.at('account-menu')}[data-user^="m-"]`);
-  await awaitStatus(page, 'awaiting_payment');
-  assert.equal(await page.evaluate(() => localStorage.getItem('rushroom.session.bidder')), null);
-  await page.click(`[data-lot="${show.lots[0]}"] a`);
-  await page.click('[data-step=view]');
+    await page.click(`${b.at('account-menu')} summary`);
+    await page.click(b.at('sign-out'));
+    await page.waitForSelector(`[role=alertdialog] ${b.at('way-oidc')}`);
+    await b.shot(page, 'shop-sign-out');
+    await signInAs(page, 'minji');
+    await page.waitForSelector(`${b.at('account-menu')}[data-user^="m-"]`);
+    await awaitStatus(page, 'awaiting_payment');
+    assert.equal(await page.evaluate(() => localStorage.getItem('rushroom.session.bidder')), null);
+    await page.click(`[data-lot="${show.lots[0]}"] a`);
+    await page.click('[data-step=view]');
 
-  await page.fill('input[name=note]', '김민지');
-  await step(page, 'report_payment');
-  await seller.page.goto(url('/sales?tab=orders'));
-  await seller.page.click(`[data-order="${show.lots[1]}"][data-status=payment_reported] a`);
-  assert.equal(await seller.page.textContent(b.at('payment-note')), '김민지');
-  assert.equal(await seller.page.locator('[data-milestone=paid].done, [data-action=ship]').count(), 0, 'a reported payment is not a payment');
-  await look(seller.page, 'confirm');
-  await translate(seller.page);
-  await b.strayTap(seller.page, '[data-status=awaiting_payment] [data-action=confirm_payment]', () => step(seller.page, 'reject_payment'));
-  assert.equal(await seller.page.locator('[role=alertdialog]').count(), 0, 'the buttons have just moved');
-  await awaitStatus(page, 'awaiting_payment');
-  await step(page, 'report_payment');
-  await awaitStatus(seller.page, 'payment_reported');
-  await step(seller.page, 'confirm_payment');
-  assert.match(await seller.page.textContent(b.at('address')), /김민지.*010-1234-5678.*04524.*세종대로 110/);
-  await step(seller.page, 'ship');
-  assert.match(await page.textContent(b.at('tracking')), /CJ대한통운6889-1234-5678/);
-  await look(page, 'shipped');
-  await step(page, 'confirm_delivery');
+    await page.fill('input[name=note]', '김민지');
+    await step(page, 'report_payment');
+    await seller.page.goto(url('/sales?tab=orders'));
+    await seller.page.click(`[data-order="${show.lots[1]}"][data-status=payment_reported] a`);
+    assert.equal(await seller.page.textContent(b.at('payment-note')), '김민지');
+    assert.equal(
+      await seller.page.locator('[data-milestone=paid].done, [data-action=ship]').count(),
+      0,
+      'a reported payment is not a payment',
+    );
+    await look(seller.page, 'confirm');
+    await translate(seller.page);
+    await b.strayTap(seller.page, '[data-status=awaiting_payment] [data-action=confirm_payment]', () =>
+      step(seller.page, 'reject_payment'),
+    );
+    assert.equal(await seller.page.locator('[role=alertdialog]').count(), 0, 'the buttons have just moved');
+    await awaitStatus(page, 'awaiting_payment');
+    await step(page, 'report_payment');
+    await awaitStatus(seller.page, 'payment_reported');
+    await step(seller.page, 'confirm_payment');
+    assert.match(await seller.page.textContent(b.at('address')), /김민지.*010-1234-5678.*04524.*세종대로 110/);
+    await step(seller.page, 'ship');
+    assert.match(await page.textContent(b.at('tracking')), /CJ대한통운6889-1234-5678/);
+    await look(page, 'shipped');
+    await step(page, 'confirm_delivery');
 
-  await page.click('.main-nav a[href="/purchases"]');
-  for (const lot of show.lots) await page.waitForSelector(`[data-order="${lot}"][data-status=delivered]`);
-  await look(page, 'purchases');
-  await seller.page.click('.main-nav a[href="/sales"]');
-  const workbook = await download(seller, 'export-xlsx');
-  assert.equal(workbook.name, 'rushroom-sales.xlsx');
-  assert.ok(workbook.bytes.includes('xl/workbook.xml'));
-  const csv = (await download(seller, 'export-csv')).bytes.toString();
-  assert.match(csv, /Teapot.*세종대로 110/);
-  assert.match(csv, /'=1\+1 cups/);
+    await page.click('.main-nav a[href="/purchases"]');
+    for (const lot of show.lots) await page.waitForSelector(`[data-order="${lot}"][data-status=delivered]`);
+    await look(page, 'purchases');
+    await seller.page.click('.main-nav a[href="/sales"]');
+    const workbook = await download(seller, 'export-xlsx');
+    assert.equal(workbook.name, 'rushroom-sales.xlsx');
+    assert.ok(workbook.bytes.includes('xl/workbook.xml'));
+    const csv = (await download(seller, 'export-csv')).bytes.toString();
+    assert.match(csv, /Teapot.*세종대로 110/);
+    assert.match(csv, /'=1\+1 cups/);
 
-  const [stranger, operator] = await Promise.all([member('eve'), member('olga')]);
-  await stranger.page.goto(url(`/orders/${show.lots[0]}`));
-  await stranger.page.getByText('Order not found').waitFor();
-  await operator.page.goto(url('/staff?tab=orders'));
-  const row = operator.page.locator(`[data-sold="${show.lots[0]}"][data-status=delivered]`);
-  assert.match(await row.textContent(), /Teapot.*Sora.*(민지|Minji)/);
-  await look(operator.page, 'staff-orders');
-  await row.locator('[data-verb=manage]').click();
-  await operator.page.waitForSelector(`${b.at('order-page')}[data-role=operator]`);
-  await leave(seller, buyer, stranger, operator);
-});
+    const [stranger, operator] = await Promise.all([member('eve'), member('olga')]);
+    await stranger.page.goto(url(`/orders/${show.lots[0]}`));
+    await stranger.page.getByText('Order not found').waitFor();
+    await operator.page.goto(url('/staff?tab=orders'));
+    const row = operator.page.locator(`[data-sold="${show.lots[0]}"][data-status=delivered]`);
+    assert.match(await row.textContent(), /Teapot.*Sora.*(민지|Minji)/);
+    await look(operator.page, 'staff-orders');
+    await row.locator('[data-verb=manage]').click();
+    await operator.page.waitForSelector(`${b.at('order-page')}[data-role=operator]`);
+    await leave(seller, buyer, stranger, operator);
+  },
+);
 
-const setRates = (seller, fee) => post(seller, '/me/seller-settings', { shipping: [{ currency: 'KRW', fee, additional_fee: 500 }], payment_instructions: 'Test Bank 123-456' }, 'PUT');
+const setRates = (seller, fee) =>
+  post(
+    seller,
+    '/me/seller-settings',
+    { shipping: [{ currency: 'KRW', fee, additional_fee: 500 }], payment_instructions: 'Test Bank 123-456' },
+    'PUT',
+  );
 const DIALOG = '[role=alertdialog]';
 
 /** The seller and staff find a dispute, and the buyer's open page receives their messages. Leaves staff on the order. */
@@ -223,7 +259,11 @@ async function rateAndModerate({ seller, buyer, operator }, lot, show) {
 }
 
 test('a changed amount is confirmed again, a parcel is split, and a dispute ends in a refund', options, async () => {
-  const [seller, buyer, operator] = await Promise.all([member('dana', { ...PHONE, lang: 'en' }), member('ben', PHONE), member('olga')]);
+  const [seller, buyer, operator] = await Promise.all([
+    member('dana', { ...PHONE, lang: 'en' }),
+    member('ben', PHONE),
+    member('olga'),
+  ]);
   const { page } = seller;
   await setRates(seller, 3_000);
   const show = await createShow(seller, 'Bowls', ['Rice bowl', 'Soup bowl']);
@@ -286,56 +326,73 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
   await leave(seller, buyer, operator);
 });
 
-test('shipping is fixed at the start, an unpaid lot is offered on or run again, and a banned seller is not paid', options, async () => {
-  const [seller, winner, second, operator] = await Promise.all([member('erin', { ...PHONE, lang: 'en' }), member('will'), member('sam', { ...PHONE, lang: 'en' }), member('olga')]);
-  const { page } = seller;
-  await setRates(seller, 3_000);
-  const show = await post(seller, '/shows', { title: 'Prints' });
-  const { id: lot } = await post(seller, '/auctions', { title: 'Woodcut', currency: 'KRW', start_price: 10_000, reserve: 15_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000 });
-  await post(seller, `/shows/${show.id}/lots`, { auction: lot });
-  await post(seller, `/shows/${show.id}/next`, { after: null });
-  await setRates(seller, 300_000);
-  await post(second, `/auctions/${lot}/bids`, { amount: 10_000 });
-  await second.page.goto(url(`/s/${show.id}`));
-  await second.page.waitForSelector(`${b.at('terms-line')}:text-is("₩3,000 shipping · Pay the seller directly")`);
-  await b.shot(second.page, 'shop-room-shipping');
-  await second.page.click('.dock-item');
-  assert.match(await second.page.textContent(b.at('sale-terms')), /₩3,000 shipping₩500 instead[^%]*$/);
-  await post(winner, `/auctions/${lot}/bids`, { amount: 20_000 });
+test(
+  'shipping is fixed at the start, an unpaid lot is offered on or run again, and a banned seller is not paid',
+  options,
+  async () => {
+    const [seller, winner, second, operator] = await Promise.all([
+      member('erin', { ...PHONE, lang: 'en' }),
+      member('will'),
+      member('sam', { ...PHONE, lang: 'en' }),
+      member('olga'),
+    ]);
+    const { page } = seller;
+    await setRates(seller, 3_000);
+    const show = await post(seller, '/shows', { title: 'Prints' });
+    const { id: lot } = await post(seller, '/auctions', {
+      title: 'Woodcut',
+      currency: 'KRW',
+      start_price: 10_000,
+      reserve: 15_000,
+      buy_now: 20_000,
+      increments: [[0, 1_000]],
+      duration_ms: 600_000,
+    });
+    await post(seller, `/shows/${show.id}/lots`, { auction: lot });
+    await post(seller, `/shows/${show.id}/next`, { after: null });
+    await setRates(seller, 300_000);
+    await post(second, `/auctions/${lot}/bids`, { amount: 10_000 });
+    await second.page.goto(url(`/s/${show.id}`));
+    await second.page.waitForSelector(`${b.at('terms-line')}:text-is("₩3,000 shipping · Pay the seller directly")`);
+    await b.shot(second.page, 'shop-room-shipping');
+    await second.page.click('.dock-item');
+    assert.match(await second.page.textContent(b.at('sale-terms')), /₩3,000 shipping₩500 instead[^%]*$/);
+    await post(winner, `/auctions/${lot}/bids`, { amount: 20_000 });
 
-  await openOrder(seller, lot, 'awaiting_checkout');
-  await step(page, 'cancel');
-  assert.match(await page.textContent(b.at('cancel-reason')), /The seller canceled/);
-  await page.click('[data-step=offer]');
-  assert.equal(await page.textContent(`${DIALOG} h2`), 'Offer it to the next bidder for ₩10,000?');
-  await page.click(b.at('yes'));
-  await page.waitForSelector('input[name=below_reserve]:invalid:focus');
-  await b.shot(page, 'shop-offer');
-  await page.check('input[name=below_reserve]');
-  await page.click(b.at('yes'));
-  await page.waitForSelector(`${b.at('order-page')}[data-offer="2"]`);
-  await page.goto(url('/sales?tab=orders'));
-  await page.waitForSelector(`[data-order="${lot}"][data-offer="2"][data-state=awaiting_checkout]`);
-  await look(page, 'offers');
-  await page.click(`[data-order="${lot}"][data-offer="1"] a`);
-  await page.click('[data-step=latest]');
-  await awaitStatus(page, 'awaiting_checkout');
-  await step(page, 'cancel');
-  await page.click('[data-step=relist]');
-  await page.waitForURL(`**/studio/shows/${show.id}`);
+    await openOrder(seller, lot, 'awaiting_checkout');
+    await step(page, 'cancel');
+    assert.match(await page.textContent(b.at('cancel-reason')), /The seller canceled/);
+    await page.click('[data-step=offer]');
+    assert.equal(await page.textContent(`${DIALOG} h2`), 'Offer it to the next bidder for ₩10,000?');
+    await page.click(b.at('yes'));
+    await page.waitForSelector('input[name=below_reserve]:invalid:focus');
+    await b.shot(page, 'shop-offer');
+    await page.check('input[name=below_reserve]');
+    await page.click(b.at('yes'));
+    await page.waitForSelector(`${b.at('order-page')}[data-offer="2"]`);
+    await page.goto(url('/sales?tab=orders'));
+    await page.waitForSelector(`[data-order="${lot}"][data-offer="2"][data-state=awaiting_checkout]`);
+    await look(page, 'offers');
+    await page.click(`[data-order="${lot}"][data-offer="1"] a`);
+    await page.click('[data-step=latest]');
+    await awaitStatus(page, 'awaiting_checkout');
+    await step(page, 'cancel');
+    await page.click('[data-step=relist]');
+    await page.waitForURL(`**/studio/shows/${show.id}`);
 
-  const { lots } = await post(seller, `/shows/${show.id}/next`, { after: lot });
-  const copy = lots.find(({ auction }) => auction !== lot).auction;
-  await post(second, `/auctions/${copy}/bids`, { amount: 20_000 });
-  await second.page.goto(url(`/checkout/${copy}`));
-  await checkOut(second.page);
-  await step(second.page, 'report_payment');
-  await post(operator, `/admin/people/${seller.id}`, { blocked: 'Fraud' }, 'PUT');
-  await second.page.waitForSelector(b.at('do-not-pay'));
-  assert.equal(await second.page.locator(b.at('instructions')).count(), 0);
-  await look(second.page, 'do-not-pay');
-  await leave(seller, winner, second, operator);
-});
+    const { lots } = await post(seller, `/shows/${show.id}/next`, { after: lot });
+    const copy = lots.find(({ auction }) => auction !== lot).auction;
+    await post(second, `/auctions/${copy}/bids`, { amount: 20_000 });
+    await second.page.goto(url(`/checkout/${copy}`));
+    await checkOut(second.page);
+    await step(second.page, 'report_payment');
+    await post(operator, `/admin/people/${seller.id}`, { blocked: 'Fraud' }, 'PUT');
+    await second.page.waitForSelector(b.at('do-not-pay'));
+    assert.equal(await second.page.locator(b.at('instructions')).count(), 0);
+    await look(second.page, 'do-not-pay');
+    await leave(seller, winner, second, operator);
+  },
+);
 
 test('a follower is told when the seller goes live, and a report reaches the staff', options, async () => {
   const [seller, fan, operator] = await Promise.all([member('narae'), member('finn'), member('olga', PHONE)]);
@@ -362,7 +419,11 @@ test('a follower is told when the seller goes live, and a report reaches the sta
   await post(seller, `/shows/${show.id}/next`, { after: null });
   assert.equal(await page.textContent(`.notice-live a[href="/s/${show.id}"]`), 'Narae is live: Friday lamps');
   await page.waitForSelector(`main a[href="/s/${show.id}"]`);
-  assert.equal(await page.locator(`main a[href="/a/${show.lots[0]}"]`).count(), 0, 'the running lot has no card of its own');
+  assert.equal(
+    await page.locator(`main a[href="/a/${show.lots[0]}"]`).count(),
+    0,
+    'the running lot has no card of its own',
+  );
   await look(page, 'home');
 
   const staff = operator.page;

@@ -14,9 +14,17 @@ const CAMERAS = ['--use-fake-device-for-media-stream=device-count=3,fps=5', '--u
 let cluster;
 let chrome;
 
-before(async () => { [chrome, cluster] = await Promise.all([b.launch(CAMERAS), startCluster('studio')]); }, { timeout: 90_000 });
+before(
+  async () => {
+    [chrome, cluster] = await Promise.all([b.launch(CAMERAS), startCluster('studio')]);
+  },
+  { timeout: 90_000 },
+);
 afterEach((t) => b.wreckage(t));
-after(async () => { await chrome?.close(); await cluster?.stop(); });
+after(async () => {
+  await chrome?.close();
+  await cluster?.stop();
+});
 
 async function finish({ errors, context }) {
   assert.deepEqual(errors, []);
@@ -59,8 +67,16 @@ test('lots are reordered, skipped, edited, removed and relisted', OPTIONS, async
   const expectQueue = async (titles, change) => {
     await Promise.all([page.waitForResponse((response) => response.url().includes(`/shows/${show}/`)), change()]);
     const { lots } = await cluster.api(act.node(cluster, 3), `/api/v1/shows/${show}`);
-    assert.deepEqual(lots.filter(({ status }) => status === 'queued').map(({ title }) => title), titles);
-    await page.waitForFunction((expected) => [...document.querySelectorAll('[data-status=queued] strong')].map((title) => title.textContent).join() === expected, titles.join());
+    assert.deepEqual(
+      lots.filter(({ status }) => status === 'queued').map(({ title }) => title),
+      titles,
+    );
+    await page.waitForFunction(
+      (expected) =>
+        [...document.querySelectorAll('[data-status=queued] strong')].map((title) => title.textContent).join() ===
+        expected,
+      titles.join(),
+    );
   };
   await page.focus(`${studio.row('A')} .grip`);
   await expectQueue(['B', 'A', 'C'], () => page.keyboard.press('ArrowDown'));
@@ -126,8 +142,16 @@ test('a seller without a microphone or storage uploads a photo and streams video
   await page.addInitScript(() => {
     const { mediaDevices } = navigator;
     const open = mediaDevices.getUserMedia.bind(mediaDevices);
-    mediaDevices.getUserMedia = (wanted) => (wanted.audio ? Promise.reject(new DOMException('No microphone', 'NotFoundError')) : open(wanted));
-    Object.defineProperties(window, { localStorage: { value: null }, sessionStorage: { get() { throw new DOMException('Denied', 'SecurityError'); } } });
+    mediaDevices.getUserMedia = (wanted) =>
+      wanted.audio ? Promise.reject(new DOMException('No microphone', 'NotFoundError')) : open(wanted);
+    Object.defineProperties(window, {
+      localStorage: { value: null },
+      sessionStorage: {
+        get() {
+          throw new DOMException('Denied', 'SecurityError');
+        },
+      },
+    });
   });
   await studio.createShow(cluster, seller, 'Silent');
   await page.click(b.at('open-panel'));
@@ -155,8 +179,11 @@ test('on a phone, flipping and muting keep the session, and leaving asks first',
   await page.evaluate(() => {
     const [connection] = window.peers();
     window.sent = (kind) => connection.getSenders().find(({ track }) => track.kind === kind).track;
-    window.framesSent = async () => [...(await connection.getStats()).values()].reduce((sum, row) => sum + (row.framesSent ?? 0), 0);
-    connection.addEventListener('negotiationneeded', () => { window.renegotiated = true; });
+    window.framesSent = async () =>
+      [...(await connection.getStats()).values()].reduce((sum, row) => sum + (row.framesSent ?? 0), 0);
+    connection.addEventListener('negotiationneeded', () => {
+      window.renegotiated = true;
+    });
   });
   const microphone = await page.evaluate(() => window.sent('audio').label);
   // Chromium's second fake camera is a depth camera, so the frames are counted on the third.
@@ -164,14 +191,21 @@ test('on a phone, flipping and muting keep the session, and leaving asks first',
     await page.click(b.at('flip'));
     await page.waitForFunction((label) => window.sent('video').label === label, camera);
   }
-  await b.until(page, async (frames) => (await window.framesSent()) > frames + 5, await page.evaluate(() => window.framesSent()));
+  await b.until(
+    page,
+    async (frames) => (await window.framesSent()) > frames + 5,
+    await page.evaluate(() => window.framesSent()),
+  );
   await page.click(b.at('mute'));
   await b.shot(page, 'studio-muted-en-390');
   await page.click(b.at('settings'));
   await page.selectOption('#device-audio', { index: 1 });
   await page.waitForFunction((label) => window.sent('audio').label !== label, microphone);
   await page.keyboard.press('Escape');
-  assert.deepEqual(await page.evaluate(() => [window.sent('audio').enabled, window.peers().length, window.renegotiated]), [false, 1, undefined]);
+  assert.deepEqual(
+    await page.evaluate(() => [window.sent('audio').enabled, window.peers().length, window.renegotiated]),
+    [false, 1, undefined],
+  );
 
   for (const leave of [() => page.click(b.at('back')), () => page.evaluate(() => history.back())]) {
     await leave();

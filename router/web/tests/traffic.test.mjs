@@ -41,70 +41,90 @@ async function liveAuction(title) {
   return auction;
 }
 
-const post = (path, body, headers) => stage.cluster.api(act.node(stage.cluster, 1), path, {
-  method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json', ...headers },
-});
+const post = (path, body, headers) =>
+  stage.cluster.api(act.node(stage.cluster, 1), path, {
+    method: 'POST',
+    body: JSON.stringify(body),
+    headers: { 'Content-Type': 'application/json', ...headers },
+  });
 
 /** Signs in a guest, and returns a function that bids for them over HTTP. */
 async function bidder(auction, name) {
   const { token } = await post('/api/v1/auth/guest', { name, role: 'bidder' });
-  return (amount) => post(`/api/v1/auctions/${auction.id}/bids`, { amount }, { Authorization: `Bearer ${token}`, 'Idempotency-Key': `k${amount}` });
+  return (amount) =>
+    post(
+      `/api/v1/auctions/${auction.id}/bids`,
+      { amount },
+      { Authorization: `Bearer ${token}`, 'Idempotency-Key': `k${amount}` },
+    );
 }
 
-test('an idle room page has one socket and makes no request, and an onlooker never asks for the order', { timeout: 240_000 }, async () => {
-  const auction = await liveAuction('Quiet lot');
-  const base = stage.cluster.base(act.node(stage.cluster, 1));
-  const { page, context, errors } = await browser.person(stage.chrome);
-  await page.goto(`${base}/me`);
-  await signInAs(page, 'onlooker');
-  await page.waitForSelector(browser.at('me-id'));
-  await page.goto('about:blank');
+test(
+  'an idle room page has one socket and makes no request, and an onlooker never asks for the order',
+  { timeout: 240_000 },
+  async () => {
+    const auction = await liveAuction('Quiet lot');
+    const base = stage.cluster.base(act.node(stage.cluster, 1));
+    const { page, context, errors } = await browser.person(stage.chrome);
+    await page.goto(`${base}/me`);
+    await signInAs(page, 'onlooker');
+    await page.waitForSelector(browser.at('me-id'));
+    await page.goto('about:blank');
 
-  const traffic = record(page);
-  const aboutAuction = () => new Set(traffic.requests.filter((path) => path.includes(auction.id)).map((path) => path.split('/').at(-1)));
-  await page.goto(`${base}/a/${auction.id}`);
-  await page.waitForSelector(browser.at('watch'));
-  await untilPings(traffic, FIRST_PINGS);
-  assert.deepEqual(aboutAuction(), new Set(['sale-terms']));
-  assert.deepEqual(traffic.sent.filter((frame) => frame.t === 'join'), [{ t: 'join', a: auction.id, mode: 'state' }]);
+    const traffic = record(page);
+    const aboutAuction = () =>
+      new Set(traffic.requests.filter((path) => path.includes(auction.id)).map((path) => path.split('/').at(-1)));
+    await page.goto(`${base}/a/${auction.id}`);
+    await page.waitForSelector(browser.at('watch'));
+    await untilPings(traffic, FIRST_PINGS);
+    assert.deepEqual(aboutAuction(), new Set(['sale-terms']));
+    assert.deepEqual(
+      traffic.sent.filter((frame) => frame.t === 'join'),
+      [{ t: 'join', a: auction.id, mode: 'state' }],
+    );
 
-  const [requests, sent] = [traffic.requests.length, traffic.sent.length];
-  await untilPings(traffic, FIRST_PINGS + 2);
-  assert.deepEqual(traffic.requests.slice(requests), []);
-  const [first, second, ...rest] = traffic.sent.slice(sent);
-  assert.deepEqual([first.t, second.t, rest], ['ping', 'ping', []]);
-  assert.ok(second.c - first.c >= IDLE_PING_MS, `pings ${second.c - first.c} ms apart`);
+    const [requests, sent] = [traffic.requests.length, traffic.sent.length];
+    await untilPings(traffic, FIRST_PINGS + 2);
+    assert.deepEqual(traffic.requests.slice(requests), []);
+    const [first, second, ...rest] = traffic.sent.slice(sent);
+    assert.deepEqual([first.t, second.t, rest], ['ping', 'ping', []]);
+    assert.ok(second.c - first.c >= IDLE_PING_MS, `pings ${second.c - first.c} ms apart`);
 
-  const recordings = page.waitForResponse((response) => response.url().endsWith('/recordings'));
-  await (await bidder(auction, 'Buyer'))(900_000);
-  await page.waitForSelector(browser.at('outcome'));
-  while (!traffic.sent.some((frame) => frame.what === 'order')) await once(traffic.events, 'sent');
-  await recordings;
-  assert.deepEqual(aboutAuction(), new Set(['sale-terms', 'receipt', 'recordings']));
-  assert.equal(traffic.sockets, 1);
-  assert.deepEqual(errors, []);
-  await context.close();
-});
+    const recordings = page.waitForResponse((response) => response.url().endsWith('/recordings'));
+    await (
+      await bidder(auction, 'Buyer')
+    )(900_000);
+    await page.waitForSelector(browser.at('outcome'));
+    while (!traffic.sent.some((frame) => frame.what === 'order')) await once(traffic.events, 'sent');
+    await recordings;
+    assert.deepEqual(aboutAuction(), new Set(['sale-terms', 'receipt', 'recordings']));
+    assert.equal(traffic.sockets, 1);
+    assert.deepEqual(errors, []);
+    await context.close();
+  },
+);
 
 test('the bid log offers the bids that state mode skipped', { timeout: 120_000 }, async () => {
   const auction = await liveAuction('Busy lot');
   const { page, context, errors } = await browser.person(stage.chrome);
   // However the bids are spread over batches, the page gets only the last of them, as in a much busier room.
   const last = 12;
-  await page.routeWebSocket(/\/ws$/, (socket) => socket.connectToServer().onMessage((text) => {
-    const message = JSON.parse(String(text));
-    for (const state of (message.frames ?? []).filter((frame) => frame.t === 'state')) {
-      state.events = state.events.filter((event) => event.ty !== 'bid' || event.price === 10_000 + last * 1_000);
-    }
-    socket.send(JSON.stringify(message));
-  }));
+  await page.routeWebSocket(/\/ws$/, (socket) =>
+    socket.connectToServer().onMessage((text) => {
+      const message = JSON.parse(String(text));
+      for (const state of (message.frames ?? []).filter((frame) => frame.t === 'state')) {
+        state.events = state.events.filter((event) => event.ty !== 'bid' || event.price === 10_000 + last * 1_000);
+      }
+      socket.send(JSON.stringify(message));
+    }),
+  );
   await page.goto(`${stage.cluster.base(act.node(stage.cluster, 1))}/a/${auction.id}`);
   await page.waitForSelector('.log-open');
   const bidders = [await bidder(auction, 'Ann'), await bidder(auction, 'Bob')];
   for (let n = 1; n <= last; n += 1) await bidders[n % 2](10_000 + n * 1_000);
   await page.waitForSelector(`${browser.at('room')}[data-bids="${last}"]`);
   assert.equal(await page.locator('.log-bid').count(), 1);
-  while (await page.locator(browser.at('skipped')).count() > 0) {
+  while ((await page.locator(browser.at('skipped')).count()) > 0) {
     const shown = await page.locator('.log-bid').count();
     await page.locator(browser.at('skipped')).first().press('Enter');
     await page.locator('.log-bid').nth(shown).waitFor();
@@ -114,21 +134,27 @@ test('the bid log offers the bids that state mode skipped', { timeout: 120_000 }
   await context.close();
 });
 
-test('the home page makes no request per card, and works with a node that lacks its list', { timeout: 120_000 }, async () => {
-  const auction = await liveAuction('Listed lot');
-  const { page, context, errors } = await browser.person(stage.chrome);
-  const traffic = record(page);
-  const visit = async () => {
-    await page.goto(stage.cluster.base(act.node(stage.cluster, 2)));
-    await page.waitForSelector(`a[href="/a/${auction.id}"]`);
-  };
-  await visit();
-  await page.waitForResponse('**/api/v1/home');
-  // The demo's cards have photos. The list names their files, so the page need not look up a cover.
-  const lookups = traffic.requests.filter((path) => !/^\/goods\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
-  assert.deepEqual([new Set(lookups), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
-  await page.route('**/api/v1/home', (route) => route.fulfill({ status: 404, json: { code: 'no_such_path', title: '', status: 404 } }));
-  await visit();
-  assert.deepEqual(errors, []);
-  await context.close();
-});
+test(
+  'the home page makes no request per card, and works with a node that lacks its list',
+  { timeout: 120_000 },
+  async () => {
+    const auction = await liveAuction('Listed lot');
+    const { page, context, errors } = await browser.person(stage.chrome);
+    const traffic = record(page);
+    const visit = async () => {
+      await page.goto(stage.cluster.base(act.node(stage.cluster, 2)));
+      await page.waitForSelector(`a[href="/a/${auction.id}"]`);
+    };
+    await visit();
+    await page.waitForResponse('**/api/v1/home');
+    // The demo's cards have photos. The list names their files, so the page need not look up a cover.
+    const lookups = traffic.requests.filter((path) => !/^\/goods\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
+    assert.deepEqual([new Set(lookups), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
+    await page.route('**/api/v1/home', (route) =>
+      route.fulfill({ status: 404, json: { code: 'no_such_path', title: '', status: 404 } }),
+    );
+    await visit();
+    assert.deepEqual(errors, []);
+    await context.close();
+  },
+);

@@ -15,10 +15,13 @@ const TIMEOUT_MS = 60_000;
 let cluster;
 let chrome;
 
-before(async () => {
-  // An origin that records needs every layer.
-  [chrome, cluster] = await Promise.all([b.launch(), startCluster('unwatched', { RUSHROOM_MEDIA_RECORD: 'false' })]);
-}, { timeout: 90_000 });
+before(
+  async () => {
+    // An origin that records needs every layer.
+    [chrome, cluster] = await Promise.all([b.launch(), startCluster('unwatched', { RUSHROOM_MEDIA_RECORD: 'false' })]);
+  },
+  { timeout: 90_000 },
+);
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await chrome?.close();
@@ -26,24 +29,36 @@ after(async () => {
 });
 
 /** The video statistics of one type, from each peer connection that the page has had. */
-const videoStats = ({ page }, wanted) => page.evaluate(async (type) => {
-  const reports = await Promise.all(window['__connections'].map((connection) => connection.getStats()));
-  return reports.flatMap((report) => [...report.values()]).filter((row) => row.type === type && row.kind === 'video');
-}, wanted);
+const videoStats = ({ page }, wanted) =>
+  page.evaluate(async (type) => {
+    const reports = await Promise.all(window['__connections'].map((connection) => connection.getStats()));
+    return reports.flatMap((report) => [...report.values()]).filter((row) => row.type === type && row.kind === 'video');
+  }, wanted);
 
 /** The layers that send a frame while the lowest layer sends 24. */
 async function uploadedLayers(seller) {
-  const framesSent = async () => Object.fromEntries((await videoStats(seller, 'outbound-rtp')).map((row) => [row.rid, row.framesSent]));
+  const framesSent = async () =>
+    Object.fromEntries((await videoStats(seller, 'outbound-rtp')).map((row) => [row.rid, row.framesSent]));
   const start = await eventually('the lowest layer has sent a frame', framesSent, ({ q }) => q > 0);
   const end = await eventually('the lowest layer sends more frames', framesSent, ({ q }) => q >= start.q + 24);
   return ALL_LAYERS.filter((rid) => end[rid] > start[rid]);
 }
 
-const uploadsOnly = (seller, layers, why) => (
-  eventually(`the seller uploads exactly ${layers} ${why}`, () => uploadedLayers(seller), (found) => found.join() === layers.join(), TIMEOUT_MS));
+const uploadsOnly = (seller, layers, why) =>
+  eventually(
+    `the seller uploads exactly ${layers} ${why}`,
+    () => uploadedLayers(seller),
+    (found) => found.join() === layers.join(),
+    TIMEOUT_MS,
+  );
 
-const showsHeight = ({ page }, height) => (
-  eventually(`the viewer's video is ${height} pixels high`, () => page.$eval(b.at('video'), (video) => video.videoHeight), (found) => found === height, TIMEOUT_MS));
+const showsHeight = ({ page }, height) =>
+  eventually(
+    `the viewer's video is ${height} pixels high`,
+    () => page.$eval(b.at('video'), (video) => video.videoHeight),
+    (found) => found === height,
+    TIMEOUT_MS,
+  );
 
 test('an unwatched layer stops, and returns for a WebRTC or an HLS viewer', { timeout: 300_000 }, async () => {
   const [seller, viewer] = [await b.person(chrome, { width: 800, height: 600 }), await b.person(chrome)];
@@ -67,10 +82,19 @@ test('an unwatched layer stops, and returns for a WebRTC or an HLS viewer', { ti
   await seller.page.waitForSelector(b.at('layers-paused'), { state: 'attached', timeout: TIMEOUT_MS });
   await uploadsOnly(seller, ['q', 'h'], 'for a phone');
   const received = await videoStats(viewer, 'inbound-rtp');
-  assert.deepEqual(received.map(({ packetsLost }) => packetsLost), [0], 'one connection, with unbroken sequence numbers');
+  assert.deepEqual(
+    received.map(({ packetsLost }) => packetsLost),
+    [0],
+    'one connection, with unbroken sequence numbers',
+  );
 
   const playlist = async () => (await fetch(`${edge}/hls/${auction.id}/index.m3u8`)).text();
-  await eventually('HLS has a rendition for each layer', playlist, (text) => renditions(text).length === ALL_LAYERS.length, TIMEOUT_MS);
+  await eventually(
+    'HLS has a rendition for each layer',
+    playlist,
+    (text) => renditions(text).length === ALL_LAYERS.length,
+    TIMEOUT_MS,
+  );
   await uploadsOnly(seller, ALL_LAYERS, 'for HLS');
   assert.deepEqual([seller.errors, viewer.errors], [[], []]);
 });

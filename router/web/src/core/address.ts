@@ -2,7 +2,8 @@
 import type { ShippingAddress } from './order';
 
 /** ISO 3166-1 alpha-2. */
-export const COUNTRIES = `AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW BY BZ CA CC CD CF CG CH CI CK CL CM CN CO CR CU CV CW
+export const COUNTRIES =
+  `AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW BY BZ CA CC CD CF CG CH CI CK CL CM CN CO CR CU CV CW
 CX CY CZ DE DJ DK DM DO DZ EC EE EG EH ER ES ET FI FJ FK FM FO FR GA GB GD GE GF GG GH GI GL GM GN GP GQ GR GS GT GU GW GY HK HM HN HR HT HU ID IE IL IM IN IO IQ IR IS IT JE JM
 JO JP KE KG KH KI KM KN KP KR KW KY KZ LA LB LC LI LK LR LS LT LU LV LY MA MC MD ME MF MG MH MK ML MM MN MO MP MQ MR MS MT MU MV MW MX MY MZ NA NC NE NF NG NI NL NO NP NR NU NZ
 OM PA PE PF PG PH PK PL PM PN PR PS PT PW PY QA RE RO RS RU RW SA SB SC SD SE SG SH SI SJ SK SL SM SN SO SR SS ST SV SX SY SZ TC TD TF TG TH TJ TK TL TM TN TO TR TT TV TW TZ UA
@@ -20,7 +21,9 @@ export function blankAddress(language: string, currency = ''): ShippingAddress {
 
 /** The form's fields, in the order that people in the country write them. */
 export function addressFields(country: string): AddressField[] {
-  return country === 'KR' ? ['name', 'phone', 'postal_code', 'line1', 'line2', 'note'] : ['name', 'phone', 'line1', 'line2', 'city', 'region', 'postal_code', 'note'];
+  return country === 'KR'
+    ? ['name', 'phone', 'postal_code', 'line1', 'line2', 'note']
+    : ['name', 'phone', 'line1', 'line2', 'city', 'region', 'postal_code', 'note'];
 }
 
 /** The fields that are always required. The server knows each country's other rules. */
@@ -30,7 +33,9 @@ export function missingFields(address: ShippingAddress): AddressField[] {
 
 /** Trims the fields, and drops those that are blank or that the country's form does not show. */
 export function cleanAddress(address: ShippingAddress): ShippingAddress {
-  const entries = addressFields(address.country).map((field) => [field, address[field]?.trim()]).filter(([, value]) => value);
+  const entries = addressFields(address.country)
+    .map((field) => [field, address[field]?.trim()])
+    .filter(([, value]) => value);
   return { ...Object.fromEntries(entries), country: address.country };
 }
 
@@ -42,4 +47,7 @@ export function addressLines({ country, line1, line2, city, region, postal_code 
 }
 
 /** The field that a refusal's `detail` names, if any. */
-export const refusedField = ({ country }: ShippingAddress, detail: string | null | undefined): AddressField | undefined => addressFields(country).find((name) => detail?.startsWith(`address.${name}:`));
+export const refusedField = (
+  { country }: ShippingAddress,
+  detail: string | null | undefined,
+): AddressField | undefined => addressFields(country).find((name) => detail?.startsWith(`address.${name}:`));

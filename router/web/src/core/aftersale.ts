@@ -15,6 +15,8 @@ type Numbered = Pick<OrderMessage, 'number' | 'at_ms'>;
  * otherwise there is a gap, or the thread was erased and its numbers have started again.
  */
 export function mergeMessages<T extends Numbered>(loaded: T[], newest: T[]): T[] {
-  const overlap = loaded.findIndex(({ number, at_ms: atMs }) => number === newest[0]?.number && atMs === newest[0].at_ms);
+  const overlap = loaded.findIndex(
+    ({ number, at_ms: atMs }) => number === newest[0]?.number && atMs === newest[0].at_ms,
+  );
   return [...loaded.slice(0, Math.max(0, overlap)), ...newest];
 }

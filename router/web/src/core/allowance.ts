@@ -11,7 +11,8 @@ const JITTER_FACTOR = 1.25;
 const SLEW_RATE = 0.25;
 
 /** `uplinkMs` is the one-way delay from the page to the edge, and `delayMs` from the edge to the leader. */
-export const allowanceFor = (uplinkMs: number, delayMs: number): number => Math.min(ALLOWANCE_MAX_MS, uplinkMs + JITTER_FACTOR * delayMs);
+export const allowanceFor = (uplinkMs: number, delayMs: number): number =>
+  Math.min(ALLOWANCE_MAX_MS, uplinkMs + JITTER_FACTOR * delayMs);
 
 /** Follows a changing allowance gradually, as NTP slews a clock, so that the countdown neither jumps nor rises. */
 export class SlewedAllowance {
@@ -21,7 +22,10 @@ export class SlewedAllowance {
   at(shardMs: number, targetMs: number): number {
     const last = this.#last ?? { shardMs, allowanceMs: targetMs };
     const elapsedMs = Math.max(0, shardMs - last.shardMs);
-    const allowanceMs = Math.min(Math.max(targetMs, last.allowanceMs - elapsedMs), last.allowanceMs + elapsedMs * SLEW_RATE);
+    const allowanceMs = Math.min(
+      Math.max(targetMs, last.allowanceMs - elapsedMs),
+      last.allowanceMs + elapsedMs * SLEW_RATE,
+    );
     this.#last = { shardMs, allowanceMs };
     return allowanceMs;
   }

@@ -67,7 +67,10 @@ function statusOf(node: MapNode, shards: Shard[]): NodeStatus {
   if (node.standing === 'decommissioned') return held.length > 0 ? 'leaving' : 'removed';
   if (node.standing === 'lost') return 'lost';
   if (!node.alive) return 'down';
-  if (node.standing === 'draining') return held.some((shard) => shard.leader === node.id || shard.goal?.includes(node.id) === false) ? 'draining' : 'drained';
+  if (node.standing === 'draining')
+    return held.some((shard) => shard.leader === node.id || shard.goal?.includes(node.id) === false)
+      ? 'draining'
+      : 'drained';
   return 'up';
 }
 
@@ -75,14 +78,28 @@ function statusOf(node: MapNode, shards: Shard[]): NodeStatus {
 export function nodesOf(overview: Overview): NodeView[] {
   const views = new Map<number, NodeView>();
   for (const entry of overview.roster) {
-    views.set(entry.id, { ...entry, status: entry.draining ? 'draining' : 'up', alive: true, isStateless: true, replicas: 0, leaders: 0 });
+    views.set(entry.id, {
+      ...entry,
+      status: entry.draining ? 'draining' : 'up',
+      alive: true,
+      isStateless: true,
+      replicas: 0,
+      leaders: 0,
+    });
   }
   const shards = overview.shards.filter((shard) => shard.id !== 0);
   for (const node of overview.nodes) {
     const replicas = shards.filter((shard) => shard.replicas.includes(node.id)).length;
     const leaders = shards.filter((shard) => shard.leader === node.id).length;
     const entry = views.get(node.id) ?? { roles: ['shard'], grpc: '', draining: false, sockets: null, viewers: null };
-    views.set(node.id, { ...entry, ...node, status: statusOf(node, overview.shards), isStateless: false, replicas, leaders });
+    views.set(node.id, {
+      ...entry,
+      ...node,
+      status: statusOf(node, overview.shards),
+      isStateless: false,
+      replicas,
+      leaders,
+    });
   }
   return [...views.values()].toSorted((a, b) => a.id - b.id);
 }
@@ -113,13 +130,18 @@ export function replicaState(shard: Shard, node: number, move: Move | undefined)
 export function pendingShards(overview: Overview): Shard[] {
   const leaving = new Set(overview.nodes.filter((node) => node.standing !== 'active').map((node) => node.id));
   const moving = new Set(overview.moves.map((move) => move.shard));
-  return overview.shards.filter((shard) => shard.goal !== null || moving.has(shard.id) || (shard.leader !== null && leaving.has(shard.leader)));
+  return overview.shards.filter(
+    (shard) => shard.goal !== null || moving.has(shard.id) || (shard.leader !== null && leaving.has(shard.leader)),
+  );
 }
 
 /** Whether `next` contains no move that the operator has not seen in `reviewed`. */
 export function isCoveredBy(next: PlannedMove[], reviewed: PlannedMove[]): boolean {
-  return next.every((move) => reviewed.some((seen) => seen.shard === move.shard && seen.to === move.to)
-    && reviewed.some((seen) => seen.shard === move.shard && seen.from === move.from));
+  return next.every(
+    (move) =>
+      reviewed.some((seen) => seen.shard === move.shard && seen.to === move.to) &&
+      reviewed.some((seen) => seen.shard === move.shard && seen.from === move.from),
+  );
 }
 
 /** Keeps the last `spanMs` of samples. Newer reports of a second replace older ones. */
@@ -129,7 +151,10 @@ export function mergeSamples(known: Sample[], fresh: Sample[], spanMs: number): 
   return [...known.filter((sample) => sample.at_ms < first.at_ms && sample.at_ms >= last.at_ms - spanMs), ...fresh];
 }
 
-export interface RelayTree { relay: Relay; children: RelayTree[] }
+export interface RelayTree {
+  relay: Relay;
+  children: RelayTree[];
+}
 
 /** A stream's relays as trees, the origin's first. A relay whose parent is unknown starts a tree of its own. */
 export function relayTrees(relays: Relay[]): RelayTree[] {

@@ -3,16 +3,33 @@ import type { components } from './openapi';
 import type { Auction, AuctionCard } from './types';
 
 /** The part of an auction that its card shows. `cover` is `null` if there is none, and absent if that is not known. */
-export type Listed = Pick<Auction, 'id' | 'title' | 'seller' | 'phase' | 'outcome' | 'currency' | 'start_price' | 'price' | 'bids' | 'start_at_ms' | 'ends_at' | 'now'>
-  & { stream?: unknown; cover?: string | null; viewers?: number | null };
+export type Listed = Pick<
+  Auction,
+  | 'id'
+  | 'title'
+  | 'seller'
+  | 'phase'
+  | 'outcome'
+  | 'currency'
+  | 'start_price'
+  | 'price'
+  | 'bids'
+  | 'start_at_ms'
+  | 'ends_at'
+  | 'now'
+> & { stream?: unknown; cover?: string | null; viewers?: number | null };
 
 /** An auction as it was heard of, at a moment of this page's own clock. */
-export interface Seen { auction: Listed; at: number }
+export interface Seen {
+  auction: Listed;
+  at: number;
+}
 
 /** The edge and a CDN each cache the list for a second. */
 const MAX_AGE_MS = 2_000;
 
-const deadline = ({ auction, at }: Seen): number | undefined => (auction.ends_at == null ? undefined : at + auction.ends_at - (auction.now ?? 0));
+const deadline = ({ auction, at }: Seen): number | undefined =>
+  auction.ends_at == null ? undefined : at + auction.ends_at - (auction.now ?? 0);
 
 /** A cached list overstates the time left by its age, so a deadline that moved later by less than that stays as it was. */
 export function seenOf(cards: readonly AuctionCard[], at: number, before: readonly Seen[]): Seen[] {
@@ -30,6 +47,10 @@ export type ShowCard = components['schemas']['ShowCard'];
 /** Time left in whole seconds, rounded up: `0:45`, `12:05` or `1:02:03`. */
 export function formatClock(ms: number): string {
   const total = Math.ceil(ms / 1_000);
-  const [hours, minutes, seconds] = [Math.floor(total / 3_600), Math.floor(total / 60) % 60, String(total % 60).padStart(2, '0')];
+  const [hours, minutes, seconds] = [
+    Math.floor(total / 3_600),
+    Math.floor(total / 60) % 60,
+    String(total % 60).padStart(2, '0'),
+  ];
   return hours > 0 ? `${hours}:${String(minutes).padStart(2, '0')}:${seconds}` : `${minutes}:${seconds}`;
 }

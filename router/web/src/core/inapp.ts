@@ -8,13 +8,15 @@ export interface InAppBrowser {
 const KNOWN_APPS = /KAKAOTALK|\bLine\/|NAVER\(inapp|Instagram|FBAN|FBAV|musical_ly|MicroMessenger/i;
 
 /** Android marks a WebView with `wv`. On iOS, every standalone browser names Safari and a bare WKWebView does not. */
-const isWebView = (userAgent: string): boolean => /Android.*; wv\)/.test(userAgent) || (/iPhone|iPad/.test(userAgent) && !userAgent.includes('Safari/'));
+const isWebView = (userAgent: string): boolean =>
+  /Android.*; wv\)/.test(userAgent) || (/iPhone|iPad/.test(userAgent) && !userAgent.includes('Safari/'));
 
 /** Returns undefined in a standalone browser. */
 export function inAppBrowser(userAgent: string, pageUrl: string): InAppBrowser | undefined {
   if (!KNOWN_APPS.test(userAgent) && !isWebView(userAgent)) return undefined;
   const url = new URL(pageUrl);
-  if (/KAKAOTALK/i.test(userAgent)) return { exitUrl: `kakaotalk://web/openExternal?url=${encodeURIComponent(url.href)}` };
+  if (/KAKAOTALK/i.test(userAgent))
+    return { exitUrl: `kakaotalk://web/openExternal?url=${encodeURIComponent(url.href)}` };
   if (/\bLine\//i.test(userAgent)) {
     url.searchParams.set('openExternalBrowser', '1');
     return { exitUrl: url.href };

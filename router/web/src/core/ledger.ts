@@ -12,7 +12,10 @@ const SIGNS = {
 } as const;
 
 export type Account = keyof typeof SIGNS.income | keyof typeof SIGNS.funds;
-export interface Figure { account: Account; amount: number }
+export interface Figure {
+  account: Account;
+  amount: number;
+}
 
 /** The accounts of one group that are not at zero. `income` sums to the net sales, and `funds` says where that money is. */
 export function figures(postings: readonly Posting[], group: keyof typeof SIGNS): Figure[] {
@@ -22,4 +25,5 @@ export function figures(postings: readonly Posting[], group: keyof typeof SIGNS)
   });
 }
 
-export const netSales = (postings: readonly Posting[]): number => figures(postings, 'income').reduce((sum, { amount }) => sum + amount, 0);
+export const netSales = (postings: readonly Posting[]): number =>
+  figures(postings, 'income').reduce((sum, { amount }) => sum + amount, 0);

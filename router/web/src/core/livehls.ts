@@ -23,7 +23,8 @@ export function judgeHls({ ageMs, idleMs, isPaused }: HlsProgress): HlsStatus {
   return idleMs > STALL_MS ? 'loading' : 'playing';
 }
 
-export const isFarBehind = (positionS: number, livePositionS: number): boolean => livePositionS - positionS > SEEK_LAG_S;
+export const isFarBehind = (positionS: number, livePositionS: number): boolean =>
+  livePositionS - positionS > SEEK_LAG_S;
 
 /** What a refused request for `index.m3u8` means, by its problem code. A CDN's own error page has none. */
 export function refusalStatus(code: unknown): HlsStatus {
@@ -36,7 +37,11 @@ export function refusalStatus(code: unknown): HlsStatus {
  * The delay in whole seconds, from the server's clock and the frame's `PROGRAM-DATE-TIME`, both in Unix milliseconds. It
  * stays at `shownS` until it is clearly wrong, so that a delay near a half does not flicker.
  */
-export function delaySeconds(shownS: number | undefined, serverMs: number | undefined, capturedMs: number | undefined): number | undefined {
+export function delaySeconds(
+  shownS: number | undefined,
+  serverMs: number | undefined,
+  capturedMs: number | undefined,
+): number | undefined {
   if (serverMs === undefined || capturedMs === undefined) return undefined;
   const delayS = (serverMs - capturedMs) / 1_000;
   // A browser that lacks the date reports NaN, and clocks that disagree can make the delay negative.

@@ -2,20 +2,42 @@
 import type { OrderActionRequest, OrderPage } from './order';
 
 const PAYMENT_STEPS = ['pay', 'report_payment', 'confirm_payment', 'mark_paid'] as const;
-const NAMED_AS_ACTIONS = ['pay', 'report_payment', 'confirm_payment', 'reject_payment', 'confirm_delivery', 'confirm_refund', 'cancel', 'refund'] as const;
+const NAMED_AS_ACTIONS = [
+  'pay',
+  'report_payment',
+  'confirm_payment',
+  'reject_payment',
+  'confirm_delivery',
+  'confirm_refund',
+  'cancel',
+  'refund',
+] as const;
 
-export type Step = (typeof NAMED_AS_ACTIONS)[number] | 'accept_delivery' | 'mark_paid' | 'withdraw_dispute' | 'dismiss_dispute' | 'refund_dispute';
+export type Step =
+  | (typeof NAMED_AS_ACTIONS)[number]
+  | 'accept_delivery'
+  | 'mark_paid'
+  | 'withdraw_dispute'
+  | 'dismiss_dispute'
+  | 'refund_dispute';
 
 /** Whether a step names the amount due, and so can be refused as `stale`. */
-export const isPaymentStep = (step: Step): step is (typeof PAYMENT_STEPS)[number] => (PAYMENT_STEPS as readonly Step[]).includes(step);
+export const isPaymentStep = (step: Step): step is (typeof PAYMENT_STEPS)[number] =>
+  (PAYMENT_STEPS as readonly Step[]).includes(step);
 
-export function availableSteps(order: Pick<OrderPage, 'available_actions' | 'role' | 'state' | 'payment_mode'>): Step[] {
+export function availableSteps(
+  order: Pick<OrderPage, 'available_actions' | 'role' | 'state' | 'payment_mode'>,
+): Step[] {
   const { available_actions: actions, role } = order;
   const steps: Step[] = NAMED_AS_ACTIONS.filter((name) => actions.includes(name))
     // A buyer who agrees with the seller's word on the delivery releases the payout early.
     .map((name) => (name === 'confirm_delivery' && order.state === 'delivered' ? 'accept_delivery' : name));
-  if (actions.includes('resolve_dispute')) steps.push(...(role === 'operator' ? (['refund_dispute', 'dismiss_dispute'] as const) : (['withdraw_dispute'] as const)));
-  if (role === 'operator' && order.payment_mode === 'provider' && order.state === 'awaiting_payment') steps.push('mark_paid');
+  if (actions.includes('resolve_dispute'))
+    steps.push(
+      ...(role === 'operator' ? (['refund_dispute', 'dismiss_dispute'] as const) : (['withdraw_dispute'] as const)),
+    );
+  if (role === 'operator' && order.payment_mode === 'provider' && order.state === 'awaiting_payment')
+    steps.push('mark_paid');
   return steps;
 }
 

@@ -7,8 +7,14 @@ export type ParcelLot = components['schemas']['ParcelLot'];
 export type ParcelFilter = 'all' | keyof typeof STATUS_GROUPS;
 export type CurrencyTotal = components['schemas']['RecapTotal'];
 
-export interface Shipment { carrier: string; trackingNumber: string }
-export interface BuyerParcels { buyer: ParcelDetails['buyer']; parcels: ParcelDetails[] }
+export interface Shipment {
+  carrier: string;
+  trackingNumber: string;
+}
+export interface BuyerParcels {
+  buyer: ParcelDetails['buyer'];
+  parcels: ParcelDetails[];
+}
 
 export const lotsIn = (parcel: ParcelDetails, state: OrderState): ParcelLot[] =>
   parcel.lots.filter((lot) => lot.state === state);

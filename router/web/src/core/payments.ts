@@ -3,16 +3,26 @@ import { parseMoney } from './money';
 import type { paths } from './openapi';
 import type { OrderPage, SellerSettings } from './order';
 
-type Body<P extends keyof paths> = paths[P] extends { get: { responses: { 200: { content: { 'application/json': infer B } } } } } ? B : never;
+type Body<P extends keyof paths> = paths[P] extends {
+  get: { responses: { 200: { content: { 'application/json': infer B } } } };
+}
+  ? B
+  : never;
 export type PaymentSetup = Body<'/api/v1/payments'>;
 export type Wallet = Body<'/api/v1/me/wallet'>;
 export type PayoutStatus = Body<'/api/v1/me/payout-account'>['status'];
 export type SavedCard = NonNullable<Wallet['card']>;
 export type WalletItem = 'address' | 'card';
 
-const BRANDS: Record<string, string> = { amex: 'American Express', diners: 'Diners Club', jcb: 'JCB', unionpay: 'UnionPay' };
+const BRANDS: Record<string, string> = {
+  amex: 'American Express',
+  diners: 'Diners Club',
+  jcb: 'JCB',
+  unionpay: 'UnionPay',
+};
 
-export const cardLabel = ({ brand, last4 }: SavedCard): string => `${BRANDS[brand] ?? brand.charAt(0).toUpperCase() + brand.slice(1)} •••• ${last4}`;
+export const cardLabel = ({ brand, last4 }: SavedCard): string =>
+  `${BRANDS[brand] ?? brand.charAt(0).toUpperCase() + brand.slice(1)} •••• ${last4}`;
 
 /** What the buyer has to add next. A card is charged only for an order with an address, so the address comes first. */
 export function missingItem(wallet: Wallet, needs: WalletItem): WalletItem | undefined {
@@ -30,7 +40,11 @@ export function withParameter(path: string, name: string, value: string | undefi
 
 export type PaymentProgress = 'checkout' | 'unpaid' | 'charging' | 'failed' | 'reported' | 'paid' | 'canceled';
 
-export function paymentProgress({ state, status, charge }: Pick<OrderPage, 'state' | 'status' | 'charge'>): PaymentProgress {
+export function paymentProgress({
+  state,
+  status,
+  charge,
+}: Pick<OrderPage, 'state' | 'status' | 'charge'>): PaymentProgress {
   if (status === 'canceled') return 'canceled';
   if (state === 'awaiting_checkout') return 'checkout';
   if (state === 'payment_reported') return 'reported';
@@ -49,10 +63,14 @@ export function nextPollMs(progress: PaymentProgress | undefined, watchedMs: num
   return Math.min(CHARGING_POLL_MS.most, Math.max(CHARGING_POLL_MS.least, watchedMs / 4));
 }
 
-export const refundable = ({ total, refunded }: Pick<OrderPage, 'total' | 'refunded'>): number => total - (refunded ?? 0);
+export const refundable = ({ total, refunded }: Pick<OrderPage, 'total' | 'refunded'>): number =>
+  total - (refunded ?? 0);
 
 /** Checks a typed partial refund. Returning all that is left ends the sale, which is another action. */
-export function partialRefund(text: string, order: Pick<OrderPage, 'total' | 'refunded' | 'currency'>): number | 'invalid' | 'too_large' {
+export function partialRefund(
+  text: string,
+  order: Pick<OrderPage, 'total' | 'refunded' | 'currency'>,
+): number | 'invalid' | 'too_large' {
   const parsed = parseMoney(text, order.currency);
   if (!parsed.ok) return parsed.why === 'too_big' ? 'too_large' : 'invalid';
   if (parsed.minor === 0) return 'invalid';
@@ -63,11 +81,24 @@ export function partialRefund(text: string, order: Pick<OrderPage, 'total' | 're
 export const unratedCurrencies = ({ shipping }: SellerSettings, inUse: readonly string[]): string[] =>
   [...new Set(inUse)].filter((currency) => !shipping.some((rate) => rate.currency === currency));
 
-export interface SetupStep { name: 'payouts' | 'instructions' | 'shipping'; isDone: boolean }
+export interface SetupStep {
+  name: 'payouts' | 'instructions' | 'shipping';
+  isDone: boolean;
+}
 
 /** What a seller needs before a show. `inUse` are the currencies of their lots. */
-export function setupSteps({ provider, takes_cards: takesCards }: Pick<PaymentSetup, 'provider' | 'takes_cards'>, settings: SellerSettings, payouts: PayoutStatus, inUse: readonly string[]): SetupStep[] {
-  const shipping: SetupStep = { name: 'shipping', isDone: settings.shipping.length > 0 && unratedCurrencies(settings, inUse).length === 0 };
+export function setupSteps(
+  { provider, takes_cards: takesCards }: Pick<PaymentSetup, 'provider' | 'takes_cards'>,
+  settings: SellerSettings,
+  payouts: PayoutStatus,
+  inUse: readonly string[],
+): SetupStep[] {
+  const shipping: SetupStep = {
+    name: 'shipping',
+    isDone: settings.shipping.length > 0 && unratedCurrencies(settings, inUse).length === 0,
+  };
   if (takesCards) return [{ name: 'payouts', isDone: payouts === 'ready' }, shipping];
-  return provider === 'direct' ? [{ name: 'instructions', isDone: settings.payment_instructions !== '' }, shipping] : [shipping];
+  return provider === 'direct'
+    ? [{ name: 'instructions', isDone: settings.payment_instructions !== '' }, shipping]
+    : [shipping];
 }

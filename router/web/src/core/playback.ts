@@ -33,7 +33,14 @@ const CONFIRMATION_VALID_MS = 2_000;
 
 const isWithin = (elapsed: number | undefined, limit: number): boolean => elapsed !== undefined && elapsed <= limit;
 
-export function judgePlayback({ age, decodedFrame, receivedFrame, audioPacket, packet, confirmation }: Progress): Verdict {
+export function judgePlayback({
+  age,
+  decodedFrame,
+  receivedFrame,
+  audioPacket,
+  packet,
+  confirmation,
+}: Progress): Verdict {
   if ((decodedFrame ?? audioPacket) !== undefined && packet > DEAD_MS) return 'lost';
   if (decodedFrame !== undefined) {
     if (decodedFrame < STALL_MS) return 'playing';

@@ -19,11 +19,17 @@ export function refetcher(load: (signal: AbortSignal) => Promise<void>): Refetch
     if (isRunning || abort.signal.aborted) return;
     clearTimeout(retry);
     [isRunning, isStale] = [true, false];
-    void load(abort.signal).then(() => 0, () => failures + 1).then((failed) => {
-      [isRunning, failures] = [false, failed];
-      if (isStale) run();
-      else if (failed > 0 && !abort.signal.aborted) retry = setTimeout(run, grown(failed + 2, 0.5 + Math.random() / 2));
-    });
+    void load(abort.signal)
+      .then(
+        () => 0,
+        () => failures + 1,
+      )
+      .then((failed) => {
+        [isRunning, failures] = [false, failed];
+        if (isStale) run();
+        else if (failed > 0 && !abort.signal.aborted)
+          retry = setTimeout(run, grown(failed + 2, 0.5 + Math.random() / 2));
+      });
   };
   const stop = (): void => {
     abort.abort();

@@ -16,8 +16,16 @@ export function recentDays(days: number, now: Date): { from_ms: number; days: nu
 }
 
 export const ORDER_STATES: readonly OrderState[] = [
-  'awaiting_checkout', 'awaiting_payment', 'payment_reported', 'paid', 'shipped', 'delivered', 'disputed', 'refund_due',
-  'refunded', 'canceled',
+  'awaiting_checkout',
+  'awaiting_payment',
+  'payment_reported',
+  'paid',
+  'shipped',
+  'delivered',
+  'disputed',
+  'refund_due',
+  'refunded',
+  'canceled',
 ];
 
 const FILTER_FIELDS = ['q', 'state', 'seller', 'buyer', 'from', 'to'] as const;

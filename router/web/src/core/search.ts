@@ -8,13 +8,26 @@ const DAY_MS = 86_400_000;
 /** Hangul letters after a syllable, as in `달항ㅇ`: the start of a syllable that the user did not finish. */
 const UNFINISHED_SYLLABLE = /([가-힣])[ㄱ-ㅣ]+$/;
 
-export interface SearchQuery { limit: number; q?: string; state?: string; currency?: string; min?: number; max?: number; from_ms?: number }
-export type ParsedSearch = { ok: true; query: SearchQuery } | { ok: false; field: 'min' | 'max'; why: 'format' | 'range' };
+export interface SearchQuery {
+  limit: number;
+  q?: string;
+  state?: string;
+  currency?: string;
+  min?: number;
+  max?: number;
+  from_ms?: number;
+}
+export type ParsedSearch =
+  { ok: true; query: SearchQuery } | { ok: false; field: 'min' | 'max'; why: 'format' | 'range' };
 
 /** `min` and `max` are prices as the user typed them. A price that cannot be read is an error, not an absent filter. */
 export function parseSearch(params: URLSearchParams, defaultCurrency: string, nowMs: number): ParsedSearch {
   const text = (name: string) => params.get(name)?.trim() ?? '';
-  const query: SearchQuery = { limit: PAGE_SIZE, ...(text('q') && { q: text('q').replace(UNFINISHED_SYLLABLE, '$1') }), ...(text('state') && { state: text('state') }) };
+  const query: SearchQuery = {
+    limit: PAGE_SIZE,
+    ...(text('q') && { q: text('q').replace(UNFINISHED_SYLLABLE, '$1') }),
+    ...(text('state') && { state: text('state') }),
+  };
   for (const field of ['min', 'max'] as const) {
     if (!text(field)) continue;
     query.currency = text('currency') || defaultCurrency;
@@ -52,7 +65,8 @@ export function applyFilters(found: ShowResults, filters: SearchQuery): ShowResu
     shows: found.shows.filter((show) => !currency && isInState(show.phase === 'live')),
     lots,
     lot_count: lots.length + unlisted,
-    auctions: found.auctions.filter((one) =>
-      isInState(one.phase !== 'scheduled') && isInRange(one.currency, one.price)),
+    auctions: found.auctions.filter(
+      (one) => isInState(one.phase !== 'scheduled') && isInRange(one.currency, one.price),
+    ),
   };
 }

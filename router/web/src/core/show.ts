@@ -28,14 +28,22 @@ export function asLot(auction: Auction): Lot {
   const { id, title, currency, start_price, duration_ms, phase, outcome, price, leader } = auction;
   const lot = { auction: id, title, currency, start_price, duration_ms };
   if (phase !== 'closed') return { ...lot, status: phase === 'live' || phase === 'paused' ? 'live' : 'queued' };
-  return { ...lot, status: 'closed', outcome: outcome ?? 'unsold', ...(outcome === 'sold' && { price, winner: leader ?? null }) };
+  return {
+    ...lot,
+    status: 'closed',
+    outcome: outcome ?? 'unsold',
+    ...(outcome === 'sold' && { price, winner: leader ?? null }),
+  };
 }
 
 /** The show with a lot's result, which can arrive on the lot's own feed before the show reports it. */
 export function withResult(show: Show, auction: Auction | undefined): Show {
   if (auction?.phase !== 'closed') return show;
-  const lots = show.lots.map((lot) => (lot.auction === auction.id && lot.status !== 'closed' ? { ...lot, ...asLot(auction) } : lot));
+  const lots = show.lots.map((lot) =>
+    lot.auction === auction.id && lot.status !== 'closed' ? { ...lot, ...asLot(auction) } : lot,
+  );
   return { ...show, lots, ...(show.current === auction.id && { current: null }) };
 }
 
-export const wonBy = (lots: readonly Lot[], user: string | undefined): Lot[] => lots.filter((lot) => user !== undefined && lot.winner === user);
+export const wonBy = (lots: readonly Lot[], user: string | undefined): Lot[] =>
+  lots.filter((lot) => user !== undefined && lot.winner === user);

@@ -14,7 +14,11 @@ export function parseCommission(text: string): number | null | undefined {
 
 /** The distinct codes in a list, or `undefined` if one is not three letters. */
 export function parseCurrencies(text: string): string[] | undefined {
-  const codes = text.normalize('NFKC').toUpperCase().split(/[\s,;/]+/).filter(Boolean);
+  const codes = text
+    .normalize('NFKC')
+    .toUpperCase()
+    .split(/[\s,;/]+/)
+    .filter(Boolean);
   return codes.every((code) => /^[A-Z]{3}$/.test(code)) ? [...new Set(codes)] : undefined;
 }
 
@@ -34,7 +38,11 @@ export function withCategoryIds<T extends { id: string; name: string }>(categori
   const taken = new Set(categories.map(({ id }) => id));
   return categories.map((category) => {
     if (category.id) return category;
-    const words = category.name.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase().match(/[a-z0-9]+/g);
+    const words = category.name
+      .normalize('NFKD')
+      .replace(/\p{M}/gu, '')
+      .toLowerCase()
+      .match(/[a-z0-9]+/g);
     const hash = [...category.name].reduce((sum, letter) => (sum * 31 + (letter.codePointAt(0) ?? 0)) >>> 0, 0);
     const slug = words?.join('-').slice(0, MAX_SLUG_LENGTH) ?? hash.toString(36);
     let id = slug;

@@ -2,11 +2,17 @@
 import type { Auction } from './types';
 
 /** What a bidder has done in one auction. Both fields only grow, so records from tabs and the server merge in any order. */
-export interface OwnBids { hasBid: boolean; max: number }
+export interface OwnBids {
+  hasBid: boolean;
+  max: number;
+}
 
 export const NO_OWN_BIDS: OwnBids = { hasBid: false, max: 0 };
 
-export interface Standing { is: 'none' | 'leading' | 'outbid'; max?: number }
+export interface Standing {
+  is: 'none' | 'leading' | 'outbid';
+  max?: number;
+}
 
 /** Returns `known` itself if `more` adds nothing. */
 export function mergeOwnBids(known: OwnBids, more: OwnBids): OwnBids {
@@ -14,7 +20,11 @@ export function mergeOwnBids(known: OwnBids, more: OwnBids): OwnBids {
   return merged.hasBid === known.hasBid && merged.max === known.max ? known : merged;
 }
 
-export function standingOf({ leader, price }: Pick<Auction, 'leader' | 'price'>, me: string | undefined, own: OwnBids): Standing {
+export function standingOf(
+  { leader, price }: Pick<Auction, 'leader' | 'price'>,
+  me: string | undefined,
+  own: OwnBids,
+): Standing {
   if (me === undefined || leader == null) return { is: 'none' };
   if (leader !== me) return { is: own.hasBid ? 'outbid' : 'none' };
   // A max bid below the price was beaten earlier, and a later bid took the lead back.

@@ -1,6 +1,9 @@
 /** Reads WebRTC statistics, whose fields differ between browsers. */
 
-export interface StatsRow { type: string; bytesReceived?: number }
+export interface StatsRow {
+  type: string;
+  bytesReceived?: number;
+}
 
 /**
  * Bytes received on a peer connection, RTCP included, so the count also grows on a connection that only sends media.
@@ -10,6 +13,7 @@ export interface StatsRow { type: string; bytesReceived?: number }
  */
 export function bytesIn(report: { values(): Iterable<StatsRow> }): number {
   const rows = [...report.values()];
-  const total = (type: string): number => rows.reduce((sum, row) => sum + (row.type === type ? row.bytesReceived ?? 0 : 0), 0);
+  const total = (type: string): number =>
+    rows.reduce((sum, row) => sum + (row.type === type ? (row.bytesReceived ?? 0) : 0), 0);
   return total('transport') || total('candidate-pair');
 }

@@ -3,11 +3,16 @@ import type { OrderStatus } from './order';
 import type { Lot } from './show';
 import type { Auction } from './types';
 
-export type ListingStatus = 'draft' | 'queued' | 'scheduled' | 'live' | 'paused' | 'sold' | 'unsold' | 'cancelled' | OrderStatus;
+export type ListingStatus =
+  'draft' | 'queued' | 'scheduled' | 'live' | 'paused' | 'sold' | 'unsold' | 'cancelled' | OrderStatus;
 export type ListingGroup = 'drafts' | 'active' | 'sold' | 'unsold';
 
 /** `sale` is the status of the listing's order, if it is known. */
-export function listingStatus({ phase, outcome }: Pick<Auction, 'phase' | 'outcome'>, isInShow: boolean, sale: OrderStatus | undefined): ListingStatus {
+export function listingStatus(
+  { phase, outcome }: Pick<Auction, 'phase' | 'outcome'>,
+  isInShow: boolean,
+  sale: OrderStatus | undefined,
+): ListingStatus {
   if (phase === 'draft' && isInShow) return 'queued';
   if (phase !== 'closed') return phase;
   return outcome === 'sold' ? (sale ?? 'sold') : (outcome ?? 'unsold');
@@ -22,7 +27,9 @@ export function groupOf(status: ListingStatus): ListingGroup {
 export const isWaiting = ({ status }: Pick<Lot, 'status'>): boolean => status === 'queued' || status === 'skipped';
 
 /** The sum of the winning bids in each currency. */
-export function salesTotals(lots: readonly Pick<Lot, 'outcome' | 'price' | 'currency'>[]): [currency: string, minor: number][] {
+export function salesTotals(
+  lots: readonly Pick<Lot, 'outcome' | 'price' | 'currency'>[],
+): [currency: string, minor: number][] {
   const totals = new Map<string, number>();
   for (const { outcome, price, currency } of lots) {
     if (outcome === 'sold') totals.set(currency, (totals.get(currency) ?? 0) + (price ?? 0));
@@ -39,5 +46,8 @@ export function moveTo<T>(items: readonly T[], item: T, index: number): T[] {
 
 /** Applies an order that the server has not confirmed yet. As on the server, lots that it does not name follow the others. */
 export function inOrder<T extends Pick<Lot, 'auction'>>(lots: readonly T[], order: readonly string[]): T[] {
-  return [...order.flatMap((id) => lots.filter(({ auction }) => auction === id)), ...lots.filter(({ auction }) => !order.includes(auction))];
+  return [
+    ...order.flatMap((id) => lots.filter(({ auction }) => auction === id)),
+    ...lots.filter(({ auction }) => !order.includes(auction)),
+  ];
 }

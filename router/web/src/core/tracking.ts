@@ -8,10 +8,31 @@ export const SHIPMENT_FIELD_MAX = 60;
 
 const COLUMNS = {
   tracking: [
-    'tracking number', 'tracking no', 'tracking code', 'tracking id', 'tracking', 'waybill number', 'waybill', 'awb',
-    '운송장번호', '송장번호', '등기번호', '운송장', '송장',
+    'tracking number',
+    'tracking no',
+    'tracking code',
+    'tracking id',
+    'tracking',
+    'waybill number',
+    'waybill',
+    'awb',
+    '운송장번호',
+    '송장번호',
+    '등기번호',
+    '운송장',
+    '송장',
   ],
-  carrier: ['carrier', 'shipping carrier', 'carrier name', 'courier', '택배사', '택배사명', '택배회사', '배송사', '배송업체'],
+  carrier: [
+    'carrier',
+    'shipping carrier',
+    'carrier name',
+    'courier',
+    '택배사',
+    '택배사명',
+    '택배회사',
+    '배송사',
+    '배송업체',
+  ],
 } as const;
 
 /** An order number, and the check code that a parcel's reference adds. Carriers name this column in many ways. */
@@ -21,8 +42,16 @@ const ROUNDED_NUMBER = /^\d(?:[.,]\d+)?E\+\d+$|^\d[.,]\d+E\d+$/i;
 const TRACKING_NUMBER = /^[A-Z0-9][A-Z0-9 -]*$/i;
 
 export type TrackingError =
-  | 'no_reference' | 'unknown' | 'changed' | 'not_ready' | 'rounded' | 'malformed' | 'no_carrier' | 'long_carrier'
-  | 'conflict' | 'shared';
+  | 'no_reference'
+  | 'unknown'
+  | 'changed'
+  | 'not_ready'
+  | 'rounded'
+  | 'malformed'
+  | 'no_carrier'
+  | 'long_carrier'
+  | 'conflict'
+  | 'shared';
 
 /** `correct` replaces the tracking of a shipped parcel. */
 export interface TrackingMatch extends Shipment {
@@ -30,16 +59,31 @@ export interface TrackingMatch extends Shipment {
   parcel: ParcelDetails;
   change: 'ship' | 'correct' | 'none';
 }
-export interface TrackingFailure { row: number; reference: string; error: TrackingError }
+export interface TrackingFailure {
+  row: number;
+  reference: string;
+  error: TrackingError;
+}
 
 /** Rows are numbered as in the spreadsheet. Each parcel has at most one match. */
-export interface TrackingPlan { matches: TrackingMatch[]; failures: TrackingFailure[] }
+export interface TrackingPlan {
+  matches: TrackingMatch[];
+  failures: TrackingFailure[];
+}
 
 /** A row that has a tracking number. `references` are its cells that look like an order number. */
-export interface TrackingRow extends Shipment { row: number; references: string[] }
+export interface TrackingRow extends Shipment {
+  row: number;
+  references: string[];
+}
 
 /** Removes the apostrophe or the `="…"` with which a file keeps a number as text. */
-const cellText = (cell = ''): string => cell.normalize('NFKC').trim().replace(/^'|^="(.*)"$/, '$1').trim();
+const cellText = (cell = ''): string =>
+  cell
+    .normalize('NFKC')
+    .trim()
+    .replace(/^'|^="(.*)"$/, '$1')
+    .trim();
 
 const compact = (trackingNumber: string): string => trackingNumber.replace(/[\s-]/g, '').toUpperCase();
 
@@ -92,8 +136,8 @@ const shipmentKey = ({ carrier, trackingNumber }: Shipment): string =>
 
 /** Whether a parcel or an order already has this carrier and tracking number, however they are written. */
 export const hasShipment = (shipped: Pick<ParcelDetails, 'carrier' | 'tracking_number'>, shipment: Shipment): boolean =>
-  shipmentKey({ carrier: shipped.carrier ?? '', trackingNumber: shipped.tracking_number ?? '' })
-  === shipmentKey(shipment);
+  shipmentKey({ carrier: shipped.carrier ?? '', trackingNumber: shipped.tracking_number ?? '' }) ===
+  shipmentKey(shipment);
 
 /** The keys that occur with different values. */
 function ambiguousKeys(pairs: [key: string, value: string][]): Set<string> {
@@ -115,7 +159,10 @@ export function planTracking(rows: TrackingRow[], parcels: ParcelDetails[], defa
   const shared = ambiguousKeys(found.map((match) => [shipmentKey(match), match.parcel.buyer.id]));
   const matches = new Map<string, TrackingMatch>();
   for (const match of found) {
-    const { row, parcel: { reference } } = match;
+    const {
+      row,
+      parcel: { reference },
+    } = match;
     if (conflicting.has(reference)) failures.push({ row, reference, error: 'conflict' });
     else if (shared.has(shipmentKey(match))) failures.push({ row, reference, error: 'shared' });
     else if (!matches.has(reference)) matches.set(reference, match);

@@ -60,7 +60,8 @@ const STABLE_MS = 30_000;
 const PROBE_SPREAD_MS = 2_000;
 
 /** The window over which a room's viewers act on a common cause: `perSecond` of them a second, within `maxMs`. */
-const spreadMs = (viewers: number, perSecond: number, maxMs: number): number => Math.min(maxMs, (viewers / perSecond) * 1_000);
+const spreadMs = (viewers: number, perSecond: number, maxMs: number): number =>
+  Math.min(maxMs, (viewers / perSecond) * 1_000);
 const reloadSpreadMs = (viewers: number): number => spreadMs(viewers, 10_000, 5_000);
 /** Offers reach the edges, while a CDN absorbs reloads, so they are spread much wider. */
 const offerSpreadMs = (viewers: number): number => spreadMs(viewers, 1_000, 120_000);
@@ -76,14 +77,25 @@ function webrtcBackoffMs(failures: number, { isBidding, viewers }: Inputs, rando
 export const isRunning = (attempt: Attempt): boolean => attempt.startedAt !== undefined;
 const stopped = (retryAt: number, failures = 0): Attempt => ({ startedAt: undefined, retryAt, failures });
 const runtimeMs = ({ startedAt }: Attempt, now: number): number => now - (startedAt ?? now);
-const started = (attempt: Attempt, now: number): Attempt => (isRunning(attempt) || now < attempt.retryAt ? attempt : { ...attempt, startedAt: now });
-const outageDeadline = ({ viewers }: Inputs, now: number, random: number): number => now + OUTAGE_MS + random * offerSpreadMs(viewers);
+const started = (attempt: Attempt, now: number): Attempt =>
+  isRunning(attempt) || now < attempt.retryAt ? attempt : { ...attempt, startedAt: now };
+const outageDeadline = ({ viewers }: Inputs, now: number, random: number): number =>
+  now + OUTAGE_MS + random * offerSpreadMs(viewers);
 
 /** Takes over from a page whose WebRTC player is running. HLS starts with the first step unless WebRTC works by then. */
 export function begin(inputs: Inputs, now: number, random: number): Transport {
   return {
-    stream: inputs.stream, shown: 'webrtc', webrtc: started(stopped(now), now), hls: stopped(now), hlsFailure: undefined, canUseHls: true,
-    wasBidding: inputs.isBidding, fallbackAt: now, outageAt: outageDeadline(inputs, now, random), probeAt: undefined, isProbing: false,
+    stream: inputs.stream,
+    shown: 'webrtc',
+    webrtc: started(stopped(now), now),
+    hls: stopped(now),
+    hlsFailure: undefined,
+    canUseHls: true,
+    wasBidding: inputs.isBidding,
+    fallbackAt: now,
+    outageAt: outageDeadline(inputs, now, random),
+    probeAt: undefined,
+    isProbing: false,
   };
 }
 
@@ -101,7 +113,10 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   const hlsMayWork = hlsWorks || (hls === 'loading' && before.hlsFailure === undefined);
   const webrtcWorks = webrtc === 'playing' || (webrtc === 'audio' && (state.shown === 'webrtc' || !hlsMayWork));
 
-  if (webrtc === 'busy' || (state.shown === 'hls' && hlsWorks && !webrtcWorks && runtimeMs(state.webrtc, now) > CONNECT_MS)) {
+  if (
+    webrtc === 'busy' ||
+    (state.shown === 'hls' && hlsWorks && !webrtcWorks && runtimeMs(state.webrtc, now) > CONNECT_MS)
+  ) {
     state.webrtc = stopped(now + webrtcBackoffMs(state.webrtc.failures, inputs, random), state.webrtc.failures + 1);
     state.fallbackAt = now;
   }
@@ -118,12 +133,19 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   // An older origin or an audio-only stream never gets HLS. A CDN's failure, in contrast, must not open the reserve.
   state.canUseHls = !isUnsupported && !(isOutage && state.hlsFailure === 'unavailable');
 
-  const mayMoveDown = state.shown === 'webrtc' && webrtc === 'playing' && inputs.hasPriority && !inputs.isBidding && inputs.isBetweenLots && !isUnsupported;
+  const mayMoveDown =
+    state.shown === 'webrtc' &&
+    webrtc === 'playing' &&
+    inputs.hasPriority &&
+    !inputs.isBidding &&
+    inputs.isBetweenLots &&
+    !isUnsupported;
   state.probeAt = mayMoveDown ? (state.probeAt ?? now + random * PROBE_SPREAD_MS) : undefined;
   state.isProbing = now >= (state.probeAt ?? Infinity);
   const isMovingDown = state.isProbing && inputs.isCapacityShort;
 
-  if (isMovingDown && hls === 'playing') return { ...state, shown: 'hls', webrtc: stopped(now), probeAt: undefined, isProbing: false };
+  if (isMovingDown && hls === 'playing')
+    return { ...state, shown: 'hls', webrtc: stopped(now), probeAt: undefined, isProbing: false };
   if (webrtcWorks || isUnsupported) state.shown = 'webrtc';
   else if (hlsWorks && state.shown === 'webrtc') {
     state.shown = 'hls';
@@ -139,6 +161,10 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
 
 /** The old stream's URLs are gone, and its failures say nothing about the new one. Every viewer stays on their transport. */
 function changeStream(before: Transport, inputs: Inputs, now: number, random: number): Transport {
-  const state = { ...begin(inputs, now, random), shown: before.shown, hls: stopped(now + hlsBackoffMs(0, inputs.viewers, random)) };
+  const state = {
+    ...begin(inputs, now, random),
+    shown: before.shown,
+    hls: stopped(now + hlsBackoffMs(0, inputs.viewers, random)),
+  };
   return isRunning(before.webrtc) ? { ...state, fallbackAt: now + FIRST_FRAME_MS } : { ...state, webrtc: stopped(now) };
 }

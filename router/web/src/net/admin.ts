@@ -27,7 +27,10 @@ type Refusal = Schemas['Rejection'];
 
 /** A problem response, a guard rail's refusal, or with `status` 0 a network failure. */
 export class AdminError extends Error {
-  constructor(readonly status: number, readonly refusal: Refusal) {
+  constructor(
+    readonly status: number,
+    readonly refusal: Refusal,
+  ) {
     super(refusal.why);
   }
 }
@@ -35,7 +38,12 @@ export class AdminError extends Error {
 export const adminError = (caught: unknown): AdminError =>
   caught instanceof AdminError ? caught : new AdminError(0, { code: 'unreachable', why: '', may_be_forced: false });
 
-interface RequestOptions { method?: string; body?: unknown; base?: string; timeoutMs?: number }
+interface RequestOptions {
+  method?: string;
+  body?: unknown;
+  base?: string;
+  timeoutMs?: number;
+}
 
 /** Never retries, because a change is not idempotent. */
 async function send(path: string, { method = 'GET', body, base, timeoutMs }: RequestOptions = {}): Promise<Response> {
@@ -45,14 +53,26 @@ async function send(path: string, { method = 'GET', body, base, timeoutMs }: Req
   if (body !== undefined) headers.set('Content-Type', 'application/json');
   const edge = base ?? origin();
   const abort = withTimeout(timeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS));
-  const response = await fetch(`${edge}/api/v1/${path}`, { method, headers, signal: abort, body: body === undefined ? null : JSON.stringify(body) }).catch((caught: unknown) => {
+  const response = await fetch(`${edge}/api/v1/${path}`, {
+    method,
+    headers,
+    signal: abort,
+    body: body === undefined ? null : JSON.stringify(body),
+  }).catch((caught: unknown) => {
     if (edge === origin()) elsewhere();
     throw adminError(caught);
   });
   if (response.ok) return response;
   if (response.status === 401 && token && !apiToken.peek()) lapsed('bidder');
   const reply: Partial<Problem> & { refused?: Refusal } = await response.json().catch(() => ({}));
-  throw new AdminError(response.status, reply.refused ?? { code: reply.code ?? 'unavailable', why: reply.detail ?? reply.title ?? '', may_be_forced: false });
+  throw new AdminError(
+    response.status,
+    reply.refused ?? {
+      code: reply.code ?? 'unavailable',
+      why: reply.detail ?? reply.title ?? '',
+      may_be_forced: false,
+    },
+  );
 }
 
 const json = async <T>(path: string, options?: RequestOptions): Promise<T> => (await send(path, options)).json();
@@ -71,30 +91,51 @@ export async function getBasicOverview(): Promise<Overview> {
   const nodes = status.nodes.map((node): MapNode => ({ ...node, standing: 'active' }));
   const shards = status.shards.map((shard) => ({ ...shard, goal: null }));
   const none = { warnings: [], moves: [], waits: [], sealed: [], overrides: [], history: [], audit: [] };
-  return { ...none, node: status.me, version: 0, paused: false, may_be_old: false, nodes, shards, roster: status.roster ?? [], region_policy: status.region_policy ?? null };
+  return {
+    ...none,
+    node: status.me,
+    version: 0,
+    paused: false,
+    may_be_old: false,
+    nodes,
+    shards,
+    roster: status.roster ?? [],
+    region_policy: status.region_policy ?? null,
+  };
 }
 
 export type Versions = Schemas['ClusterVersions'];
 export const getVersions = (): Promise<Versions> => json('admin/versions');
 
 /** The changes that the console offers. */
-export type MapChange = Schemas['MapChange'] & (
-  | { kind: 'rebalance' | 'pause' | 'resume_rebalance' | 'leader_region' | 'markets' | 'clear_regions' }
-  | { kind: 'drain' | 'resume' | 'decommission' | 'move' | 'clear_override' }
-  | { kind: 'cancel'; shard?: number }
-);
+export type MapChange = Schemas['MapChange'] &
+  (
+    | { kind: 'rebalance' | 'pause' | 'resume_rebalance' | 'leader_region' | 'markets' | 'clear_regions' }
+    | { kind: 'drain' | 'resume' | 'decommission' | 'move' | 'clear_override' }
+    | { kind: 'cancel'; shard?: number }
+  );
 
 /** `version` is that of the map which the plan starts from. */
 export type Plan = Omit<Schemas['ChangePlan'], 'stored'>;
-export interface ChangeOptions { dry_run?: boolean; force?: string | undefined; version?: number | undefined }
+export interface ChangeOptions {
+  dry_run?: boolean;
+  force?: string | undefined;
+  version?: number | undefined;
+}
 
-export const changeMap = (change: MapChange, options: ChangeOptions = {}): Promise<Plan> => json('admin/changes', { method: 'POST', body: { change, ...options } });
+export const changeMap = (change: MapChange, options: ChangeOptions = {}): Promise<Plan> =>
+  json('admin/changes', { method: 'POST', body: { change, ...options } });
 
-export const transferLeader = (shard: number, to: number, options: Omit<ChangeOptions, 'version'>): Promise<Schemas['LeaderTransferResult']> =>
+export const transferLeader = (
+  shard: number,
+  to: number,
+  options: Omit<ChangeOptions, 'version'>,
+): Promise<Schemas['LeaderTransferResult']> =>
   json(`admin/shards/${shard}/leader`, { method: 'POST', body: { to, ...options } });
 
 export const addNode = (): Promise<Response> => send('admin/nodes', { method: 'POST' });
-export const signalNode = (id: number, action: 'start' | 'stop'): Promise<Response> => send(`admin/nodes/${id}/${action}`, { method: 'POST' });
+export const signalNode = (id: number, action: 'start' | 'stop'): Promise<Response> =>
+  send(`admin/nodes/${id}/${action}`, { method: 'POST' });
 
 /** Only a shard's leader serves its backup, so this follows the addresses in `not_leader` refusals. */
 export async function downloadBackup(shard: number, base = origin(), redirectsLeft = 3): Promise<Blob> {
@@ -103,15 +144,25 @@ export async function downloadBackup(shard: number, base = origin(), redirectsLe
   } catch (caught) {
     const leader = adminError(caught).refusal.leader?.http.replace(/\/$/, '');
     if (!leader || redirectsLeft === 0) throw caught;
-    return downloadBackup(shard, leader, redirectsLeft - 1).catch((again: unknown) => Promise.reject(adminError(again).status === 0 ? caught : again));
+    return downloadBackup(shard, leader, redirectsLeft - 1).catch((again: unknown) =>
+      Promise.reject(adminError(again).status === 0 ? caught : again),
+    );
   }
 }
 
-export interface AuditPage { items: AuditEntry[]; next: string | null }
-export const getAudit = (cursor?: string): Promise<AuditPage> => json(`admin/audit?kind=action&limit=100${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`);
+export interface AuditPage {
+  items: AuditEntry[];
+  next: string | null;
+}
+export const getAudit = (cursor?: string): Promise<AuditPage> =>
+  json(`admin/audit?kind=action&limit=100${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`);
 
 export type TokenInfo = Schemas['ApiTokenInfo'];
 export const listTokens = async (): Promise<TokenInfo[]> => (await json<Schemas['ApiTokenList']>('admin/tokens')).items;
-export const revokeToken = (name: string): Promise<Response> => send(`admin/tokens/${encodeURIComponent(name)}`, { method: 'DELETE' });
-export const createToken = async (body: { name: string; scopes: string[]; expires_in_s: number | null }): Promise<string> =>
-  (await json<Schemas['CreatedApiToken']>('admin/tokens', { method: 'POST', body })).token;
+export const revokeToken = (name: string): Promise<Response> =>
+  send(`admin/tokens/${encodeURIComponent(name)}`, { method: 'DELETE' });
+export const createToken = async (body: {
+  name: string;
+  scopes: string[];
+  expires_in_s: number | null;
+}): Promise<string> => (await json<Schemas['CreatedApiToken']>('admin/tokens', { method: 'POST', body })).token;

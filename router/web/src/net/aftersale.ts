@@ -9,21 +9,40 @@ type Schemas = components['schemas'];
 
 const target = ({ auction: id, offer }: OrderRef, hat: Hat) => ({ at: { id }, query: { offer }, hat });
 
-export const getAfterSale = (order: OrderRef, hat: Hat, signal: AbortSignal): Promise<AfterSale> => ask('get', '/api/v1/orders/{id}/after-sale', { ...target(order, hat), signal, once: true });
+export const getAfterSale = (order: OrderRef, hat: Hat, signal: AbortSignal): Promise<AfterSale> =>
+  ask('get', '/api/v1/orders/{id}/after-sale', { ...target(order, hat), signal, once: true });
 
 /** The page of messages below a number, or the newest page. Oldest first. */
 export async function listMessages(order: OrderRef, hat: Hat, before?: number): Promise<OrderMessage[]> {
-  const { items } = await ask('get', '/api/v1/orders/{id}/messages', { ...target(order, hat), query: { offer: order.offer, ...(before && { cursor: String(before) }) } });
+  const { items } = await ask('get', '/api/v1/orders/{id}/messages', {
+    ...target(order, hat),
+    query: { offer: order.offer, ...(before && { cursor: String(before) }) },
+  });
   return items.toReversed();
 }
 
 export const sendMessage = (order: OrderRef, hat: Hat, text: string, key: string): Promise<OrderMessage> =>
-  ask('post', '/api/v1/orders/{id}/messages', { ...target(order, hat), body: { text }, headers: { 'Idempotency-Key': key } });
-export const reportProblem = (order: OrderRef, hat: Hat, body: { reason: ProblemReason; description: string }, key: string): Promise<OrderMessage> =>
+  ask('post', '/api/v1/orders/{id}/messages', {
+    ...target(order, hat),
+    body: { text },
+    headers: { 'Idempotency-Key': key },
+  });
+export const reportProblem = (
+  order: OrderRef,
+  hat: Hat,
+  body: { reason: ProblemReason; description: string },
+  key: string,
+): Promise<OrderMessage> =>
   ask('post', '/api/v1/orders/{id}/problems', { ...target(order, hat), body, headers: { 'Idempotency-Key': key } });
-export const markMessagesRead = (order: OrderRef, hat: Hat, upTo: number): Promise<unknown> => ask('put', '/api/v1/orders/{id}/messages/read', { ...target(order, hat), body: { up_to: upTo } });
-export const listUnreadOrders = async (hat: Hat, signal: AbortSignal): Promise<Schemas['UnreadOrder'][]> => (await ask('get', '/api/v1/me/unread-orders', { hat, signal, once: true })).items;
-export const rateOrder = (order: OrderRef, hat: Hat, stars: number, comment: string): Promise<OrderRating> => ask('put', '/api/v1/orders/{id}/rating', { ...target(order, hat), body: { stars, comment } });
-export const removeRating = (order: OrderRef): Promise<unknown> => ask('delete', '/api/v1/admin/orders/{id}/rating', target(order, 'bidder'));
-export const listSellerRatings = async (id: string, signal: AbortSignal): Promise<OrderRating[]> => (await ask('get', '/api/v1/sellers/{id}/ratings', { at: { id }, signal, once: true })).items;
-export const listDisputes = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['DisputeQueue']> => ask('get', '/api/v1/admin/disputes', { query: cursor ? { cursor } : {}, hat: 'bidder', signal });
+export const markMessagesRead = (order: OrderRef, hat: Hat, upTo: number): Promise<unknown> =>
+  ask('put', '/api/v1/orders/{id}/messages/read', { ...target(order, hat), body: { up_to: upTo } });
+export const listUnreadOrders = async (hat: Hat, signal: AbortSignal): Promise<Schemas['UnreadOrder'][]> =>
+  (await ask('get', '/api/v1/me/unread-orders', { hat, signal, once: true })).items;
+export const rateOrder = (order: OrderRef, hat: Hat, stars: number, comment: string): Promise<OrderRating> =>
+  ask('put', '/api/v1/orders/{id}/rating', { ...target(order, hat), body: { stars, comment } });
+export const removeRating = (order: OrderRef): Promise<unknown> =>
+  ask('delete', '/api/v1/admin/orders/{id}/rating', target(order, 'bidder'));
+export const listSellerRatings = async (id: string, signal: AbortSignal): Promise<OrderRating[]> =>
+  (await ask('get', '/api/v1/sellers/{id}/ratings', { at: { id }, signal, once: true })).items;
+export const listDisputes = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['DisputeQueue']> =>
+  ask('get', '/api/v1/admin/disputes', { query: cursor ? { cursor } : {}, hat: 'bidder', signal });

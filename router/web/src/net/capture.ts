@@ -1,7 +1,10 @@
 /** Opens cameras and microphones. */
 
 export type TrackKind = 'video' | 'audio';
-export interface DeviceChoice { deviceId?: string | undefined; facingMode?: string }
+export interface DeviceChoice {
+  deviceId?: string | undefined;
+  facingMode?: string;
+}
 
 const CONSTRAINTS: Record<TrackKind, MediaTrackConstraints> = {
   video: { width: { ideal: 1280 }, height: { ideal: 720 }, frameRate: { ideal: 30 } },
@@ -24,8 +27,15 @@ export async function openCamera(): Promise<MediaStream> {
 }
 
 /** Returns `undefined` if the device is missing, busy or not permitted. */
-export async function captureTrack(kind: TrackKind, { deviceId, facingMode }: DeviceChoice): Promise<MediaStreamTrack | undefined> {
-  const constraints = { ...CONSTRAINTS[kind], ...(deviceId && { deviceId: { exact: deviceId } }), ...(facingMode && { facingMode }) };
+export async function captureTrack(
+  kind: TrackKind,
+  { deviceId, facingMode }: DeviceChoice,
+): Promise<MediaStreamTrack | undefined> {
+  const constraints = {
+    ...CONSTRAINTS[kind],
+    ...(deviceId && { deviceId: { exact: deviceId } }),
+    ...(facingMode && { facingMode }),
+  };
   try {
     return (await navigator.mediaDevices.getUserMedia({ [kind]: constraints })).getTracks()[0];
   } catch {

@@ -13,7 +13,10 @@ export const searchShows = (query: { q?: string; category?: string }, signal?: A
 
 export const uploadImage = (image: ImageKind, file: Blob): Promise<unknown> =>
   call(`/api/v1/me/images/${image}`, {
-    method: 'PUT', raw: { type: 'application/octet-stream', text: file }, hat, ms: UPLOAD_TIMEOUT_MS,
+    method: 'PUT',
+    raw: { type: 'application/octet-stream', text: file },
+    hat,
+    ms: UPLOAD_TIMEOUT_MS,
   });
 
 export const deleteImage = (image: ImageKind): Promise<unknown> =>

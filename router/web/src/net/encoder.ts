@@ -16,11 +16,19 @@ const PAUSED_POLL_MS = 1_000;
 const TIMEOUT_MS = 2_000;
 
 /** Polls until the returned function is called. `onStatus` gets `undefined` for a failed poll, and returns whether a layer is paused. */
-export function pollEncoder(id: string, onStatus: (status: EncoderStatus | undefined) => boolean | Promise<boolean>): () => void {
+export function pollEncoder(
+  id: string,
+  onStatus: (status: EncoderStatus | undefined) => boolean | Promise<boolean>,
+): () => void {
   const abort = new AbortController();
   let timer = 0;
   const poll = async (): Promise<void> => {
-    const status = await call(`/api/v1/auctions/${encodeURIComponent(id)}/encoder`, { hat: 'seller', signal: abort.signal, once: true, ms: TIMEOUT_MS })
+    const status = await call(`/api/v1/auctions/${encodeURIComponent(id)}/encoder`, {
+      hat: 'seller',
+      signal: abort.signal,
+      once: true,
+      ms: TIMEOUT_MS,
+    })
       .then((response) => response.json() as Promise<EncoderStatus>)
       .catch(() => undefined);
     if (abort.signal.aborted) return;
@@ -42,7 +50,8 @@ export class LayerPauser {
 
   /** Applies a mask of unwatched layers if it has changed. Returns whether a layer is paused. */
   async apply(unwatched: number): Promise<boolean> {
-    const sender = unwatched === this.#applied ? undefined : this.pc.getSenders().find(({ track }) => track?.kind === 'video');
+    const sender =
+      unwatched === this.#applied ? undefined : this.pc.getSenders().find(({ track }) => track?.kind === 'video');
     try {
       if (sender) {
         const parameters = sender.getParameters();

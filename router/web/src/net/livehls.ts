@@ -13,10 +13,17 @@ type NativeVideo = HTMLVideoElement & { getStartDate?: () => Date };
 function hlsConfig(): Partial<HlsConfig> {
   // hls.js adds no jitter to its retries, so each player draws its own delay.
   const retry = { maxNumRetry: 2, retryDelayMs: 250 + Math.random() * 1_000, maxRetryDelayMs: 4_000 };
-  const policy: LoadPolicy = { default: { maxTimeToFirstByteMs: 15_000, maxLoadTimeMs: 20_000, timeoutRetry: retry, errorRetry: retry } };
+  const policy: LoadPolicy = {
+    default: { maxTimeToFirstByteMs: 15_000, maxLoadTimeMs: 20_000, timeoutRetry: retry, errorRetry: retry },
+  };
   return {
-    enableWorker: false, backBufferLength: 10, capLevelToPlayerSize: true, maxLiveSyncPlaybackRate: 1.1,
-    manifestLoadPolicy: policy, playlistLoadPolicy: policy, fragLoadPolicy: policy,
+    enableWorker: false,
+    backBufferLength: 10,
+    capLevelToPlayerSize: true,
+    maxLiveSyncPlaybackRate: 1.1,
+    manifestLoadPolicy: policy,
+    playlistLoadPolicy: policy,
+    fragLoadPolicy: policy,
   };
 }
 
@@ -37,11 +44,16 @@ export class HlsPlayer {
   /** `baseUrl` is the edge's `hls_base_url`: empty without a CDN, and undefined if the edge's release has no HLS. */
   constructor(video: HTMLVideoElement, baseUrl: string | undefined, id: string) {
     this.#video = video;
-    video.addEventListener('loadedmetadata', () => {
-      video.play().catch((error: Error) => (this.#isAutoplayRefused = error.name === 'NotAllowedError'));
-    }, { signal: this.#abort.signal });
+    video.addEventListener(
+      'loadedmetadata',
+      () => {
+        video.play().catch((error: Error) => (this.#isAutoplayRefused = error.name === 'NotAllowedError'));
+      },
+      { signal: this.#abort.signal },
+    );
     if (baseUrl === undefined) this.#fail('unsupported');
-    else this.#load(`${baseUrl || origin()}/hls/${encodeURIComponent(id)}/index.m3u8`).catch(() => this.#fail('failed'));
+    else
+      this.#load(`${baseUrl || origin()}/hls/${encodeURIComponent(id)}/index.m3u8`).catch(() => this.#fail('failed'));
   }
 
   /** The capture time of the current frame, in Unix milliseconds. */
@@ -69,7 +81,11 @@ export class HlsPlayer {
     // Time spent paused counts towards neither timeout.
     if (isPaused) this.#startedAt = now;
     if (isPaused && this.#advancedAt !== undefined) this.#advancedAt = now;
-    return judgeHls({ ageMs: now - this.#startedAt, idleMs: this.#advancedAt === undefined ? undefined : now - this.#advancedAt, isPaused });
+    return judgeHls({
+      ageMs: now - this.#startedAt,
+      idleMs: this.#advancedAt === undefined ? undefined : now - this.#advancedAt,
+      isPaused,
+    });
   }
 
   end(): void {
@@ -116,7 +132,11 @@ export class HlsPlayer {
     const video = this.#video;
     const { seekable } = video;
     // A native player's seekable range ends at the playlist's hold-back.
-    const livePositionS = this.#hls ? this.#hls.liveSyncPosition : seekable.length > 0 ? seekable.end(seekable.length - 1) : null;
+    const livePositionS = this.#hls
+      ? this.#hls.liveSyncPosition
+      : seekable.length > 0
+        ? seekable.end(seekable.length - 1)
+        : null;
     if (livePositionS !== null && isFarBehind(video.currentTime, livePositionS)) video.currentTime = livePositionS;
   }
 }

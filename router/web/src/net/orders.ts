@@ -1,7 +1,15 @@
 /** API calls for checkout, orders and the seller's shipping and payment settings. */
 import { signal as createSignal } from '@preact/signals';
 import type { components } from '../core/openapi';
-import type { NextOffer, OrderActionRequest, OrderDetails, OrderPage, OrderRef, Quote, SellerSettings } from '../core/order';
+import type {
+  NextOffer,
+  OrderActionRequest,
+  OrderDetails,
+  OrderPage,
+  OrderRef,
+  Quote,
+  SellerSettings,
+} from '../core/order';
 import type { OrderSearchParams } from '../core/salesreport';
 import { localStore } from '../storage';
 import { ask, call, problemOf } from './api';
@@ -49,30 +57,72 @@ const afterClaim = <T>(request: () => Promise<T>): Promise<T> => claimGuest().th
 const pageAt = (cursor: string | undefined) => ({ limit: 50, ...(cursor && { cursor }) });
 
 // During a rolling upgrade, a node of release 0.2.0 may respond without the newer fields.
-const withState = <T extends OrderDetails>(order: T): T => Object.assign({ state: order.status, commission: 0, refunded: 0 }, order);
-const completePage = (order: OrderPage): OrderPage => Object.assign({ available_actions: order.actions, seller_active: true }, withState(order));
+const withState = <T extends OrderDetails>(order: T): T =>
+  Object.assign({ state: order.status, commission: 0, refunded: 0 }, order);
+const completePage = (order: OrderPage): OrderPage =>
+  Object.assign({ available_actions: order.actions, seller_active: true }, withState(order));
 const completeList = (list: OrderList): OrderList => ({ ...list, items: list.items.map(withState) });
 
 /** Without `offer`: a buyer's own latest offer, and for anyone else the latest of all. */
-export const getOrderPage = (id: string, hat: Hat, { offer, signal }: { offer?: number | undefined; signal?: AbortSignal } = {}): Promise<OrderPage> =>
-  afterClaim(() => ask('get', '/api/v1/orders/{id}', { at: { id }, query: offer ? { offer } : {}, hat, signal })).then(completePage);
-export const getOrderHistory = async ({ auction: id, offer }: OrderRef, hat: Hat, signal: AbortSignal): Promise<Schemas['OrderEvent'][]> =>
+export const getOrderPage = (
+  id: string,
+  hat: Hat,
+  { offer, signal }: { offer?: number | undefined; signal?: AbortSignal } = {},
+): Promise<OrderPage> =>
+  afterClaim(() => ask('get', '/api/v1/orders/{id}', { at: { id }, query: offer ? { offer } : {}, hat, signal })).then(
+    completePage,
+  );
+export const getOrderHistory = async (
+  { auction: id, offer }: OrderRef,
+  hat: Hat,
+  signal: AbortSignal,
+): Promise<Schemas['OrderEvent'][]> =>
   (await ask('get', '/api/v1/orders/{id}/history', { at: { id }, query: { offer }, hat, signal, once: true })).items;
-export const getQuote = (id: string, combine: boolean): Promise<Quote> => ask('get', '/api/v1/orders/{id}/quote', { at: { id }, query: { combine }, hat: 'bidder' });
-export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> => ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' }).then(completePage);
+export const getQuote = (id: string, combine: boolean): Promise<Quote> =>
+  ask('get', '/api/v1/orders/{id}/quote', { at: { id }, query: { combine }, hat: 'bidder' });
+export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> =>
+  ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' }).then(completePage);
 export const actOnOrder = ({ auction: id, offer }: OrderRef, hat: Hat, body: OrderActionRequest): Promise<OrderPage> =>
   ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body, hat }).then(completePage);
 /** Requests with the same `key` refund once. */
-export const refundPart = ({ auction: id, offer }: OrderRef, hat: Hat, amount: number, key: string): Promise<OrderPage> =>
-  ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body: { action: 'refund_part', amount }, headers: { 'Idempotency-Key': key }, hat });
-export const markPaid = (id: string, body: Schemas['ExternalPayment']): Promise<OrderPage> => ask('post', '/api/v1/admin/orders/{id}/mark-paid', { at: { id }, body, hat: 'bidder' }).then(completePage);
-export const getNextOffer = (id: string, hat: Hat): Promise<NextOffer> => ask('get', '/api/v1/orders/{id}/offers/next', { at: { id }, hat });
-export const makeOffer = (id: string, hat: Hat, body: Schemas['NewOffer']): Promise<OrderPage> => ask('post', '/api/v1/orders/{id}/offers', { at: { id }, body, hat });
+export const refundPart = (
+  { auction: id, offer }: OrderRef,
+  hat: Hat,
+  amount: number,
+  key: string,
+): Promise<OrderPage> =>
+  ask('post', '/api/v1/orders/{id}/actions', {
+    at: { id },
+    query: { offer },
+    body: { action: 'refund_part', amount },
+    headers: { 'Idempotency-Key': key },
+    hat,
+  });
+export const markPaid = (id: string, body: Schemas['ExternalPayment']): Promise<OrderPage> =>
+  ask('post', '/api/v1/admin/orders/{id}/mark-paid', { at: { id }, body, hat: 'bidder' }).then(completePage);
+export const getNextOffer = (id: string, hat: Hat): Promise<NextOffer> =>
+  ask('get', '/api/v1/orders/{id}/offers/next', { at: { id }, hat });
+export const makeOffer = (id: string, hat: Hat, body: Schemas['NewOffer']): Promise<OrderPage> =>
+  ask('post', '/api/v1/orders/{id}/offers', { at: { id }, body, hat });
 export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?: AbortSignal): Promise<OrderList> =>
-  afterClaim(() => ask('get', `/api/v1/me/${side}`, { query: pageAt(cursor), hat: side === 'sales' ? 'seller' : 'bidder', signal })).then(completeList);
-export const listAllOrders = (cursor?: string, search: OrderSearchParams = {}, signal?: AbortSignal): Promise<OrderList> =>
-  ask('get', '/api/v1/admin/orders', { query: { ...search, ...pageAt(cursor) }, hat: 'bidder', signal }).then(completeList);
-export const getLedger = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['LedgerPage']> => ask('get', '/api/v1/ledger', { query: pageAt(cursor), hat: 'seller', signal });
-export const exportSales = async (format: 'xlsx' | 'csv'): Promise<Blob> => (await call(`/api/v1/me/sales.${format}`, { hat: 'seller', headers: { Accept: '*/*' }, ms: EXPORT_TIMEOUT_MS })).blob();
-export const getSellerSettings = (): Promise<SellerSettings> => ask('get', '/api/v1/me/seller-settings', { hat: 'seller' });
-export const saveSellerSettings = (body: SellerSettings): Promise<SellerSettings> => ask('put', '/api/v1/me/seller-settings', { body, hat: 'seller' });
+  afterClaim(() =>
+    ask('get', `/api/v1/me/${side}`, { query: pageAt(cursor), hat: side === 'sales' ? 'seller' : 'bidder', signal }),
+  ).then(completeList);
+export const listAllOrders = (
+  cursor?: string,
+  search: OrderSearchParams = {},
+  signal?: AbortSignal,
+): Promise<OrderList> =>
+  ask('get', '/api/v1/admin/orders', { query: { ...search, ...pageAt(cursor) }, hat: 'bidder', signal }).then(
+    completeList,
+  );
+export const getLedger = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['LedgerPage']> =>
+  ask('get', '/api/v1/ledger', { query: pageAt(cursor), hat: 'seller', signal });
+export const exportSales = async (format: 'xlsx' | 'csv'): Promise<Blob> =>
+  (
+    await call(`/api/v1/me/sales.${format}`, { hat: 'seller', headers: { Accept: '*/*' }, ms: EXPORT_TIMEOUT_MS })
+  ).blob();
+export const getSellerSettings = (): Promise<SellerSettings> =>
+  ask('get', '/api/v1/me/seller-settings', { hat: 'seller' });
+export const saveSellerSettings = (body: SellerSettings): Promise<SellerSettings> =>
+  ask('put', '/api/v1/me/seller-settings', { body, hat: 'seller' });

@@ -10,8 +10,14 @@ const EXPORT_TIMEOUT_MS = 120_000;
 const STALE: Problem = { code: 'stale', title: 'the parcel has changed', status: 409 };
 
 /** Without either field, the current orders. */
-export interface ParcelScope { show?: string; all?: boolean }
-export interface LoadedParcels { parcels: ParcelDetails[]; hasMore: boolean }
+export interface ParcelScope {
+  show?: string;
+  all?: boolean;
+}
+export interface LoadedParcels {
+  parcels: ParcelDetails[];
+  hasMore: boolean;
+}
 
 /** Whether the node is of an older release, or the cluster is below version 6. */
 export function isUnsupported(caught: unknown): boolean {

@@ -6,14 +6,23 @@ import { ask } from './api';
 export const getPaymentSetup = (): Promise<PaymentSetup> => ask('get', '/api/v1/payments', {});
 
 /** Also finishes a card setup that the buyer has completed. */
-export const getWallet = (signal?: AbortSignal): Promise<Wallet> => ask('get', '/api/v1/me/wallet', { hat: 'bidder', signal });
-export const saveAddress = (body: ShippingAddress): Promise<Wallet> => ask('put', '/api/v1/me/wallet/address', { body, hat: 'bidder' });
+export const getWallet = (signal?: AbortSignal): Promise<Wallet> =>
+  ask('get', '/api/v1/me/wallet', { hat: 'bidder', signal });
+export const saveAddress = (body: ShippingAddress): Promise<Wallet> =>
+  ask('put', '/api/v1/me/wallet/address', { body, hat: 'bidder' });
 export const removeAddress = (): Promise<Wallet> => ask('delete', '/api/v1/me/wallet/address', { hat: 'bidder' });
 export const removeCard = (): Promise<Wallet> => ask('delete', '/api/v1/me/wallet/card', { hat: 'bidder' });
 /** Returns the URL of the processor's page. */
-export const startCardSetup = async (returnPath: string): Promise<string> => (await ask('post', '/api/v1/me/wallet/card-setup', { body: { return_path: returnPath }, hat: 'bidder' })).url;
+export const startCardSetup = async (returnPath: string): Promise<string> =>
+  (await ask('post', '/api/v1/me/wallet/card-setup', { body: { return_path: returnPath }, hat: 'bidder' })).url;
 
-export const getPayoutStatus = async (signal: AbortSignal): Promise<PayoutStatus> => (await ask('get', '/api/v1/me/payout-account', { hat: 'seller', signal })).status;
+export const getPayoutStatus = async (signal: AbortSignal): Promise<PayoutStatus> =>
+  (await ask('get', '/api/v1/me/payout-account', { hat: 'seller', signal })).status;
 /** Returns the URL of the processor's page. */
 export const startOnboarding = async (country: string, returnPath: string): Promise<string> =>
-  (await ask('post', '/api/v1/me/payout-account/onboarding', { body: { country, return_path: returnPath }, hat: 'seller' })).url;
+  (
+    await ask('post', '/api/v1/me/payout-account/onboarding', {
+      body: { country, return_path: returnPath },
+      hat: 'seller',
+    })
+  ).url;

@@ -7,7 +7,11 @@ const EXPORT_TIMEOUT_MS = 900_000;
 
 export const getSalesReport = (days: number, signal: AbortSignal): Promise<SalesReport> =>
   ask('get', '/api/v1/admin/sales', {
-    query: recentDays(days, new Date()), hat: 'bidder', signal, once: true, ms: REPORT_TIMEOUT_MS,
+    query: recentDays(days, new Date()),
+    hat: 'bidder',
+    signal,
+    once: true,
+    ms: REPORT_TIMEOUT_MS,
   });
 
 export async function exportOrders(format: 'xlsx' | 'csv', search: OrderSearchParams): Promise<Blob> {

@@ -15,19 +15,31 @@ export const REPORT_REASONS: ReportReason[] = ['counterfeit', 'prohibited', 'fra
 const hat = 'bidder';
 
 export const getSiteLinks = (): Promise<SiteLinks> => ask('get', '/api/v1/site', {});
-export const getSeller = (id: string, signal?: AbortSignal): Promise<Seller> => ask('get', '/api/v1/sellers/{id}', { at: { id }, hat, signal });
+export const getSeller = (id: string, signal?: AbortSignal): Promise<Seller> =>
+  ask('get', '/api/v1/sellers/{id}', { at: { id }, hat, signal });
 /** Sent without a token, so that a CDN can share the response. */
-export const getReputation = (id: string, signal: AbortSignal): Promise<Schemas['SellerReputation']> => ask('get', '/api/v1/sellers/{id}/reputation', { at: { id }, signal, once: true });
-export const listSellerShows = async (seller: string, signal: AbortSignal): Promise<Schemas['Show'][]> => (await ask('get', '/api/v1/shows', { query: { seller }, signal })).items;
+export const getReputation = (id: string, signal: AbortSignal): Promise<Schemas['SellerReputation']> =>
+  ask('get', '/api/v1/sellers/{id}/reputation', { at: { id }, signal, once: true });
+export const listSellerShows = async (seller: string, signal: AbortSignal): Promise<Schemas['Show'][]> =>
+  (await ask('get', '/api/v1/shows', { query: { seller }, signal })).items;
 export const saveBio = (bio: string): Promise<unknown> => ask('put', '/api/v1/me/profile', { body: { bio }, hat });
-export const setFollowing = (id: string, following: boolean): Promise<unknown> => ask(following ? 'put' : 'delete', '/api/v1/me/following/{id}', { at: { id }, hat });
+export const setFollowing = (id: string, following: boolean): Promise<unknown> =>
+  ask(following ? 'put' : 'delete', '/api/v1/me/following/{id}', { at: { id }, hat });
 export const listFollowing = (): Promise<Schemas['FollowedSellers']> => ask('get', '/api/v1/me/following', { hat });
-export const listNotifications = (signal: AbortSignal): Promise<Schemas['Notifications']> => ask('get', '/api/v1/me/notifications', { hat, signal });
-export const sendReport = (target: ReportTarget, reason: ReportReason, note: string): Promise<unknown> => ask('post', '/api/v1/reports', { body: { ...target, reason, note }, hat });
-export const listReports = (status: 'open' | 'closed', cursor?: string): Promise<Schemas['ReportCasePage']> => ask('get', '/api/v1/admin/reports', { query: { status, ...(cursor && { cursor }) }, hat });
+export const listNotifications = (signal: AbortSignal): Promise<Schemas['Notifications']> =>
+  ask('get', '/api/v1/me/notifications', { hat, signal });
+export const sendReport = (target: ReportTarget, reason: ReportReason, note: string): Promise<unknown> =>
+  ask('post', '/api/v1/reports', { body: { ...target, reason, note }, hat });
+export const listReports = (status: 'open' | 'closed', cursor?: string): Promise<Schemas['ReportCasePage']> =>
+  ask('get', '/api/v1/admin/reports', { query: { status, ...(cursor && { cursor }) }, hat });
 export const resolveReport = (id: string, outcome: 'actioned' | 'dismissed', note: string): Promise<unknown> =>
   ask('post', '/api/v1/admin/reports/{case}/resolve', { at: { case: id }, body: { outcome, note }, hat });
 /** Ends a reported show, and closes its case. */
 export const endReportedShow = (id: string, note: string): Promise<unknown> =>
-  ask('post', '/api/v1/admin/reports/{case}/resolve', { at: { case: id }, body: { outcome: 'actioned', note, end_show: true }, hat });
-export const searchUsers = async (q: string): Promise<UserMatch[]> => (await ask('get', '/api/v1/admin/users', { query: { q }, hat })).items;
+  ask('post', '/api/v1/admin/reports/{case}/resolve', {
+    at: { case: id },
+    body: { outcome: 'actioned', note, end_show: true },
+    hat,
+  });
+export const searchUsers = async (q: string): Promise<UserMatch[]> =>
+  (await ask('get', '/api/v1/admin/users', { query: { q }, hat })).items;

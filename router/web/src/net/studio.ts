@@ -7,30 +7,48 @@ import type { Show } from '../core/show';
 import type { Auction } from '../core/types';
 import { ask, listAuctions } from './api';
 
-export interface ShowDetails { title: string; description: string; start_at_ms?: number; bidder_level?: BidderLevel; category?: string }
+export interface ShowDetails {
+  title: string;
+  description: string;
+  start_at_ms?: number;
+  bidder_level?: BidderLevel;
+  category?: string;
+}
 const hat = 'seller';
 
 export const createShow = (body: ShowDetails): Promise<Show> => ask('post', '/api/v1/shows', { body, hat });
-export const editShow = (id: string, body: ShowDetails): Promise<Show> => ask('put', '/api/v1/shows/{id}', { at: { id }, body, hat });
+export const editShow = (id: string, body: ShowDetails): Promise<Show> =>
+  ask('put', '/api/v1/shows/{id}', { at: { id }, body, hat });
 export const endShow = (id: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/end', { at: { id }, hat });
-export const listOwnShows = async (signal: AbortSignal): Promise<Show[]> => (await ask('get', '/api/v1/shows', { hat, signal })).items;
-export const showOfLot = (id: string, signal: AbortSignal): Promise<Show> => ask('get', '/api/v1/auctions/{id}/show', { at: { id }, signal });
+export const listOwnShows = async (signal: AbortSignal): Promise<Show[]> =>
+  (await ask('get', '/api/v1/shows', { hat, signal })).items;
+export const showOfLot = (id: string, signal: AbortSignal): Promise<Show> =>
+  ask('get', '/api/v1/auctions/{id}/show', { at: { id }, signal });
 
 /** Naming the previous lot makes a repeated request harmless. */
-export const startNextLot = ({ id, last }: Show): Promise<Show> => ask('post', '/api/v1/shows/{id}/next', { at: { id }, body: { after: last ?? null }, hat });
-export const addLot = (id: string, auction: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/lots', { at: { id }, body: { auction }, hat });
+export const startNextLot = ({ id, last }: Show): Promise<Show> =>
+  ask('post', '/api/v1/shows/{id}/next', { at: { id }, body: { after: last ?? null }, hat });
+export const addLot = (id: string, auction: string): Promise<Show> =>
+  ask('post', '/api/v1/shows/{id}/lots', { at: { id }, body: { auction }, hat });
 export const addLots = (id: string, lots: QueuedLot[]): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/lot-batches', { at: { id }, body: { lots }, hat });
 /** A repeat with the same `key` returns the same draft. */
 export const createDraft = (body: Body, key: string): Promise<Auction> =>
   ask('post', '/api/v1/auctions', { body, headers: { 'Idempotency-Key': key }, hat });
-export const removeLot = (id: string, lot: string): Promise<Show> => ask('delete', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, hat });
+export const removeLot = (id: string, lot: string): Promise<Show> =>
+  ask('delete', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, hat });
 /** Moves these lots to the front of the queue, in this order. */
-export const reorderLots = (id: string, order: string[]): Promise<Show> => ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });
-export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> => ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
+export const reorderLots = (id: string, order: string[]): Promise<Show> =>
+  ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });
+export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> =>
+  ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
 
 /** The currency of each of the seller's recent listings, or of none if they cannot be listed. */
 export const listCurrencies = (seller: string, signal: AbortSignal): Promise<string[]> =>
-  listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal }).then(({ items }) => items.map(({ currency }) => currency), () => []);
+  listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal }).then(
+    ({ items }) => items.map(({ currency }) => currency),
+    () => [],
+  );
 
-export const listRecentSales = async (signal: AbortSignal): Promise<components['schemas']['OrderDetails'][]> => (await ask('get', '/api/v1/me/sales', { query: { limit: 50 }, hat, signal })).items;
+export const listRecentSales = async (signal: AbortSignal): Promise<components['schemas']['OrderDetails'][]> =>
+  (await ask('get', '/api/v1/me/sales', { query: { limit: 50 }, hat, signal })).items;

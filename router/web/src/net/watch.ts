@@ -27,10 +27,13 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   const retryLater = (): void => {
     if (retry !== 0 || state !== 'started' || !connection.hears('watch')) return;
     refusals += 1;
-    retry = window.setTimeout(() => {
-      retry = 0;
-      connection.send({ t: 'watch', ...topic });
-    }, Math.min(RETRY_MAX_MS, RETRY_MS * 2 ** (refusals - 1)) * (0.5 + Math.random() / 2));
+    retry = window.setTimeout(
+      () => {
+        retry = 0;
+        connection.send({ t: 'watch', ...topic });
+      },
+      Math.min(RETRY_MAX_MS, RETRY_MS * 2 ** (refusals - 1)) * (0.5 + Math.random() / 2),
+    );
   };
   const stopTimers = (): void => {
     window.clearInterval(poll);
@@ -59,7 +62,8 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
       if (message.t === 'hello') start();
       else if (message.t === 'problem' && message.id == null && (message.a ?? a) === a) retryLater();
       else if (message.t === 'media' && topic.what === 'media' && message.a === a) changed(message);
-      else if (message.t === 'invalidate' && message.what === topic.what && (message.a ?? undefined) === a) changed(message);
+      else if (message.t === 'invalidate' && message.what === topic.what && (message.a ?? undefined) === a)
+        changed(message);
     },
   };
   const connection = connect(hat, subscriber);

@@ -19,8 +19,13 @@ export default function Checkout({ id = '' }: { id?: string }): VNode {
   return (
     <div class="order-page">
       <h1 tabIndex={-1}>{t('checkout.title')}</h1>
-      {me ? <CheckoutFlow key={me} id={id} isEditing={new URLSearchParams(query.value).has('edit')} onDone={finish} />
-        : arriving.value ? <SkeletonRows /> : <SignInFirst hat="bidder" text={t('checkout.signIn')} />}
+      {me ? (
+        <CheckoutFlow key={me} id={id} isEditing={new URLSearchParams(query.value).has('edit')} onDone={finish} />
+      ) : arriving.value ? (
+        <SkeletonRows />
+      ) : (
+        <SignInFirst hat="bidder" text={t('checkout.signIn')} />
+      )}
     </div>
   );
 }

@@ -30,7 +30,9 @@ export default function Home(): VNode {
           <h1 tabIndex={-1}>{t('home.headline')}</h1>
           <p>{t('home.pitch')}</p>
         </div>
-        <a class="button small" href="/studio">{t('home.sell')}</a>
+        <a class="button small" href="/studio">
+          {t('home.sell')}
+        </a>
       </section>
       <CategoryChips current={category} />
       {category ? <CategoryWall key={category} category={category} /> : <Wall />}
@@ -59,12 +61,18 @@ function Wall(): VNode {
   const listing = home.value;
   return (
     <>
-      {failed && <p class="banner warn" role="status">{t('home.error')}</p>}
+      {failed && (
+        <p class="banner warn" role="status">
+          {t('home.error')}
+        </p>
+      )}
       {!listing && !failed && <SkeletonCards />}
       {listing && <ListingSections listing={listing} linked />}
       {listing && isEmpty(listing) && (
         <EmptyState icon={<Camera />} title={t('home.empty')} text={t('home.emptyText')}>
-          <a class="button" href="/studio">{t('home.sell')}</a>
+          <a class="button" href="/studio">
+            {t('home.sell')}
+          </a>
         </EmptyState>
       )}
     </>
@@ -77,12 +85,18 @@ function CategoryWall({ category }: { category: string }): VNode {
   const listing = found && { shows: found.shows, open: [], ended: [], isPartial: false, isArchiveDown: false };
   return (
     <>
-      {failed && <p class="banner warn" role="status">{t('home.error')}</p>}
+      {failed && (
+        <p class="banner warn" role="status">
+          {t('home.error')}
+        </p>
+      )}
       {!listing && !failed && <SkeletonCards />}
       {listing && <ListingSections listing={listing} />}
       {listing && isEmpty(listing) && (
         <EmptyState icon={<Camera />} title={t('wall.empty')}>
-          <a class="button soft" href="/">{t('wall.browse')}</a>
+          <a class="button soft" href="/">
+            {t('wall.browse')}
+          </a>
         </EmptyState>
       )}
     </>

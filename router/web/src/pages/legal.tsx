@@ -28,12 +28,25 @@ export default function Legal(): VNode {
       <h1 tabIndex={-1}>{t(`footer.${name}`)}</h1>
       {shown && version && (inForce === undefined || version < inForce) && (
         <p class="banner warn">
-          {t('legal.outdated')} {url && <a href={inForce ? `/${name}` : url} target="_top">{t('legal.current')}</a>}
+          {t('legal.outdated')}{' '}
+          {url && (
+            <a href={inForce ? `/${name}` : url} target="_top">
+              {t('legal.current')}
+            </a>
+          )}
         </p>
       )}
       {shown && <DocumentText shown={shown} />}
       {list.items?.length === 0 && (
-        <p class="muted">{url ? <a href={url} target="_top">{t('legal.current')}</a> : t('legal.none')}</p>
+        <p class="muted">
+          {url ? (
+            <a href={url} target="_top">
+              {t('legal.current')}
+            </a>
+          ) : (
+            t('legal.none')
+          )}
+        </p>
       )}
       <PageEnd list={list} />
     </article>
@@ -49,7 +62,14 @@ function DocumentText({ shown }: { shown: SiteDocument }): VNode {
       <p class="hint">{t('legal.published', { date })}</p>
       <div class="legal-text" lang={language}>
         {parseDocument(shown[language]).map(({ kind, lines }, index) => {
-          if (kind === 'list') return <ul key={index}>{lines.map((line, at) => <li key={at}>{line}</li>)}</ul>;
+          if (kind === 'list')
+            return (
+              <ul key={index}>
+                {lines.map((line, at) => (
+                  <li key={at}>{line}</li>
+                ))}
+              </ul>
+            );
           return kind === 'heading' ? <h2 key={index}>{lines[0]}</h2> : <p key={index}>{lines.join('\n')}</p>;
         })}
       </div>

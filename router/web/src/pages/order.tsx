@@ -32,18 +32,28 @@ import { ReportDialog } from '../ui/report';
 /** Checkout, payment reports and shipping are not pushed to the other party. */
 const POLL_MS = 4_000;
 const SETTINGS_POLL_MS = 60_000;
-const LISTS = { buyer: ['/purchases', 'nav.purchases'], seller: ['/sales', 'nav.sales'], operator: ['/staff?tab=orders', 'nav.staff'] } as const;
+const LISTS = {
+  buyer: ['/purchases', 'nav.purchases'],
+  seller: ['/sales', 'nav.sales'],
+  operator: ['/staff?tab=orders', 'nav.staff'],
+} as const;
 
 /** `sale` is the lot's latest offer, which decides what the seller can do once this one is unpaid or has ended. */
-interface Loaded { order: OrderPage; hat: Hat; sale?: Order | undefined }
+interface Loaded {
+  order: OrderPage;
+  hat: Hat;
+  sale?: Order | undefined;
+}
 
 /** A guest has separate buyer and seller identities, so both are tried. `null`: the order is not the user's. */
 async function loadOrder(id: string, offer: number | undefined, signal: AbortSignal): Promise<Loaded | null> {
-  const preferred: Hat[] = new URLSearchParams(query.value).get('as') === 'seller' ? ['seller', 'bidder'] : ['bidder', 'seller'];
+  const preferred: Hat[] =
+    new URLSearchParams(query.value).get('as') === 'seller' ? ['seller', 'bidder'] : ['bidder', 'seller'];
   for (const hat of hasAccount.value ? preferred.slice(0, 1) : preferred.filter((one) => users[one].value)) {
     const order = await getOrderPage(id, hat, { offer, signal }).catch(ignoreNotFound);
     if (!order) continue;
-    const needsSale = order.role !== 'buyer' && ['awaiting_checkout', 'awaiting_payment', 'canceled'].includes(order.status);
+    const needsSale =
+      order.role !== 'buyer' && ['awaiting_checkout', 'awaiting_payment', 'canceled'].includes(order.status);
     return { order, hat, sale: needsSale ? await getOrder(id, hat) : undefined };
   }
   return null;
@@ -53,39 +63,90 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
   useTitle(t('order.title'));
   const me = users.bidder.value?.id ?? users.seller.value?.id;
   const offer = offerInQuery(query.value);
-  const [loaded, setLoaded, failed, reload] = useLooks(POLL_MS, me ? (signal) => loadOrder(id, offer, signal) : undefined, [me, offer]);
+  const [loaded, setLoaded, failed, reload] = useLooks(
+    POLL_MS,
+    me ? (signal) => loadOrder(id, offer, signal) : undefined,
+    [me, offer],
+  );
   const [listUrl, listName] = LISTS[loaded?.order.role ?? 'buyer'];
   return (
     <div class="order-page">
       <div>
-        {loaded && <a class="back" href={listUrl}><Back />{t(listName)}</a>}
+        {loaded && (
+          <a class="back" href={listUrl}>
+            <Back />
+            {t(listName)}
+          </a>
+        )}
         <h1 tabIndex={-1}>{t('order.title')}</h1>
-        {loaded && <p class="faint small"><span class="digits" data-testid="order-number">{t('order.number', { number: loaded.order.number })}</span>{loaded.order.created_ms > 0 && ` · ${when(loaded.order.created_ms)}`}</p>}
+        {loaded && (
+          <p class="faint small">
+            <span class="digits" data-testid="order-number">
+              {t('order.number', { number: loaded.order.number })}
+            </span>
+            {loaded.order.created_ms > 0 && ` · ${when(loaded.order.created_ms)}`}
+          </p>
+        )}
       </div>
-      {failed && <p class="banner warn" role="status">{t('order.loadFailed')}</p>}
-      {!me && !arriving.value ? <SignInFirst hat="bidder" text={t('order.signIn')} /> : loaded === undefined && <SkeletonRows />}
+      {failed && (
+        <p class="banner warn" role="status">
+          {t('order.loadFailed')}
+        </p>
+      )}
+      {!me && !arriving.value ? (
+        <SignInFirst hat="bidder" text={t('order.signIn')} />
+      ) : (
+        loaded === undefined && <SkeletonRows />
+      )}
       {loaded === null && <OrderNotFound />}
       {loaded?.order.role === 'buyer' && <GuestWarning />}
       {loaded && <SimulatedNotice />}
-      {loaded && <OrderBody key={loaded.order.offer} {...loaded} onChange={(order) => setLoaded({ order, hat: loaded.hat })} reload={reload} />}
+      {loaded && (
+        <OrderBody
+          key={loaded.order.offer}
+          {...loaded}
+          onChange={(order) => setLoaded({ order, hat: loaded.hat })}
+          reload={reload}
+        />
+      )}
     </div>
   );
 }
 
-function OrderBody({ order, hat, sale, onChange, reload }: Loaded & { onChange: (order: OrderPage) => void; reload: () => void }): VNode {
+function OrderBody({
+  order,
+  hat,
+  sale,
+  onChange,
+  reload,
+}: Loaded & { onChange: (order: OrderPage) => void; reload: () => void }): VNode {
   const sum = (field: 'amount' | 'shipping_fee') => order.lots.reduce((total, lot) => total + lot[field], 0);
   const change = (next: OrderPage) => {
     onChange(next);
     reload();
   };
   return (
-    <div class="order-columns" data-testid="order-page" data-status={order.status} data-state={order.state} data-offer={order.offer} data-role={order.role}>
+    <div
+      class="order-columns"
+      data-testid="order-page"
+      data-status={order.status}
+      data-state={order.state}
+      data-offer={order.offer}
+      data-role={order.role}
+    >
       <div class="stack">
         <section class="panel stack order-status">
           <Status order={order} />
           <Timeline order={order} />
-          {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.status) && <InstructionsReminder />}
-          {order.payment_note && isUnpaid(order.status) && <dl class="facts pay-box"><dt>{t('order.note')}</dt><dd data-testid="payment-note">{order.payment_note}</dd></dl>}
+          {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.status) && (
+            <InstructionsReminder />
+          )}
+          {order.payment_note && isUnpaid(order.status) && (
+            <dl class="facts pay-box">
+              <dt>{t('order.note')}</dt>
+              <dd data-testid="payment-note">{order.payment_note}</dd>
+            </dl>
+          )}
           {order.carrier && <Tracking carrier={order.carrier} number={order.tracking_number} />}
           <Settlement order={order} />
           <OrderActions order={order} hat={hat} onChange={change} reload={reload} />
@@ -97,8 +158,16 @@ function OrderBody({ order, hat, sale, onChange, reload }: Loaded & { onChange: 
         <section class="panel stack">
           <h2>{t('order.items')}</h2>
           <LotList lots={order.lots} currency={order.currency} />
-          <Totals subtotal={sum('amount')} shipping={order.status === 'awaiting_checkout' ? undefined : sum('shipping_fee')} currency={order.currency} />
-          {order.role !== 'buyer' && order.commission > 0 && order.status !== 'canceled' && <p class="hint" data-testid="commission">{t('order.commission', { title: order.title, amount: money(order.commission, order.currency) })}</p>}
+          <Totals
+            subtotal={sum('amount')}
+            shipping={order.status === 'awaiting_checkout' ? undefined : sum('shipping_fee')}
+            currency={order.currency}
+          />
+          {order.role !== 'buyer' && order.commission > 0 && order.status !== 'canceled' && (
+            <p class="hint" data-testid="commission">
+              {t('order.commission', { title: order.title, amount: money(order.commission, order.currency) })}
+            </p>
+          )}
         </section>
         <AddressPanel order={order} hat={hat} onChange={change} />
         {order.role !== 'seller' && <Party role="seller" user={order.seller} />}
@@ -112,13 +181,22 @@ function OrderBody({ order, hat, sale, onChange, reload }: Loaded & { onChange: 
 function Status({ order }: { order: OrderPage }): VNode {
   const { state, role, cancel_reason: cancelReason, due_ms: dueMs } = order;
   if (!order.seller_active && role === 'buyer' && isUnpaid(state)) {
-    return <div class="banner bad" role="alert" data-testid="do-not-pay"><h2>{t('order.doNotPay.title')}</h2><p>{t('order.doNotPay')}</p></div>;
+    return (
+      <div class="banner bad" role="alert" data-testid="do-not-pay">
+        <h2>{t('order.doNotPay.title')}</h2>
+        <p>{t('order.doNotPay')}</p>
+      </div>
+    );
   }
   if (role === 'buyer' && isOpenOffer(order)) {
     return (
       <div class="order-headline" role="status">
         <h2>{t('order.card.offered', { amount: money(order.amount, order.currency) })}</h2>
-        {dueMs != null && <p class="muted" data-testid="deadline">{t('order.offerEnds', { when: when(dueMs) })}</p>}
+        {dueMs != null && (
+          <p class="muted" data-testid="deadline">
+            {t('order.offerEnds', { when: when(dueMs) })}
+          </p>
+        )}
       </div>
     );
   }
@@ -128,14 +206,33 @@ function Status({ order }: { order: OrderPage }): VNode {
   return (
     <div class="order-headline" role="status">
       <h2>{t(isCharging ? 'charge.title' : `order.${side}.${state}.title`, { amount })}</h2>
-      <p class="muted">{cancelReason && <span data-testid="cancel-reason">{t(`order.reason.${cancelReason}`)} </span>}{t(statusText(order))}</p>
-      {dueMs != null && isUnpaid(state) && state !== 'payment_reported' && !isCharging && <p class="banner warn" data-testid="deadline">{t('order.due', { when: when(dueMs) })} {t('order.dueText')}</p>}
-      {!order.seller_active && <p class="banner bad" data-testid="seller-inactive">{t(role === 'buyer' ? 'order.sellerInactive.buyer' : 'order.sellerInactive')}</p>}
+      <p class="muted">
+        {cancelReason && <span data-testid="cancel-reason">{t(`order.reason.${cancelReason}`)} </span>}
+        {t(statusText(order))}
+      </p>
+      {dueMs != null && isUnpaid(state) && state !== 'payment_reported' && !isCharging && (
+        <p class="banner warn" data-testid="deadline">
+          {t('order.due', { when: when(dueMs) })} {t('order.dueText')}
+        </p>
+      )}
+      {!order.seller_active && (
+        <p class="banner bad" data-testid="seller-inactive">
+          {t(role === 'buyer' ? 'order.sellerInactive.buyer' : 'order.sellerInactive')}
+        </p>
+      )}
     </div>
   );
 }
 
-function AddressPanel({ order, hat, onChange }: { order: OrderPage; hat: Hat; onChange: (order: OrderPage) => void }): VNode | null {
+function AddressPanel({
+  order,
+  hat,
+  onChange,
+}: {
+  order: OrderPage;
+  hat: Hat;
+  onChange: (order: OrderPage) => void;
+}): VNode | null {
   const [isCorrecting, setCorrecting] = useState(false);
   const { address, available_actions: actions } = order;
   if (!address) return null;
@@ -143,12 +240,33 @@ function AddressPanel({ order, hat, onChange }: { order: OrderPage; hat: Hat; on
     <section class="panel stack">
       <div class="panel-head">
         <h2>{t('address.title')}</h2>
-        {actions.includes('checkout') && <a class="link" href={`${href({ page: 'checkout', id: order.auction })}?edit`}>{t('address.change')}</a>}
-        {actions.includes('correct_address') && <button type="button" class="button soft small" data-action="correct_address" onClick={() => setCorrecting(true)}>{t('address.change')}</button>}
+        {actions.includes('checkout') && (
+          <a class="link" href={`${href({ page: 'checkout', id: order.auction })}?edit`}>
+            {t('address.change')}
+          </a>
+        )}
+        {actions.includes('correct_address') && (
+          <button
+            type="button"
+            class="button soft small"
+            data-action="correct_address"
+            onClick={() => setCorrecting(true)}
+          >
+            {t('address.change')}
+          </button>
+        )}
         {order.role !== 'buyer' && <CopyButton text={addressText(address)} label={t('address.title')} />}
       </div>
       <AddressView address={address} />
-      {isCorrecting && <AddressCorrection order={order} hat={hat} current={address} onChange={onChange} onClose={() => setCorrecting(false)} />}
+      {isCorrecting && (
+        <AddressCorrection
+          order={order}
+          hat={hat}
+          current={address}
+          onChange={onChange}
+          onClose={() => setCorrecting(false)}
+        />
+      )}
     </section>
   );
 }
@@ -159,8 +277,15 @@ function Timeline({ order }: { order: OrderPage }): VNode {
       {milestones(order).map(({ name, isDone, atMs }) => (
         <li key={name} class={isDone ? 'done' : undefined} data-milestone={name}>
           <span class="timeline-dot">{isDone && (name === 'canceled' ? <Close /> : <Check />)}</span>
-          <span>{t(`order.step.${name}`)}{!isDone && <span class="quiet"> {t('order.step.pending')}</span>}</span>
-          {isDone && atMs ? <time class="hint" dateTime={new Date(atMs).toISOString()} title={when(atMs)}>{new Date(atMs).toLocaleDateString(locale.value, { month: 'short', day: 'numeric' })}</time> : null}
+          <span>
+            {t(`order.step.${name}`)}
+            {!isDone && <span class="quiet"> {t('order.step.pending')}</span>}
+          </span>
+          {isDone && atMs ? (
+            <time class="hint" dateTime={new Date(atMs).toISOString()} title={when(atMs)}>
+              {new Date(atMs).toLocaleDateString(locale.value, { month: 'short', day: 'numeric' })}
+            </time>
+          ) : null}
         </li>
       ))}
     </ol>
@@ -172,9 +297,16 @@ function Tracking({ carrier, number }: { carrier: string; number: string | null 
   return (
     <div class="pay-box tracking" data-testid="tracking">
       <Truck />
-      <p><span class="muted small">{carrier}</span><strong class="digits">{number}</strong></p>
+      <p>
+        <span class="muted small">{carrier}</span>
+        <strong class="digits">{number}</strong>
+      </p>
       <div class="tracking-actions">
-        {url && <a class="button soft small" href={url} target="_blank" rel="noopener noreferrer">{t('order.track')}</a>}
+        {url && (
+          <a class="button soft small" href={url} target="_blank" rel="noopener noreferrer">
+            {t('order.track')}
+          </a>
+        )}
         {number && <CopyButton text={number} label={t('order.tracking')} />}
       </div>
     </div>
@@ -185,7 +317,14 @@ function Tracking({ carrier, number }: { carrier: string; number: string | null 
 function InstructionsReminder(): VNode | null {
   const [settings] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
   if (!settings || settings.payment_instructions) return null;
-  return <p class="banner warn banner-action"><span>{t('sales.needInstructions')}</span><a class="button ink small" href="/sales?tab=settings">{t('sales.setUp')}</a></p>;
+  return (
+    <p class="banner warn banner-action">
+      <span>{t('sales.needInstructions')}</span>
+      <a class="button ink small" href="/sales?tab=settings">
+        {t('sales.setUp')}
+      </a>
+    </p>
+  );
 }
 
 function Party({ role, user }: { role: 'buyer' | 'seller'; user: OrderPage['buyer'] }): VNode {
@@ -194,9 +333,20 @@ function Party({ role, user }: { role: 'buyer' | 'seller'; user: OrderPage['buye
   return (
     <div class="panel party">
       <Avatar id={user.id} name={name} size={40} />
-      <p><span class="hint">{t(`order.party.${role}`)}</span>{isMember(user.id) ? <a href={href({ page: 'seller', id: user.id })}>{name}</a> : <strong>{withGuestLabel(user.id, name)}</strong>}</p>
-      <button type="button" class="button ghost small" onClick={() => setReporting(true)}>{t('report.action')}</button>
-      {isReporting && <ReportDialog target={{ kind: 'user', id: user.id }} name={name} onClose={() => setReporting(false)} />}
+      <p>
+        <span class="hint">{t(`order.party.${role}`)}</span>
+        {isMember(user.id) ? (
+          <a href={href({ page: 'seller', id: user.id })}>{name}</a>
+        ) : (
+          <strong>{withGuestLabel(user.id, name)}</strong>
+        )}
+      </p>
+      <button type="button" class="button ghost small" onClick={() => setReporting(true)}>
+        {t('report.action')}
+      </button>
+      {isReporting && (
+        <ReportDialog target={{ kind: 'user', id: user.id }} name={name} onClose={() => setReporting(false)} />
+      )}
     </div>
   );
 }

@@ -34,7 +34,9 @@ async function loadListing(seller: string, signal: AbortSignal): Promise<Listing
   return {
     ...listing,
     open: listing.open.filter(({ auction }) => !lots.has(auction.id)),
-    shows: shows.filter((show) => show.lots.length > 0 || show.phase === 'live' || show.start_at_ms).map((show) => ({ ...show, has_video: show.stream != null, viewers: 0, lots: show.lots.length })),
+    shows: shows
+      .filter((show) => show.lots.length > 0 || show.phase === 'live' || show.start_at_ms)
+      .map((show) => ({ ...show, has_video: show.stream != null, viewers: 0, lots: show.lots.length })),
   };
 }
 
@@ -42,7 +44,11 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
   const me = users.bidder.value?.id;
   const load = async (signal: AbortSignal) => (await getSeller(id, signal).catch(ignoreNotFound)) ?? null;
   const [seller, , failed, reload] = useLooks(PROFILE_POLL_MS, load, [me]);
-  const [listing, , listingFailed] = useLooks(LISTING_POLL_MS, seller ? (signal) => loadListing(seller.id, signal) : undefined, [seller?.id]);
+  const [listing, , listingFailed] = useLooks(
+    LISTING_POLL_MS,
+    seller ? (signal) => loadListing(seller.id, signal) : undefined,
+    [seller?.id],
+  );
   useTitle(seller ? userName(seller.id, seller.name) : undefined);
   if (seller === null) return <Missing />;
   const live = listing?.shows.find((show) => show.phase === 'live');
@@ -52,9 +58,17 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
         <div class="profile-banner" style={{ '--hue': hue(seller?.id ?? id) }}>
           {seller && <SellerImage id={seller.id} kind="banner" />}
         </div>
-        {seller && <ProfileHeader seller={seller} isMine={seller.id === me} isLive={live !== undefined} onFollow={reload} />}
+        {seller && (
+          <ProfileHeader seller={seller} isMine={seller.id === me} isLive={live !== undefined} onFollow={reload} />
+        )}
       </section>
-      {failed || listingFailed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : !listing && <SkeletonCards />}
+      {failed || listingFailed ? (
+        <p class="banner warn" role="status">
+          {t('ui.loadFailed')}
+        </p>
+      ) : (
+        !listing && <SkeletonCards />
+      )}
       {live && <FeaturedShow show={live} />}
       {listing && <ListingSections listing={{ ...listing, shows: listing.shows.filter((show) => show !== live) }} />}
       {listing && isEmpty(listing) && <EmptyState icon={<Tag />} title={t('profile.empty')} />}
@@ -63,7 +77,17 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
   );
 }
 
-function ProfileHeader({ seller, isMine, isLive, onFollow }: { seller: Seller; isMine: boolean; isLive: boolean; onFollow: () => void }): VNode {
+function ProfileHeader({
+  seller,
+  isMine,
+  isLive,
+  onFollow,
+}: {
+  seller: Seller;
+  isMine: boolean;
+  isLive: boolean;
+  onFollow: () => void;
+}): VNode {
   const [isReporting, setReporting] = useState(false);
   const name = userName(seller.id, seller.name);
   return (
@@ -73,20 +97,54 @@ function ProfileHeader({ seller, isMine, isLive, onFollow }: { seller: Seller; i
         <h1 tabIndex={-1}>{name}</h1>
         <p class="profile-stats">
           {seller.handle && <span>@{seller.handle}</span>}
-          {isMember(seller.id) ? <strong data-testid="followers">{tn('profile.followers', seller.followers)}</strong> : <span>{t('user.guest')}</span>}
+          {isMember(seller.id) ? (
+            <strong data-testid="followers">{tn('profile.followers', seller.followers)}</strong>
+          ) : (
+            <span>{t('user.guest')}</span>
+          )}
           <SellerReputation seller={seller.id} />
-          {seller.since_ms != null && <span>{t('profile.joined', { when: new Date(seller.since_ms).toLocaleDateString(locale.value, { year: 'numeric', month: 'long' }) })}</span>}
+          {seller.since_ms != null && (
+            <span>
+              {t('profile.joined', {
+                when: new Date(seller.since_ms).toLocaleDateString(locale.value, { year: 'numeric', month: 'long' }),
+              })}
+            </span>
+          )}
         </p>
-        {seller.bio && <p class="profile-bio" data-testid="bio">{seller.bio}</p>}
+        {seller.bio && (
+          <p class="profile-bio" data-testid="bio">
+            {seller.bio}
+          </p>
+        )}
       </div>
       <div class="lever-row">
-        {isMine && isMember(seller.id) && <a class="button soft" href="/me">{t('profile.edit')}</a>}
+        {isMine && isMember(seller.id) && (
+          <a class="button soft" href="/me">
+            {t('profile.edit')}
+          </a>
+        )}
         <FollowButton seller={seller.id} known={seller.following} onChange={onFollow} />
         {isModerator.value && !isMine && isMember(seller.id) && <TakeDownImages seller={seller.id} />}
-        <ShareButton title={name} path={href({ page: 'seller', id: seller.handle ?? seller.id })} class="icon-button soft" />
-        {!isMine && <button type="button" class="icon-button soft" aria-label={t('report.action')} data-testid="report-user" onClick={() => setReporting(true)}><Flag /></button>}
+        <ShareButton
+          title={name}
+          path={href({ page: 'seller', id: seller.handle ?? seller.id })}
+          class="icon-button soft"
+        />
+        {!isMine && (
+          <button
+            type="button"
+            class="icon-button soft"
+            aria-label={t('report.action')}
+            data-testid="report-user"
+            onClick={() => setReporting(true)}
+          >
+            <Flag />
+          </button>
+        )}
       </div>
-      {isReporting && <ReportDialog target={{ kind: 'user', id: seller.id }} name={name} onClose={() => setReporting(false)} />}
+      {isReporting && (
+        <ReportDialog target={{ kind: 'user', id: seller.id }} name={name} onClose={() => setReporting(false)} />
+      )}
     </div>
   );
 }

@@ -21,7 +21,12 @@ export default function Purchases(): VNode {
       <GuestWarning />
       {me && <UnreadOrders key={`unread ${me}`} side="buyer" />}
       {hasAccount.value && <Tabs tabs={TABS} label={t('nav.purchases')} name={(one) => t(`purchases.tab.${one}`)} />}
-      {me && (tab === 'orders' ? <OrderList key={me} side="purchases" /> : <MyAuctions key={`${me} ${tab}`} which={tab} me={me} />)}
+      {me &&
+        (tab === 'orders' ? (
+          <OrderList key={me} side="purchases" />
+        ) : (
+          <MyAuctions key={`${me} ${tab}`} which={tab} me={me} />
+        ))}
       {!me && !arriving.value && <SignInFirst hat="bidder" text={t('purchases.signIn')} />}
     </div>
   );

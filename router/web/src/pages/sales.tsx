@@ -30,15 +30,34 @@ export default function Sales(): VNode {
   const me = users.seller.value?.id;
   const shown = currentTab(TABS);
   const { isBusy, problem, run } = useSingleAction();
-  const download = (format: 'xlsx' | 'csv') => run(async () => saveFile(`rushroom-sales.${format}`, await exportSales(format)));
+  const download = (format: 'xlsx' | 'csv') =>
+    run(async () => saveFile(`rushroom-sales.${format}`, await exportSales(format)));
   return (
     <div class="list-page sales-page">
       <div class="panel-head">
         <h1 tabIndex={-1}>{t('nav.sales')}</h1>
         {me && (
           <div class="row">
-            <button type="button" class="button soft small" data-testid="export-xlsx" aria-disabled={isBusy} onClick={() => download('xlsx')}><Download />{t('sales.export')}</button>
-            <button type="button" class="button ghost small" data-testid="export-csv" aria-label={t('sales.exportCsv')} aria-disabled={isBusy} onClick={() => download('csv')}>CSV</button>
+            <button
+              type="button"
+              class="button soft small"
+              data-testid="export-xlsx"
+              aria-disabled={isBusy}
+              onClick={() => download('xlsx')}
+            >
+              <Download />
+              {t('sales.export')}
+            </button>
+            <button
+              type="button"
+              class="button ghost small"
+              data-testid="export-csv"
+              aria-label={t('sales.exportCsv')}
+              aria-disabled={isBusy}
+              onClick={() => download('csv')}
+            >
+              CSV
+            </button>
           </div>
         )}
       </div>
@@ -58,6 +77,13 @@ export default function Sales(): VNode {
 function Settings({ seller }: { seller: string }): VNode {
   const [currencies] = useLooks(CURRENCIES_POLL_MS, (signal) => listCurrencies(seller, signal), []);
   const [settings, setSettings, failed] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
-  if (settings && currencies) return <SellerSettingsForm settings={settings} currencies={currencies} onSaved={setSettings} />;
-  return failed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : <SkeletonRows />;
+  if (settings && currencies)
+    return <SellerSettingsForm settings={settings} currencies={currencies} onSaved={setSettings} />;
+  return failed ? (
+    <p class="banner warn" role="status">
+      {t('ui.loadFailed')}
+    </p>
+  ) : (
+    <SkeletonRows />
+  );
 }

@@ -38,16 +38,40 @@ export default function Search(): VNode {
   const filters = Number(params.has('min') || params.has('max')) + Number(params.has('days'));
   return (
     <>
-      <div class="page-head"><h1 tabIndex={-1}>{title}</h1></div>
+      <div class="page-head">
+        <h1 tabIndex={-1}>{title}</h1>
+      </div>
       <div class="chips">
-        <button type="button" class="chip" data-testid="filters" aria-haspopup="dialog" onClick={() => setFiltering(true)}>
-          <Sliders />{t('search.filters')}{filters > 0 && <span class="badge accent">{filters}</span>}
+        <button
+          type="button"
+          class="chip"
+          data-testid="filters"
+          aria-haspopup="dialog"
+          onClick={() => setFiltering(true)}
+        >
+          <Sliders />
+          {t('search.filters')}
+          {filters > 0 && <span class="badge accent">{filters}</span>}
         </button>
         {STATES.map((state) => (
-          <a key={state} class="chip" data-state={state} href={urlOf(changed({ state }))} aria-current={(params.get('state') ?? '') === state ? 'true' : undefined}>{t(`search.state.${state || 'all'}`)}</a>
+          <a
+            key={state}
+            class="chip"
+            data-state={state}
+            href={urlOf(changed({ state }))}
+            aria-current={(params.get('state') ?? '') === state ? 'true' : undefined}
+          >
+            {t(`search.state.${state || 'all'}`)}
+          </a>
         ))}
       </div>
-      {parsed.ok ? <Results key={query.value} search={query.value} request={parsed.query} /> : <p class="banner bad group" role="alert">{t(`search.price.${parsed.why}`)}</p>}
+      {parsed.ok ? (
+        <Results key={query.value} search={query.value} request={parsed.query} />
+      ) : (
+        <p class="banner bad group" role="alert">
+          {t(`search.price.${parsed.why}`)}
+        </p>
+      )}
       {isFiltering && <FilterDialog params={params} onClose={() => setFiltering(false)} />}
     </>
   );
@@ -63,7 +87,14 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
   };
   const submit = (event: Event) => {
     const value = submitted(event);
-    apply(changed({ min: value('min'), max: value('max'), currency: value('min') || value('max') ? value('currency') : '', days: value('days') }));
+    apply(
+      changed({
+        min: value('min'),
+        max: value('max'),
+        currency: value('min') || value('max') ? value('currency') : '',
+        days: value('days'),
+      }),
+    );
   };
   const currencies = useCurrencies();
   const [currency, setCurrency] = useState(params.get('currency') ?? defaultCurrency());
@@ -73,26 +104,54 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
       <form class="stack" onSubmit={submit} noValidate>
         <div class="field-pair">
           {(['min', 'max'] as const).map((name) => (
-            <label key={name} class="field">{t(`search.${name}`)}
-              <input name={name} inputMode="decimal" autocomplete="off" maxLength={20} defaultValue={params.get(name) ?? ''} aria-invalid={error?.field === name} />
+            <label key={name} class="field">
+              {t(`search.${name}`)}
+              <input
+                name={name}
+                inputMode="decimal"
+                autocomplete="off"
+                maxLength={20}
+                defaultValue={params.get(name) ?? ''}
+                aria-invalid={error?.field === name}
+              />
             </label>
           ))}
         </div>
-        {error && <p class="field-error" role="alert">{t(`search.price.${error.why}`)}</p>}
+        {error && (
+          <p class="field-error" role="alert">
+            {t(`search.price.${error.why}`)}
+          </p>
+        )}
         <div class="field-pair">
-          <label class="field">{t('search.currency')}
-            <select name="currency" value={currency} onChange={(e) => setCurrency(e.currentTarget.value)}>{currencies.map((code) => <option key={code} value={code}>{code}</option>)}</select>
+          <label class="field">
+            {t('search.currency')}
+            <select name="currency" value={currency} onChange={(e) => setCurrency(e.currentTarget.value)}>
+              {currencies.map((code) => (
+                <option key={code} value={code}>
+                  {code}
+                </option>
+              ))}
+            </select>
           </label>
-          <label class="field">{t('search.period')}
+          <label class="field">
+            {t('search.period')}
             <select name="days" value={days} onChange={(e) => setDays(e.currentTarget.value)}>
               <option value="">{t('search.anyTime')}</option>
-              {PERIOD_DAYS.map((count) => <option key={count} value={count}>{t(`search.days${count}`)}</option>)}
+              {PERIOD_DAYS.map((count) => (
+                <option key={count} value={count}>
+                  {t(`search.days${count}`)}
+                </option>
+              ))}
             </select>
           </label>
         </div>
         <div class="dialog-actions">
-          <button type="button" class="button soft" data-testid="reset" onClick={() => apply(changed(NO_FILTERS))}>{t('search.reset')}</button>
-          <button type="submit" class="button">{t('search.apply')}</button>
+          <button type="button" class="button soft" data-testid="reset" onClick={() => apply(changed(NO_FILTERS))}>
+            {t('search.reset')}
+          </button>
+          <button type="submit" class="button">
+            {t('search.apply')}
+          </button>
         </div>
       </form>
     </Dialog>
@@ -108,10 +167,26 @@ function Results({ search, request }: { search: string; request: SearchQuery }):
   const described = shows.auctions.filter(({ id }) => !auctions.some(({ auction }) => auction.id === id));
   return (
     <div class="results" data-testid="found" data-count={list.items?.length}>
-      {isPartial && <p class="banner warn" role="status">{t('home.partial')}</p>}
-      {!list.items && <p class="banner warn" role="status">{t('search.unavailable')}</p>}
-      {list.items && shows.partial && <p class="banner warn" role="status">{t('found.partial')}</p>}
-      {isFuzzy && auctions.length + others > 0 && <p class="muted" role="status">{t('found.approximate')}</p>}
+      {isPartial && (
+        <p class="banner warn" role="status">
+          {t('home.partial')}
+        </p>
+      )}
+      {!list.items && (
+        <p class="banner warn" role="status">
+          {t('search.unavailable')}
+        </p>
+      )}
+      {list.items && shows.partial && (
+        <p class="banner warn" role="status">
+          {t('found.partial')}
+        </p>
+      )}
+      {isFuzzy && auctions.length + others > 0 && (
+        <p class="muted" role="status">
+          {t('found.approximate')}
+        </p>
+      )}
       <CardSection title={t('found.shows')}>{showCards(shows.shows)}</CardSection>
       <CardSection title={t('found.lots')}>{queuedLotCards(shows.lots)}</CardSection>
       {shows.lot_count > shows.lots.length && <p class="muted">{t('found.moreLots')}</p>}
@@ -121,7 +196,9 @@ function Results({ search, request }: { search: string; request: SearchQuery }):
         {auctionCards(described.map((auction) => ({ auction, at: shownAt })))}
       </CardSection>
       {isEmpty && (
-        <div role="status"><EmptyState icon={<SearchIcon />} title={t('search.none')} text={t('search.noneText')} /></div>
+        <div role="status">
+          <EmptyState icon={<SearchIcon />} title={t('search.none')} text={t('search.noneText')} />
+        </div>
       )}
     </div>
   );

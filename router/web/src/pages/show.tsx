@@ -54,33 +54,104 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const sheet = useSheet(show, me);
   useEffect(() => current && announce(t('say.lot', { title: current.title })), [current?.auction]);
 
-  const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={show.title} />
-    : <Video room={room} title={show.title} cover={current?.cover ?? show.cover} stream={isEnded ? undefined : show.stream?.id} isBetweenLots={show.current == null}>
+  const stage = watched ? (
+    <Player key={watched.tape.playlist} watched={watched} title={show.title} />
+  ) : (
+    <Video
+      room={room}
+      title={show.title}
+      cover={current?.cover ?? show.cover}
+      stream={isEnded ? undefined : show.stream?.id}
+      isBetweenLots={show.current == null}
+    >
       {show.phase === 'upcoming' && <Lobby show={show} />}
-    </Video>;
-  const dock = isEnded ? <Ended show={show} wins={keptWins}><ReplayButtons found={found} watched={watched} onWatch={watch} /></Ended>
-    : lot && current && auction?.id === current.auction ? (
-      <LotDock key={lot.id} room={lot} auction={auction} terms={terms} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={href({ page: 'studioShow', id: show.id })}
-        position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })} />
-    ) : <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} />;
+    </Video>
+  );
+  const dock = isEnded ? (
+    <Ended show={show} wins={keptWins}>
+      <ReplayButtons found={found} watched={watched} onWatch={watch} />
+    </Ended>
+  ) : lot && current && auction?.id === current.auction ? (
+    <LotDock
+      key={lot.id}
+      room={lot}
+      auction={auction}
+      terms={terms}
+      cover={current.cover ?? coverOf(lot.media.value ?? [])}
+      studioPath={href({ page: 'studioShow', id: show.id })}
+      position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })}
+    />
+  ) : (
+    <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} />
+  );
   const isCopy = show.lots.some((one) => one.auction === lot?.id && one.media_of != null);
   const details = (
     <>
-      {lot && auction && <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} show={show.id} mayBeCopy={isCopy} />}
+      {lot && auction && (
+        <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} show={show.id} mayBeCopy={isCopy} />
+      )}
       <section class="room-section">
         <h2>{t('show.about')}</h2>
-        <p><strong>{show.title}</strong></p>
+        <p>
+          <strong>{show.title}</strong>
+        </p>
         {show.description !== '' && <p class="room-prose">{show.description}</p>}
       </section>
-      {isModerator.value && <Bidders auction={{ id: show.id, approval: false, currency: auction?.currency ?? '', phase: isEnded ? 'closed' : 'live' }} />}
+      {isModerator.value && (
+        <Bidders
+          auction={{
+            id: show.id,
+            approval: false,
+            currency: auction?.currency ?? '',
+            phase: isEnded ? 'closed' : 'live',
+          }}
+        />
+      )}
       <TechnicalDetails channel={room} lot={lot} />
     </>
   );
-  const state = { 'data-show': show.phase, 'data-lot': auction?.id, 'data-phase': auction?.phase, 'data-seq': auction?.seq, 'data-bids': auction?.bids };
+  const state = {
+    'data-show': show.phase,
+    'data-lot': auction?.id,
+    'data-phase': auction?.phase,
+    'data-seq': auction?.seq,
+    'data-bids': auction?.bids,
+  };
   const lots = { count: upcoming(show).length, list: <LotList show={show} me={me} /> };
   return (
-    <RoomLayout room={room} kind="show" title={show.title} seller={show.seller} state={state} stage={stage} dock={dock} details={details} lots={lots} sheet={sheet}>
-      {keptWins.length > 0 && !isEnded && <button type="button" class="button small room-wins" data-testid="wins" data-failed={hasFailedCharge} onClick={openLots}>{hasFailedCharge ? <><Warning />{t('win.attention')}</> : <><Trophy />{tn('room.wins', keptWins.length)}</>}</button>}
+    <RoomLayout
+      room={room}
+      kind="show"
+      title={show.title}
+      seller={show.seller}
+      state={state}
+      stage={stage}
+      dock={dock}
+      details={details}
+      lots={lots}
+      sheet={sheet}
+    >
+      {keptWins.length > 0 && !isEnded && (
+        <button
+          type="button"
+          class="button small room-wins"
+          data-testid="wins"
+          data-failed={hasFailedCharge}
+          onClick={openLots}
+        >
+          {hasFailedCharge ? (
+            <>
+              <Warning />
+              {t('win.attention')}
+            </>
+          ) : (
+            <>
+              <Trophy />
+              {tn('room.wins', keptWins.length)}
+            </>
+          )}
+        </button>
+      )}
       <Celebration key={me} wins={wins} isShowRunning={!isEnded} />
     </RoomLayout>
   );
@@ -100,10 +171,12 @@ function useSheet(show: Show, me: string | undefined): VNode | undefined {
       </RoomSheet>
     );
   }
-  return queued && (
-    <RoomSheet key={queued.auction} title={queued.title} testId="lot-sheet" isTall>
-      <QueuedLot show={show} lot={queued} />
-    </RoomSheet>
+  return (
+    queued && (
+      <RoomSheet key={queued.auction} title={queued.title} testId="lot-sheet" isTall>
+        <QueuedLot show={show} lot={queued} />
+      </RoomSheet>
+    )
   );
 }
 
@@ -111,7 +184,9 @@ function Lobby({ show }: { show: Show }): VNode {
   const startsAt = show.start_at_ms;
   return (
     <div class="lobby" data-testid="lobby">
-      <p class="badge accent">{startsAt != null && startsAt > Date.now() ? t('room.startsAt', { when: when(startsAt) }) : t('show.soon')}</p>
+      <p class="badge accent">
+        {startsAt != null && startsAt > Date.now() ? t('room.startsAt', { when: when(startsAt) }) : t('show.soon')}
+      </p>
       <p class="lobby-title clamp">{show.title}</p>
       {show.description !== '' && <p class="clamp">{show.description}</p>}
     </div>
@@ -123,11 +198,24 @@ function BetweenLots({ show, next, me }: { show: Show; next: Lot | undefined; me
   return (
     <div class="dock-stack">
       {last && <Outcome key={last.auction} lot={last} me={me} isForfeited={progressOf(last) === 'canceled'} />}
-      {last && me !== undefined && last.winner === me && <><WinStatus lot={last} />{progressOf(last) !== 'paid' && progressOf(last) !== 'charging' && <WinLink lot={last} isShowRunning />}</>}
+      {last && me !== undefined && last.winner === me && (
+        <>
+          <WinStatus lot={last} />
+          {progressOf(last) !== 'paid' && progressOf(last) !== 'charging' && <WinLink lot={last} isShowRunning />}
+        </>
+      )}
       {next && <UpNext lot={next} isFirst={!last} />}
-      {me === undefined ? <SignInButton />
-        : me === show.seller ? <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>{t('room.toStudio')}</a>
-          : <Readiness guests={(show.bidder_level ?? 'anyone') === 'anyone'} level={show.bidder_level}><p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p></Readiness>}
+      {me === undefined ? (
+        <SignInButton />
+      ) : me === show.seller ? (
+        <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>
+          {t('room.toStudio')}
+        </a>
+      ) : (
+        <Readiness guests={(show.bidder_level ?? 'anyone') === 'anyone'} level={show.bidder_level}>
+          <p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p>
+        </Readiness>
+      )}
     </div>
   );
 }
@@ -137,13 +225,23 @@ function Ended({ show, wins, children }: { show: Show; wins: Lot[]; children: VN
   const firstWin = wins.find((win) => ['checkout', 'unpaid', 'failed'].includes(progressOf(win) ?? '')) ?? wins[0];
   return (
     <div class="dock-stack" data-testid="show-ended">
-      <div role="status"><h2>{t('show.ended')}</h2>{sold > 0 && <p class="muted">{tn('show.sold', sold)}</p>}</div>
+      <div role="status">
+        <h2>{t('show.ended')}</h2>
+        {sold > 0 && <p class="muted">{tn('show.sold', sold)}</p>}
+      </div>
       {firstWin ? (
         <div class="dialog-actions">
-          <button type="button" class="button soft" onClick={openLots}><Trophy />{tn('room.wins', wins.length)}</button>
+          <button type="button" class="button soft" onClick={openLots}>
+            <Trophy />
+            {tn('room.wins', wins.length)}
+          </button>
           <WinLink lot={firstWin} isShowRunning={false} />
         </div>
-      ) : <a class="button" href="/">{t('room.browse')}</a>}
+      ) : (
+        <a class="button" href="/">
+          {t('room.browse')}
+        </a>
+      )}
       {children}
     </div>
   );

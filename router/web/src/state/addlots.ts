@@ -47,10 +47,13 @@ export function useLotAdder(room: ShowRoom): LotAdder {
   const [added, setAdded] = useState(0);
   const [unmounted] = useState(() => new AbortController());
   const failed = useRef<{ terms: string; submission: LotSubmission<File> } | undefined>(undefined);
-  useEffect(() => () => {
-    unmounted.abort();
-    discard(failed.current?.submission);
-  }, [unmounted]);
+  useEffect(
+    () => () => {
+      unmounted.abort();
+      discard(failed.current?.submission);
+    },
+    [unmounted],
+  );
   const add = async (items: readonly Item<File>[]): Promise<number> => {
     const terms = JSON.stringify(items.map((item) => ({ ...item, files: item.files.map(({ name }) => name) })));
     const resumed = failed.current?.terms === terms ? failed.current.submission : undefined;

@@ -13,7 +13,10 @@ const REJOIN_MS = 1_500;
 /** Unconfirmed chat messages that are kept for a reconnect. The edge accepts this many at once. */
 export const OUTBOX_MAX = 10;
 
-export interface OutgoingLine { id: string; text: string }
+export interface OutgoingLine {
+  id: string;
+  text: string;
+}
 
 export abstract class Channel {
   readonly feed: Signal<Feed>;
@@ -33,7 +36,10 @@ export abstract class Channel {
   #subscriber: Subscriber;
   #rejoin = 0;
 
-  constructor(readonly id: string, readonly hat: Hat) {
+  constructor(
+    readonly id: string,
+    readonly hat: Hat,
+  ) {
     this.feed = signal(newFeed(id));
     this.#subscriber = {
       opened: () => {
@@ -73,7 +79,10 @@ export abstract class Channel {
   protected joinRefused(problem: Problem): void {
     if (problem.code === 'not_found') this.missing.value = true;
     window.clearTimeout(this.#rejoin);
-    this.#rejoin = window.setTimeout(() => this.connection.isOpen && this.join(), REJOIN_MS * (0.75 + Math.random() / 2));
+    this.#rejoin = window.setTimeout(
+      () => this.connection.isOpen && this.join(),
+      REJOIN_MS * (0.75 + Math.random() / 2),
+    );
   }
 
   end(): void {

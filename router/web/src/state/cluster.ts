@@ -2,7 +2,19 @@
 import { batch, computed, signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { type Activity, mergeSamples, nodesOf, type Overview, pendingShards, type Sample } from '../core/cluster';
-import { type Access, type AdminError, adminError, apiToken, getAccess, getActivity, getBasicOverview, getOverview, getVersions, type MapChange, type Versions } from '../net/admin';
+import {
+  type Access,
+  type AdminError,
+  adminError,
+  apiToken,
+  getAccess,
+  getActivity,
+  getBasicOverview,
+  getOverview,
+  getVersions,
+  type MapChange,
+  type Versions,
+} from '../net/admin';
 import { getMissing } from '../net/api';
 import { learn } from '../net/origins';
 import { users } from '../net/session';
@@ -87,7 +99,8 @@ function pollCluster(granted: Access, stopped: AbortSignal): void {
   pollOverview(granted, stopped);
   pollActivity(stopped);
   poll(SLOW_POLL_MS, stopped, () => getMissing().then((next) => () => (nodeWarnings.value = next)));
-  if (granted.enabled) poll(SLOW_POLL_MS * 3, stopped, () => getVersions().then((next) => () => (versions.value = next)));
+  if (granted.enabled)
+    poll(SLOW_POLL_MS * 3, stopped, () => getVersions().then((next) => () => (versions.value = next)));
 }
 
 function forget(): void {
@@ -103,14 +116,19 @@ function forget(): void {
 export function useClusterFeed(): void {
   useEffect(() => {
     const stop = new AbortController();
-    poll(SLOW_POLL_MS, stop.signal, () => getAccess().then((granted) => () => {
-      access.value = granted;
-      denial.value = undefined;
-    }, (caught: unknown) => () => {
-      const error = adminError(caught);
-      if (error.status === 401 || error.status === 403) forget();
-      if (!access.value) denial.value = error;
-    }));
+    poll(SLOW_POLL_MS, stop.signal, () =>
+      getAccess().then(
+        (granted) => () => {
+          access.value = granted;
+          denial.value = undefined;
+        },
+        (caught: unknown) => () => {
+          const error = adminError(caught);
+          if (error.status === 401 || error.status === 403) forget();
+          if (!access.value) denial.value = error;
+        },
+      ),
+    );
     return () => {
       stop.abort();
       forget();

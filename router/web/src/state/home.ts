@@ -21,10 +21,16 @@ export const home = signal<Listing | undefined>(undefined);
 /** Builds a listing from the auction list and the archive: for one seller, or for a node of release 0.1.0. */
 export async function fetchListing(abort: AbortSignal, seller?: string): Promise<Listing> {
   const [open, ended] = await Promise.all([
-    listAuctions({ states: 'live,scheduled', ...(seller && { seller }), signal: abort }).then((page) => ({ ...page, at: performance.now() })),
+    listAuctions({ states: 'live,scheduled', ...(seller && { seller }), signal: abort }).then((page) => ({
+      ...page,
+      at: performance.now(),
+    })),
     listEnded(ENDED_SHOWN, abort, seller).catch(() => undefined),
   ]);
-  void findNames([...open.items, ...(ended ?? [])].map((auction) => auction.seller), listNames);
+  void findNames(
+    [...open.items, ...(ended ?? [])].map((auction) => auction.seller),
+    listNames,
+  );
   open.items.sort((a, b) => (a.ends_at ?? 0) - (a.now ?? 0) - ((b.ends_at ?? 0) - (b.now ?? 0)));
   return {
     shows: [],
@@ -42,14 +48,20 @@ export async function refreshHome(abort: AbortSignal): Promise<void> {
     home.value = await fetchListing(abort);
     return;
   }
-  hearNames(Object.fromEntries(page.items.flatMap((card) => (card.seller_name == null ? [] : [[card.seller, card.seller_name]]))));
+  hearNames(
+    Object.fromEntries(
+      page.items.flatMap((card) => (card.seller_name == null ? [] : [[card.seller, card.seller_name]])),
+    ),
+  );
   // A show's running lot appears on the show's card.
   const cards = page.items.filter((card) => !card.show);
   const all = seenOf(cards, performance.now(), home.value?.open ?? []);
   home.value = {
     shows: page.shows ?? [],
     open: all.filter(({ auction }) => auction.phase !== 'closed'),
-    ended: page.archive_unavailable ? (home.value?.ended ?? []) : all.filter(({ auction }) => auction.phase === 'closed'),
+    ended: page.archive_unavailable
+      ? (home.value?.ended ?? [])
+      : all.filter(({ auction }) => auction.phase === 'closed'),
     isPartial: (page.missing?.length ?? 0) > 0,
     isArchiveDown: page.archive_unavailable,
   };

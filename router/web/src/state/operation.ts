@@ -15,7 +15,8 @@ export type OperationState =
   | { step: 'stored'; base: number };
 
 /** Whether an operation can plan replica moves, and is therefore complete only when they are. */
-export const movesReplicas = ({ kind }: Operation): boolean => !['transfer', 'pause', 'resume_rebalance', 'cancel'].includes(kind);
+export const movesReplicas = ({ kind }: Operation): boolean =>
+  !['transfer', 'pause', 'resume_rebalance', 'cancel'].includes(kind);
 
 async function submit(operation: Operation, options: ChangeOptions): Promise<Plan> {
   if (operation.kind !== 'transfer') return changeMap(operation, options);
@@ -56,18 +57,25 @@ export function useOperation(operation: Operation): OperationFlow {
   const [isBusy, setBusy] = useState(false);
   const run = (wasSent: boolean, work: () => Promise<OperationState>): void => {
     setBusy(true);
-    void work().catch((caught: unknown): OperationState => ({ step: 'refused', error: adminError(caught), wasSent })).then((next) => {
-      setState(next);
-      setBusy(false);
+    void work()
+      .catch((caught: unknown): OperationState => ({ step: 'refused', error: adminError(caught), wasSent }))
+      .then((next) => {
+        setState(next);
+        setBusy(false);
+        return next;
+      });
+  };
+  const plan = (force: string): void =>
+    run(false, async () => ({
+      step: 'plan',
+      plan: await submit(operation, { force: force || undefined, dry_run: true }),
+    }));
+  const confirm = (reviewed: Plan, force: string, resumeMoves: boolean): void =>
+    run(true, async () => {
+      const next = await store(operation, reviewed, force || undefined);
+      if (next.step === 'stored' && resumeMoves) await changeMap({ kind: 'resume_rebalance' });
       return next;
     });
-  };
-  const plan = (force: string): void => run(false, async () => ({ step: 'plan', plan: await submit(operation, { force: force || undefined, dry_run: true }) }));
-  const confirm = (reviewed: Plan, force: string, resumeMoves: boolean): void => run(true, async () => {
-    const next = await store(operation, reviewed, force || undefined);
-    if (next.step === 'stored' && resumeMoves) await changeMap({ kind: 'resume_rebalance' });
-    return next;
-  });
   useEffect(() => plan(''), []);
   return { state, isBusy, plan, confirm };
 }

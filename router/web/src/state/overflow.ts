@@ -56,8 +56,13 @@ export class Overflow {
 
   #inputs(): Inputs {
     return {
-      ...this.#scene(), webrtc: this.#webrtcStatus(), hls: this.#player?.poll() ?? 'loading', isBidding: isBidding(), hasPriority: this.#watcher.hasPriority,
-      isCapacityShort: this.#probe?.isCapacityShort ?? false, viewers: this.#room.feed.peek().viewers,
+      ...this.#scene(),
+      webrtc: this.#webrtcStatus(),
+      hls: this.#player?.poll() ?? 'loading',
+      isBidding: isBidding(),
+      hasPriority: this.#watcher.hasPriority,
+      isCapacityShort: this.#probe?.isCapacityShort ?? false,
+      viewers: this.#room.feed.peek().viewers,
     };
   }
 
@@ -73,7 +78,8 @@ export class Overflow {
   #isPresenting(): boolean {
     const video = this.#webrtcElement;
     // A hidden page presents no frames, and Firefox before 132 does not report them.
-    if (document.hidden || typeof video.requestVideoFrameCallback !== 'function') return video.readyState >= video.HAVE_CURRENT_DATA;
+    if (document.hidden || typeof video.requestVideoFrameCallback !== 'function')
+      return video.readyState >= video.HAVE_CURRENT_DATA;
     if (this.#hasPresented) return true;
     if (video.paused) video.play().catch(() => undefined);
     this.#frameCallback ??= video.requestVideoFrameCallback(() => {
@@ -116,7 +122,8 @@ export class Overflow {
     const isPlaying = isRunning(hls) && (inputs.hls === 'playing' || inputs.hls === 'paused');
     const { videoWidth = 0, videoHeight = 0 } = this.element.current ?? {};
     this.attempt.value = hls.startedAt;
-    this.picture.value = shown === 'webrtc' ? undefined : stream === undefined ? 'waiting' : isPlaying ? 'playing' : 'stalled';
+    this.picture.value =
+      shown === 'webrtc' ? undefined : stream === undefined ? 'waiting' : isPlaying ? 'playing' : 'stalled';
     this.shape.value = videoWidth === 0 ? undefined : videoHeight > videoWidth ? 'portrait' : 'landscape';
     this.delayS.value = delaySeconds(this.delayS.peek(), this.#room.connection.unixTime(), this.#player?.capturedMs);
   }

@@ -12,9 +12,15 @@ export class OwnBidsTracker {
   #tabs: BroadcastChannel;
   #fetcher = refetcher((stopped) => this.#fetch(stopped));
 
-  constructor(readonly auction: string, bidder: string) {
+  constructor(
+    readonly auction: string,
+    bidder: string,
+  ) {
     this.#tabs = new BroadcastChannel(`rushroom.bids/${auction}/${bidder}`);
-    this.#tabs.addEventListener('message', ({ data }: MessageEvent<OwnBids>) => (this.own.value = mergeOwnBids(this.own.peek(), data)));
+    this.#tabs.addEventListener(
+      'message',
+      ({ data }: MessageEvent<OwnBids>) => (this.own.value = mergeOwnBids(this.own.peek(), data)),
+    );
   }
 
   learn(more: OwnBids): void {

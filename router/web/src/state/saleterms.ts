@@ -8,7 +8,10 @@ import type { Hat } from '../net/session';
 const RETRY_MS = 5_000;
 
 /** `undefined` until they have loaded. `hat` matters for a draft, which only its seller can read. */
-export function useSaleTerms(auction: Pick<Auction, 'id' | 'phase'> | undefined, hat: Hat = 'bidder'): SaleTerms | undefined {
+export function useSaleTerms(
+  auction: Pick<Auction, 'id' | 'phase'> | undefined,
+  hat: Hat = 'bidder',
+): SaleTerms | undefined {
   const [loaded, setLoaded] = useState<{ key: string; terms: SaleTerms } | undefined>(undefined);
   const key = `${auction?.id} ${auction?.phase === 'draft' || auction?.phase === 'scheduled'}`;
   useEffect(() => {
@@ -17,11 +20,17 @@ export function useSaleTerms(auction: Pick<Auction, 'id' | 'phase'> | undefined,
     let timer = 0;
     const load = async () => {
       try {
-        const terms = await ask('get', '/api/v1/auctions/{id}/sale-terms', { at: { id: auction.id }, hat, signal: abort.signal, once: true });
+        const terms = await ask('get', '/api/v1/auctions/{id}/sale-terms', {
+          at: { id: auction.id },
+          hat,
+          signal: abort.signal,
+          once: true,
+        });
         if (!abort.signal.aborted) setLoaded({ key, terms });
       } catch (caught) {
         // A whole audience asks at the same moment, so the retries are spread out.
-        if (!abort.signal.aborted && !isFinalRefusal(caught)) timer = window.setTimeout(load, RETRY_MS * (0.5 + Math.random()));
+        if (!abort.signal.aborted && !isFinalRefusal(caught))
+          timer = window.setTimeout(load, RETRY_MS * (0.5 + Math.random()));
       }
     };
     void load();

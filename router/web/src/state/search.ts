@@ -29,7 +29,10 @@ async function loadShows(request: SearchQuery): Promise<ShowResults> {
   if (!wantsShows(request)) return NO_SHOWS;
   try {
     const found = applyFilters(await searchShows(request.q ? { q: request.q } : {}), request);
-    void findNames(found.auctions.map(({ seller }) => seller), listNames);
+    void findNames(
+      found.auctions.map(({ seller }) => seller),
+      listNames,
+    );
     return found;
   } catch (caught) {
     // A node of release 0.2.0 lacks the route.
@@ -55,7 +58,10 @@ export function useSearch(search: string, request: SearchQuery): SearchResults {
     // Both arrive together, so that the shows do not push the auctions down.
     const foundShows = await loadingShows;
     if (page.missing?.length) setPartial(true);
-    void findNames(page.items.map(({ auction }) => auction.seller), listNames);
+    void findNames(
+      page.items.map(({ auction }) => auction.seller),
+      listNames,
+    );
     const items = page.items.map(({ auction }) => ({ auction, at: performance.now() }));
     hasAuctions.current ||= items.length > 0;
     // A fuzzy page is a long scan, so an empty one ends the search.

@@ -13,7 +13,10 @@ const POLL_MS = 30_000;
 /** `undefined` while it loads, and on a site without a card processor. */
 export function usePayoutStatus(): PayoutStatus | undefined {
   const takesCards = usePaymentSetup()?.takes_cards ?? false;
-  const [status, , , reload] = useLooks(POLL_MS, takesCards && hasAccount.value ? getPayoutStatus : undefined, [takesCards, hasAccount.value]);
+  const [status, , , reload] = useLooks(POLL_MS, takesCards && hasAccount.value ? getPayoutStatus : undefined, [
+    takesCards,
+    hasAccount.value,
+  ]);
   useOnReturn(reload);
   return takesCards && !hasAccount.value ? 'none' : status;
 }
@@ -36,5 +39,12 @@ export function useSellerSetup(currencies: readonly string[]): SellerSetup | und
   useOnReturn(reload);
   if (!site || !settings || (site.takes_cards && !status)) return undefined;
   const payouts = status ?? 'none';
-  return { steps: setupSteps(site, settings, payouts, currencies), settings, setSettings, payouts, currencies, unrated: unratedCurrencies(settings, currencies) };
+  return {
+    steps: setupSteps(site, settings, payouts, currencies),
+    settings,
+    setSettings,
+    payouts,
+    currencies,
+    unrated: unratedCurrencies(settings, currencies),
+  };
 }

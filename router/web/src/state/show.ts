@@ -15,7 +15,9 @@ export class ShowRoom extends Channel {
   /** The running lot, or the last one that ran while we were here. */
   readonly lot = signal<Room | undefined>(undefined);
   #reported = signal<Show | undefined>(undefined);
-  readonly show = computed(() => this.#reported.value && withResult(this.#reported.value, this.lot.value?.auction.value));
+  readonly show = computed(
+    () => this.#reported.value && withResult(this.#reported.value, this.lot.value?.auction.value),
+  );
   readonly seller = computed(() => this.#reported.value?.seller);
   readonly isOver = computed(() => this.#reported.value?.phase === 'ended');
   #isRejoining = false;
@@ -42,7 +44,13 @@ export class ShowRoom extends Channel {
     this.#isRejoining = true;
     // The seller's console keeps every event, and is not counted as a viewer.
     const options = this.hat === 'seller' ? { mode: 'events', background: true } : { mode: 'state' };
-    this.connection.send({ t: 'join', show: this.id, deltas: true, ...options, ...(resume && { lot: lot.id, ...resume }) });
+    this.connection.send({
+      t: 'join',
+      show: this.id,
+      deltas: true,
+      ...options,
+      ...(resume && { lot: lot.id, ...resume }),
+    });
   }
 
   protected override hasPriority(): boolean {

@@ -11,7 +11,10 @@ export function useSite(): Site {
   useEffect(() => {
     if (isRequested) return;
     isRequested = true;
-    getSiteLinks().then((found) => (site.value = withDefaults(found)), () => (isRequested = false));
+    getSiteLinks().then(
+      (found) => (site.value = withDefaults(found)),
+      () => (isRequested = false),
+    );
   }, []);
   return site.value;
 }

@@ -15,7 +15,9 @@ function storedChoice(): ThemeChoice {
 }
 
 export const themeChoice = signal(storedChoice());
-export const isDark = computed(() => (themeChoice.value === 'system' ? systemIsDark.value : themeChoice.value === 'dark'));
+export const isDark = computed(() =>
+  themeChoice.value === 'system' ? systemIsDark.value : themeChoice.value === 'dark',
+);
 
 export function setTheme(choice: ThemeChoice): void {
   themeChoice.value = choice;

@@ -4,7 +4,14 @@ import type { Problem } from '../core/types';
 import { problemOf } from '../net/api';
 import { upload } from '../net/upload';
 
-export interface Upload { id: number; owner: string; file: File; sentBytes: number; problem?: Problem; abort: AbortController }
+export interface Upload {
+  id: number;
+  owner: string;
+  file: File;
+  sentBytes: number;
+  problem?: Problem;
+  abort: AbortController;
+}
 
 /** Waiting, running and failed uploads. `owner` is the id of an auction or show. */
 export const uploads = signal<readonly Upload[]>([]);

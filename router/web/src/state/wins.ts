@@ -48,11 +48,14 @@ function follow(auction: string): Refetcher {
 export function useWinOrders(wins: readonly Lot[], me: string | undefined): void {
   const followed = useRef(new Map<string, Refetcher>()).current;
   inRoom = followed;
-  useEffect(() => () => {
-    followed.forEach((fetcher) => fetcher.stop());
-    followed.clear();
-    winOrders.value = {};
-  }, [me]);
+  useEffect(
+    () => () => {
+      followed.forEach((fetcher) => fetcher.stop());
+      followed.clear();
+      winOrders.value = {};
+    },
+    [me],
+  );
   useEffect(() => {
     for (const { auction } of wins) if (!followed.has(auction)) followed.set(auction, follow(auction));
   }, [me, wins.length]);

@@ -2,7 +2,10 @@
 import type { InputHTMLAttributes, Ref, VNode } from 'preact';
 import { minorDigits, regroup } from '../core/money';
 
-interface AmountInputProps extends Pick<InputHTMLAttributes, 'id' | 'name' | 'placeholder' | 'aria-invalid' | 'aria-describedby' | 'aria-label' | 'enterkeyhint'> {
+interface AmountInputProps extends Pick<
+  InputHTMLAttributes,
+  'id' | 'name' | 'placeholder' | 'aria-invalid' | 'aria-describedby' | 'aria-label' | 'enterkeyhint'
+> {
   value: string;
   currency: string;
   onValue: (text: string) => void;
@@ -14,7 +17,12 @@ export function AmountInput({ value, currency, onValue, inputRef, ...rest }: Amo
     // Changing the text would end an IME composition.
     if (inputType === 'insertCompositionText') return onValue(input.value);
     const isKeystroke = inputType.startsWith('delete') || /^[\d.]$/.test(data ?? '');
-    const next = regroup({ before: value, text: input.value, caret: input.selectionStart ?? input.value.length, isKeystroke });
+    const next = regroup({
+      before: value,
+      text: input.value,
+      caret: input.selectionStart ?? input.value.length,
+      isKeystroke,
+    });
     if (next.text !== input.value) {
       input.value = next.text;
       input.setSelectionRange(next.caret, next.caret);
@@ -22,7 +30,14 @@ export function AmountInput({ value, currency, onValue, inputRef, ...rest }: Amo
     onValue(next.text);
   };
   return (
-    <input {...rest} ref={inputRef ?? null} class="money" inputMode={minorDigits(currency) > 0 ? 'decimal' : 'numeric'} autocomplete="off" value={value}
-      onInput={(event) => edit(event.currentTarget, event)} />
+    <input
+      {...rest}
+      ref={inputRef ?? null}
+      class="money"
+      inputMode={minorDigits(currency) > 0 ? 'decimal' : 'numeric'}
+      autocomplete="off"
+      value={value}
+      onInput={(event) => edit(event.currentTarget, event)}
+    />
   );
 }

@@ -26,18 +26,34 @@ export function FollowButton({ seller, small = false, known, onChange }: FollowP
   const me = hasAccount.value ? users.bidder.value?.id : undefined;
   const canFollow = isMember(seller) && seller !== me;
   useEffect(() => {
-    if (me && canFollow && known === undefined) getSeller(seller).then((found) => requests.current ?? setShown(found.following), () => undefined);
+    if (me && canFollow && known === undefined)
+      getSeller(seller).then(
+        (found) => requests.current ?? setShown(found.following),
+        () => undefined,
+      );
   }, [me, seller]);
   if (!canFollow) return null;
   const toggle = () => {
     if (!me) return openSignIn({ accountOnly: true, text: t('follow.signIn') });
     setShown(!following);
     if (!following) offerPush();
-    requests.current = Promise.resolve(requests.current).then(() => setFollowing(seller, !following)).then(onChange, (caught: unknown) => {
-      setShown(following);
-      toast(reason(problemOf(caught).code, problemOf(caught)));
-    });
+    requests.current = Promise.resolve(requests.current)
+      .then(() => setFollowing(seller, !following))
+      .then(onChange, (caught: unknown) => {
+        setShown(following);
+        toast(reason(problemOf(caught).code, problemOf(caught)));
+      });
   };
   const isOn = following && me !== undefined;
-  return <button type="button" class={`button${isOn ? ' soft' : ''}${small ? ' small' : ''}`} data-testid="follow" data-following={isOn} onClick={toggle}>{t(isOn ? 'follow.following' : 'follow.action')}</button>;
+  return (
+    <button
+      type="button"
+      class={`button${isOn ? ' soft' : ''}${small ? ' small' : ''}`}
+      data-testid="follow"
+      data-following={isOn}
+      onClick={toggle}
+    >
+      {t(isOn ? 'follow.following' : 'follow.action')}
+    </button>
+  );
 }

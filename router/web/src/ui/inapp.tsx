@@ -17,10 +17,18 @@ export function InAppNotice(): VNode | null {
       {guestSession() && <p>{t('signin.inApp.guest')}</p>}
       <div class="row">
         {/* The target keeps the router from handling LINE's link, which has our own origin. */}
-        {app.exitUrl && <a class="button" href={app.exitUrl} target="_self">{t('signin.inApp.open')}</a>}
-        <button type="button" class="button outline" onClick={() => void copyText(location.href).then(setCopied)}>{t('signin.inApp.copy')}</button>
+        {app.exitUrl && (
+          <a class="button" href={app.exitUrl} target="_self">
+            {t('signin.inApp.open')}
+          </a>
+        )}
+        <button type="button" class="button outline" onClick={() => void copyText(location.href).then(setCopied)}>
+          {t('signin.inApp.copy')}
+        </button>
       </div>
-      {isCopied !== undefined && <p role="status">{isCopied ? t('share.copied') : `${t('ui.copyFailed')} ${location.href}`}</p>}
+      {isCopied !== undefined && (
+        <p role="status">{isCopied ? t('share.copied') : `${t('ui.copyFailed')} ${location.href}`}</p>
+      )}
     </div>
   );
 }

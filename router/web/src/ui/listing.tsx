@@ -14,12 +14,28 @@ export function ListingSections({ listing, linked = false }: { listing: Listing;
   const all = (state: string, testId: string) => linked && { href: `/search?state=${state}`, testId };
   return (
     <>
-      {listing.isPartial && <p class="banner warn" role="status">{t('home.partial')}</p>}
-      <CardSection title={t('home.liveShows')} layout="wall">{shows('live')}</CardSection>
-      <CardSection title={t('home.liveAuctions')} all={all('live', 'all-live')}>{auctionCards(listing.open.filter(({ auction }) => auction.phase !== 'scheduled'))}</CardSection>
-      <CardSection title={t('home.upcoming')} all={scheduled.length > 0 && all('scheduled', 'all-scheduled')}>{[...shows('upcoming'), ...auctionCards(scheduled)]}</CardSection>
-      {listing.isArchiveDown && <p class="banner warn" role="status">{t('home.archiveDown')}</p>}
-      <CardSection title={t('home.ended')} all={all('closed', 'all-ended')} layout="minor">{[...shows('ended'), ...auctionCards(listing.ended)]}</CardSection>
+      {listing.isPartial && (
+        <p class="banner warn" role="status">
+          {t('home.partial')}
+        </p>
+      )}
+      <CardSection title={t('home.liveShows')} layout="wall">
+        {shows('live')}
+      </CardSection>
+      <CardSection title={t('home.liveAuctions')} all={all('live', 'all-live')}>
+        {auctionCards(listing.open.filter(({ auction }) => auction.phase !== 'scheduled'))}
+      </CardSection>
+      <CardSection title={t('home.upcoming')} all={scheduled.length > 0 && all('scheduled', 'all-scheduled')}>
+        {[...shows('upcoming'), ...auctionCards(scheduled)]}
+      </CardSection>
+      {listing.isArchiveDown && (
+        <p class="banner warn" role="status">
+          {t('home.archiveDown')}
+        </p>
+      )}
+      <CardSection title={t('home.ended')} all={all('closed', 'all-ended')} layout="minor">
+        {[...shows('ended'), ...auctionCards(listing.ended)]}
+      </CardSection>
     </>
   );
 }

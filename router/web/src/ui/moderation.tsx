@@ -24,10 +24,23 @@ function useRequest(): [(request: Promise<unknown>) => void, VNode | null] {
     setError('');
     request.catch((caught: unknown) => setError(reason(problemOf(caught).code, problemOf(caught))));
   };
-  return [run, error ? <p class="field-error" role="alert">{error}</p> : null];
+  return [
+    run,
+    error ? (
+      <p class="field-error" role="alert">
+        {error}
+      </p>
+    ) : null,
+  ];
 }
 
-interface TextActionProps { order: string; label: string; button: string; maxLength: number; onSubmit: (text: string) => void }
+interface TextActionProps {
+  order: string;
+  label: string;
+  button: string;
+  maxLength: number;
+  onSubmit: (text: string) => void;
+}
 
 /** Each action has a form of its own, so that a word to block cannot be announced by a slip. */
 function TextAction({ order, label, button, maxLength, onSubmit }: TextActionProps): VNode {
@@ -41,8 +54,16 @@ function TextAction({ order, label, button, maxLength, onSubmit }: TextActionPro
     <form class="field" onSubmit={submit}>
       <label for={`${order}-text`}>{label}</label>
       <div class="row">
-        <input id={`${order}-text`} maxLength={maxLength} autocomplete="off" value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        <button type="submit" class="button soft" data-order={order}>{button}</button>
+        <input
+          id={`${order}-text`}
+          maxLength={maxLength}
+          autocomplete="off"
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+        <button type="submit" class="button soft" data-order={order}>
+          {button}
+        </button>
       </div>
     </form>
   );
@@ -53,7 +74,10 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
   const [run, error] = useRequest();
   const apply = (next: House) => {
     setRules(next);
-    void findNames((next.quiet ?? []).map(({ who }) => who), listNames);
+    void findNames(
+      (next.quiet ?? []).map(({ who }) => who),
+      listNames,
+    );
   };
   const moderate = (action: ChatOrder) => run(orderChat(room.id, action, room.hat).then(apply));
   const house = room.feed.value.house;
@@ -65,18 +89,58 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
     <Dialog title={t('chat.settings')} onClose={onClose}>
       <div class="field">
         <label for="pace">{t('chat.pace')}</label>
-        <select id="pace" value={String(slowS)} onChange={(event) => moderate({ kind: 'slow', s: Number(event.currentTarget.value) })}>
-          {[...new Set([...SLOW_MODE_S, slowS])].map((s) => <option key={s} value={s}>{s === 0 ? t('chat.paceFree') : t('chat.paceOf', { s })}</option>)}
+        <select
+          id="pace"
+          value={String(slowS)}
+          onChange={(event) => moderate({ kind: 'slow', s: Number(event.currentTarget.value) })}
+        >
+          {[...new Set([...SLOW_MODE_S, slowS])].map((s) => (
+            <option key={s} value={s}>
+              {s === 0 ? t('chat.paceFree') : t('chat.paceOf', { s })}
+            </option>
+          ))}
         </select>
       </div>
-      <TextAction order="announce" label={t('chat.announcement')} button={t('chat.announce')} maxLength={ANNOUNCEMENT_MAX} onSubmit={(text) => moderate({ kind: 'announce', text })} />
-      <TextAction order="word" label={t('chat.wordToBlock')} button={t('chat.ban')} maxLength={WORD_MAX} onSubmit={(word) => moderate({ kind: 'word', word, is: true })} />
-      {house?.pinned && <button type="button" class="button outline" data-order="unpin" onClick={() => moderate({ kind: 'pin', text: '' })}>{t('chat.unpin')}</button>}
+      <TextAction
+        order="announce"
+        label={t('chat.announcement')}
+        button={t('chat.announce')}
+        maxLength={ANNOUNCEMENT_MAX}
+        onSubmit={(text) => moderate({ kind: 'announce', text })}
+      />
+      <TextAction
+        order="word"
+        label={t('chat.wordToBlock')}
+        button={t('chat.ban')}
+        maxLength={WORD_MAX}
+        onSubmit={(word) => moderate({ kind: 'word', word, is: true })}
+      />
+      {house?.pinned && (
+        <button
+          type="button"
+          class="button outline"
+          data-order="unpin"
+          onClick={() => moderate({ kind: 'pin', text: '' })}
+        >
+          {t('chat.unpin')}
+        </button>
+      )}
       {words.length > 0 && (
         <div class="field" data-testid="words">
           <h3>{t('chat.banned')}</h3>
           <div class="lever-row">
-            {words.map((word) => <button key={word} type="button" class="chip" aria-label={t('chat.unban', { word })} onClick={() => moderate({ kind: 'word', word, is: false })}>{word}<Close /></button>)}
+            {words.map((word) => (
+              <button
+                key={word}
+                type="button"
+                class="chip"
+                aria-label={t('chat.unban', { word })}
+                onClick={() => moderate({ kind: 'word', word, is: false })}
+              >
+                {word}
+                <Close />
+              </button>
+            ))}
           </div>
         </div>
       )}
@@ -86,7 +150,18 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
           <div class="lever-row">
             {muted.map(({ who, until_ms: untilMs }) => {
               const values = { name: personName(who, undefined), when: when(untilMs) };
-              return <button key={who} type="button" class="chip" aria-label={t('chat.speak', values)} onClick={() => moderate({ kind: 'quiet', who, minutes: 0 })}>{t('chat.silencedUntil', values)}<Close /></button>;
+              return (
+                <button
+                  key={who}
+                  type="button"
+                  class="chip"
+                  aria-label={t('chat.speak', values)}
+                  onClick={() => moderate({ kind: 'quiet', who, minutes: 0 })}
+                >
+                  {t('chat.silencedUntil', values)}
+                  <Close />
+                </button>
+              );
             })}
           </div>
         </div>
@@ -100,7 +175,10 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
 /** Bans a user, and deletes the messages of theirs that this page has received, newest first. */
 async function banAndDelete(room: Channel, who: string): Promise<void> {
   await letIn(room.id, who, { standing: 'barred' });
-  const lines = room.feed.peek().chat.filter(({ from, bid }) => from === who && !bid).toReversed();
+  const lines = room.feed
+    .peek()
+    .chat.filter(({ from, bid }) => from === who && !bid)
+    .toReversed();
   for (const { chat_epoch, cseq } of lines) {
     await orderChat(room.id, { kind: 'delete', chat_epoch, cseq }, room.hat).catch((caught: unknown) => {
       // Another moderator has deleted it, or the leader no longer holds it.
@@ -110,7 +188,17 @@ async function banAndDelete(room: Channel, who: string): Promise<void> {
 }
 
 /** `canBan`: the seller and site moderators may also ban a user from bidding. The seller's hosts moderate only the chat. */
-export function LineActions({ room, line, canBan, onClose }: { room: Channel; line: ChatLine; canBan: boolean; onClose: () => void }): VNode {
+export function LineActions({
+  room,
+  line,
+  canBan,
+  onClose,
+}: {
+  room: Channel;
+  line: ChatLine;
+  canBan: boolean;
+  onClose: () => void;
+}): VNode {
   const [run, error] = useRequest();
   const moderate = (action: ChatOrder) => run(orderChat(room.id, action, room.hat).then(onClose));
   const { chat_epoch, cseq, from, name, text } = line;
@@ -120,12 +208,41 @@ export function LineActions({ room, line, canBan, onClose }: { room: Channel; li
     <Dialog title={name} onClose={onClose}>
       <p class="muted">{text}</p>
       <div class="plain-list">
-        <GuardedButton class="button soft" data-order="pin" onClick={() => moderate({ kind: 'pin', text })}>{t('chat.pin')}</GuardedButton>
-        <GuardedButton class="button soft" data-order="delete" onClick={() => moderate({ kind: 'delete', chat_epoch, cseq })}>{t('chat.delete')}</GuardedButton>
-        {isOther && <GuardedButton class="button soft" data-order="quiet" onClick={() => moderate({ kind: 'quiet', who: from, minutes: MUTE_MINUTES })}>{t('chat.quiet', { min: MUTE_MINUTES })}</GuardedButton>}
-        {isOther && canBan && <GuardedButton class="button danger" data-order="bar" onClick={() => run(banAndDelete(room, from).then(onClose))}>{t('chat.banUser')}</GuardedButton>}
+        <GuardedButton class="button soft" data-order="pin" onClick={() => moderate({ kind: 'pin', text })}>
+          {t('chat.pin')}
+        </GuardedButton>
+        <GuardedButton
+          class="button soft"
+          data-order="delete"
+          onClick={() => moderate({ kind: 'delete', chat_epoch, cseq })}
+        >
+          {t('chat.delete')}
+        </GuardedButton>
+        {isOther && (
+          <GuardedButton
+            class="button soft"
+            data-order="quiet"
+            onClick={() => moderate({ kind: 'quiet', who: from, minutes: MUTE_MINUTES })}
+          >
+            {t('chat.quiet', { min: MUTE_MINUTES })}
+          </GuardedButton>
+        )}
         {isOther && canBan && (
-          <GuardedButton meaning={isModerator} class="button outline truncate" data-order="host" onClick={() => moderate({ kind: 'host', who: from, is: !isModerator })}>
+          <GuardedButton
+            class="button danger"
+            data-order="bar"
+            onClick={() => run(banAndDelete(room, from).then(onClose))}
+          >
+            {t('chat.banUser')}
+          </GuardedButton>
+        )}
+        {isOther && canBan && (
+          <GuardedButton
+            meaning={isModerator}
+            class="button outline truncate"
+            data-order="host"
+            onClick={() => moderate({ kind: 'host', who: from, is: !isModerator })}
+          >
             {t(isModerator ? 'moderators.remove' : 'moderators.appoint', { name })}
           </GuardedButton>
         )}

@@ -9,10 +9,14 @@ export async function enterFullscreen(video: WebKitVideo): Promise<void> {
     video.webkitEnterFullscreen?.();
     // The native player pauses the video as it closes, and the page has no play button.
     const resume = (): void => void video.play().catch(() => undefined);
-    video.addEventListener('webkitendfullscreen', () => {
-      if (video.paused) resume();
-      else video.addEventListener('pause', resume, { once: true });
-    }, { once: true });
+    video.addEventListener(
+      'webkitendfullscreen',
+      () => {
+        if (video.paused) resume();
+        else video.addEventListener('pause', resume, { once: true });
+      },
+      { once: true },
+    );
   } catch {
     // The browser refused, for example because no frame has arrived yet.
   }

@@ -41,7 +41,8 @@ function ReminderToggle({ lot }: { lot: string }): VNode {
   };
   return (
     <button type="button" class="button soft" aria-pressed={isOn} data-testid="remind" onClick={toggle}>
-      {isOn ? <Check /> : <Bell />}{t('remind.action')}
+      {isOn ? <Check /> : <Bell />}
+      {t('remind.action')}
     </button>
   );
 }

@@ -9,7 +9,15 @@ import { Dialog } from './kit/dialog';
 import { toast } from './kit/toast';
 import { SignIn } from './signin';
 
-export function ReportDialog({ target, name, onClose }: { target: ReportTarget; name: string; onClose: () => void }): VNode {
+export function ReportDialog({
+  target,
+  name,
+  onClose,
+}: {
+  target: ReportTarget;
+  name: string;
+  onClose: () => void;
+}): VNode {
   const [chosen, setChosen] = useState<ReportReason | undefined>(undefined);
   const [details, setDetails] = useState('');
   const [error, setError] = useState('');
@@ -27,17 +35,37 @@ export function ReportDialog({ target, name, onClose }: { target: ReportTarget; 
   return (
     <Dialog title={t('report.action')} onClose={onClose} testId="report">
       <p class="muted clamp">{name}</p>
-      {!users.bidder.value ? <SignIn hat="bidder" label={t('signin.name')} /> : (
+      {!users.bidder.value ? (
+        <SignIn hat="bidder" label={t('signin.name')} />
+      ) : (
         <form class="stack" onSubmit={(event) => void submit(event)}>
           <fieldset class="plain-list">
             <legend class="quiet">{t('report.why')}</legend>
             {REPORT_REASONS.map((one) => (
-              <label key={one} class="choice"><input type="radio" name="reason" value={one} checked={chosen === one} onChange={() => setChosen(one)} />{t(`report.reason.${one}`)}</label>
+              <label key={one} class="choice">
+                <input
+                  type="radio"
+                  name="reason"
+                  value={one}
+                  checked={chosen === one}
+                  onChange={() => setChosen(one)}
+                />
+                {t(`report.reason.${one}`)}
+              </label>
             ))}
           </fieldset>
-          <label class="field">{t('report.details')}<textarea rows={2} maxLength={500} value={details} onInput={(e) => setDetails(e.currentTarget.value)} /></label>
-          {error && <p class="field-error" role="alert">{error}</p>}
-          <button type="submit" class="button big" disabled={!chosen}>{t('report.send')}</button>
+          <label class="field">
+            {t('report.details')}
+            <textarea rows={2} maxLength={500} value={details} onInput={(e) => setDetails(e.currentTarget.value)} />
+          </label>
+          {error && (
+            <p class="field-error" role="alert">
+              {error}
+            </p>
+          )}
+          <button type="submit" class="button big" disabled={!chosen}>
+            {t('report.send')}
+          </button>
         </form>
       )}
     </Dialog>

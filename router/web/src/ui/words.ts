@@ -6,7 +6,11 @@ export function formatSpan(ms: number): string {
   if (ms < 59_950) return t('time.seconds', { s: ms % 1_000 === 0 ? ms / 1_000 : seconds(ms) });
   const total = Math.round(ms / 1_000);
   const [h, m, s] = [Math.floor(total / 3_600), Math.floor(total / 60) % 60, total % 60];
-  const parts = [h > 0 && t('time.hours', { h }), m > 0 && t('time.minutes', { m }), h === 0 && s > 0 && t('time.seconds', { s })];
+  const parts = [
+    h > 0 && t('time.hours', { h }),
+    m > 0 && t('time.minutes', { m }),
+    h === 0 && s > 0 && t('time.seconds', { s }),
+  ];
   return parts.filter(Boolean).join(' ');
 }
 

@@ -15,7 +15,8 @@ export async function openConsole(page, base, token) {
 
 export const openTab = (page, tab) => page.click(`[data-tab=${tab}]`);
 
-export const waitForNode = (page, id, { alive = true, timeout = 60_000 } = {}) => page.waitForSelector(`[data-node="${id}"][data-alive=${alive}]`, { timeout });
+export const waitForNode = (page, id, { alive = true, timeout = 60_000 } = {}) =>
+  page.waitForSelector(`[data-node="${id}"][data-alive=${alive}]`, { timeout });
 
 /** The number of auction shards with a replica on a node, as the map shows it. */
 export const replicasOn = async (page, id) => Number(await page.getAttribute(`[data-node="${id}"]`, 'data-replicas'));
@@ -27,7 +28,8 @@ export async function nodeAction(page, id, action) {
 }
 
 /** Waits for a step of the open operation: plan, refused, running or done. */
-export const waitForStep = (page, step, timeout = MOVES_TIMEOUT_MS) => page.waitForSelector(`${at('operation')} [data-step=${step}]`, { timeout });
+export const waitForStep = (page, step, timeout = MOVES_TIMEOUT_MS) =>
+  page.waitForSelector(`${at('operation')} [data-step=${step}]`, { timeout });
 
 /** Confirms the open operation, waits until it is complete, and closes it. Returns the number of planned replica moves. */
 export async function confirmAndWait(page, timeout = MOVES_TIMEOUT_MS) {

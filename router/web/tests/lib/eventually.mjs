@@ -9,7 +9,8 @@ export async function eventually(what, read, isDone = Boolean, timeoutMs = 30_00
   for (;;) {
     const value = await read();
     if (isDone(value)) return value;
-    if (Date.now() > deadline) throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}; last seen: ${JSON.stringify(value)}`);
+    if (Date.now() > deadline)
+      throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}; last seen: ${JSON.stringify(value)}`);
     await sleep(POLL_MS);
   }
 }

@@ -19,16 +19,31 @@ const BLOCKS = 24;
 const ENOUGH = { videoFrames: 48, audioFrames: 140 };
 
 async function decode(file, ...output) {
-  const { stdout, stderr } = await promisify(execFile)('ffmpeg', ['-nostdin', '-v', 'error', '-i', file, ...output, '-'], { encoding: 'buffer', maxBuffer: 1 << 26 });
+  const { stdout, stderr } = await promisify(execFile)(
+    'ffmpeg',
+    ['-nostdin', '-v', 'error', '-i', file, ...output, '-'],
+    { encoding: 'buffer', maxBuffer: 1 << 26 },
+  );
   assert.equal(stderr.toString(), '', `errors from decoding ${file}`);
   return stdout;
 }
 
 async function checkVideo(file, { videoFrames }) {
-  const rows = await decode(file, '-vf', `crop=iw:iw/${BLOCKS}:0:0,scale=${BLOCKS}:1:flags=area`, '-fps_mode', 'passthrough', '-pix_fmt', 'gray', '-f', 'rawvideo');
+  const rows = await decode(
+    file,
+    '-vf',
+    `crop=iw:iw/${BLOCKS}:0:0,scale=${BLOCKS}:1:flags=area`,
+    '-fps_mode',
+    'passthrough',
+    '-pix_fmt',
+    'gray',
+    '-f',
+    'rawvideo',
+  );
   assert.equal(rows.length / BLOCKS, videoFrames, 'every video frame decodes');
-  const counters = Array.from({ length: videoFrames }, (_, frame) => (
-    rows.subarray(frame * BLOCKS + 4, frame * BLOCKS + 20).reduce((sum, gray) => sum * 2 + Number(gray > 127), 0)));
+  const counters = Array.from({ length: videoFrames }, (_, frame) =>
+    rows.subarray(frame * BLOCKS + 4, frame * BLOCKS + 20).reduce((sum, gray) => sum * 2 + Number(gray > 127), 0),
+  );
   const isOrdered = counters.every((counter, i) => i === 0 || counter >= counters[i - 1]);
   assert.ok(isOrdered && counters.at(-1) > counters[0], `the frames' counters do not advance: ${counters}`);
 }
@@ -38,7 +53,10 @@ async function checkAudio(file, { audioFrames }) {
   const samples = new Float32Array(Uint8Array.from(pcm).buffer);
   assert.equal(samples.length / AAC_FRAME_SAMPLES, audioFrames, 'every audio frame decodes');
   // The source chimes every second. Checking both ends finds audio that turns into silence.
-  for (const [end, span] of [['first', samples.subarray(0, 2.5 * SAMPLE_RATE)], ['last', samples.subarray(-2.5 * SAMPLE_RATE)]]) {
+  for (const [end, span] of [
+    ['first', samples.subarray(0, 2.5 * SAMPLE_RATE)],
+    ['last', samples.subarray(-2.5 * SAMPLE_RATE)],
+  ]) {
     const tone = loudestTone(span, SAMPLE_RATE);
     assert.ok(isChime(tone), `no chime in the ${end} seconds of ${file}: ${JSON.stringify(tone)}`);
   }
@@ -66,9 +84,15 @@ export function startGohlslib(t, playlist) {
     /** Waits for some more seconds of both tracks in a session after number `after`, and returns that session's number. */
     async advances(what, after = 0) {
       const before = [...sessions];
-      const hasAdvanced = (now) => Object.entries(ENOUGH).every(([count, least]) => now[count] - (before[now.session - 1]?.[count] ?? 0) >= least);
+      const hasAdvanced = (now) =>
+        Object.entries(ENOUGH).every(([count, least]) => now[count] - (before[now.session - 1]?.[count] ?? 0) >= least);
       const isPlaying = (now) => now?.session > after && !now.error && hasAdvanced(now);
-      const recent = await eventually(`gohlslib plays ${what}`, () => sessions.slice(-3), (last) => isPlaying(last.at(-1)), 60_000);
+      const recent = await eventually(
+        `gohlslib plays ${what}`,
+        () => sessions.slice(-3),
+        (last) => isPlaying(last.at(-1)),
+        60_000,
+      );
       return recent.at(-1).session;
     },
     /** Why a session ended, if it has. */
@@ -77,7 +101,11 @@ export function startGohlslib(t, playlist) {
     async verify(session) {
       const progress = sessions[session - 1];
       assert.ok(progress.parts > 0, `gohlslib followed no preload hint: ${JSON.stringify(progress)}`);
-      assert.equal(progress.repeated, 0, `gohlslib received samples twice or out of order: ${JSON.stringify(progress)}`);
+      assert.equal(
+        progress.repeated,
+        0,
+        `gohlslib received samples twice or out of order: ${JSON.stringify(progress)}`,
+      );
       await checkVideo(join(dir, `${session}.h264`), progress);
       await checkAudio(join(dir, `${session}.aac`), progress);
       return progress;

@@ -1,7 +1,13 @@
 // Drives the checkout and order pages.
 import { at } from './browser.mjs';
 
-export const ADDRESS = { name: '김민지', phone: '010-1234-5678', postal_code: '04524', line1: '서울특별시 중구 세종대로 110', line2: '3층' };
+export const ADDRESS = {
+  name: '김민지',
+  phone: '010-1234-5678',
+  postal_code: '04524',
+  line1: '서울특별시 중구 세종대로 110',
+  line2: '3층',
+};
 
 export const awaitStatus = (page, status) => page.waitForSelector(`${at('order-page')}[data-state=${status}]`);
 
@@ -13,7 +19,17 @@ export async function checkOut(page, address = ADDRESS) {
   await page.waitForSelector(at('order-page'));
 }
 
-const RESULTS = { report_payment: 'payment_reported', reject_payment: 'awaiting_payment', confirm_payment: 'paid', ship: 'shipped', confirm_delivery: 'delivered', cancel: 'canceled', open_dispute: 'disputed', refund_dispute: 'refund_due', confirm_refund: 'refunded' };
+const RESULTS = {
+  report_payment: 'payment_reported',
+  reject_payment: 'awaiting_payment',
+  confirm_payment: 'paid',
+  ship: 'shipped',
+  confirm_delivery: 'delivered',
+  cancel: 'canceled',
+  open_dispute: 'disputed',
+  refund_dispute: 'refund_due',
+  confirm_refund: 'refunded',
+};
 
 /** Takes an action on the order page, and waits for the state that it leads to. */
 export async function step(page, action, result = RESULTS[action]) {

@@ -22,7 +22,12 @@ export function watchVideoRequests({ page }) {
 async function playerState(page) {
   const state = await page.evaluate((selector) => {
     const video = document.querySelector(selector);
-    return { ...document.querySelector('.video')?.dataset, time: video?.currentTime, readyState: video?.readyState, error: video?.error?.message };
+    return {
+      ...document.querySelector('.video')?.dataset,
+      time: video?.currentTime,
+      readyState: video?.readyState,
+      error: video?.error?.message,
+    };
   }, HLS_VIDEO);
   return { ...state, counter: await b.counter(page, HLS_VIDEO) };
 }
@@ -30,8 +35,11 @@ async function playerState(page) {
 /** Waits until the page shows HLS frames that advance, with counters above `least`. Returns the last counter. */
 export async function hlsAdvances({ page }, what, least = 0) {
   const above = async (floor) => {
-    const isShown = ({ transport, picture, counter }) => transport === 'hls' && picture === 'playing' && counter > floor;
-    return (await eventually(`HLS shows a frame after number ${floor} ${what}`, () => playerState(page), isShown, 60_000)).counter;
+    const isShown = ({ transport, picture, counter }) =>
+      transport === 'hls' && picture === 'playing' && counter > floor;
+    return (
+      await eventually(`HLS shows a frame after number ${floor} ${what}`, () => playerState(page), isShown, 60_000)
+    ).counter;
   };
   return above((await above(least)) + 12);
 }
@@ -43,7 +51,9 @@ export async function hlsChimes({ page }, what) {
       // An element can be connected to one audio graph only. The analyser holds the last second.
       if (!video.analyser) {
         const context = new AudioContext({ sampleRate: 16_000 });
-        video.analyser = context.createMediaElementSource(video).connect(new AnalyserNode(context, { fftSize: 16_384 }));
+        video.analyser = context
+          .createMediaElementSource(video)
+          .connect(new AnalyserNode(context, { fftSize: 16_384 }));
         video.analyser.connect(context.destination);
       }
       const output = new Float32Array(video.analyser.fftSize);
@@ -62,4 +72,5 @@ export async function announcedDelay({ page }) {
 }
 
 /** The counter of the frame that the studio's preview shows. */
-export const sellerCounter = ({ page }) => eventually('the preview shows a frame', () => b.counter(page, `${b.at('console')} video`));
+export const sellerCounter = ({ page }) =>
+  eventually('the preview shows a frame', () => b.counter(page, `${b.at('console')} video`));

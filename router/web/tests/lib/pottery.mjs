@@ -2,9 +2,27 @@
 
 /** `shape` is the right half of the outline, from the foot up, around x = 0. */
 const POTS = {
-  jar: { glaze: ['#fffdf6', '#e9e3d3', '#9c9482'], wall: ['#5a6b80', '#1f2835'], shape: 'L62 0L66 -18C200 -70 205 -265 78 -318L84 -346', top: -346, mouth: 84 },
-  vase: { glaze: ['#d6f0e2', '#7fb5a0', '#2f5a4e'], wall: ['#a5714f', '#38231a'], shape: 'L72 0C56 -110 150 -210 142 -300C136 -362 70 -380 32 -386L30 -404L44 -422', top: -422, mouth: 44 },
-  bowl: { glaze: ['#f3c58f', '#b0682f', '#4d2610'], wall: ['#56756c', '#182622'], shape: 'L60 0L64 -22C140 -48 172 -120 184 -190', top: -190, mouth: 184 },
+  jar: {
+    glaze: ['#fffdf6', '#e9e3d3', '#9c9482'],
+    wall: ['#5a6b80', '#1f2835'],
+    shape: 'L62 0L66 -18C200 -70 205 -265 78 -318L84 -346',
+    top: -346,
+    mouth: 84,
+  },
+  vase: {
+    glaze: ['#d6f0e2', '#7fb5a0', '#2f5a4e'],
+    wall: ['#a5714f', '#38231a'],
+    shape: 'L72 0C56 -110 150 -210 142 -300C136 -362 70 -380 32 -386L30 -404L44 -422',
+    top: -422,
+    mouth: 44,
+  },
+  bowl: {
+    glaze: ['#f3c58f', '#b0682f', '#4d2610'],
+    wall: ['#56756c', '#182622'],
+    shape: 'L60 0L64 -22C140 -48 172 -120 184 -190',
+    top: -190,
+    mouth: 184,
+  },
 };
 
 /** An SVG of one pot on a table, whose foot is at `footY`. */
@@ -30,28 +48,39 @@ const dataUrl = (svg) => `data:image/svg+xml,${encodeURIComponent(svg)}`;
 
 /** A PNG for `setInputFiles`, drawn by `page`. */
 export async function photo(page, name) {
-  const base64 = await page.evaluate(async (src) => {
-    const image = Object.assign(new Image(), { src });
-    await image.decode();
-    const canvas = Object.assign(document.createElement('canvas'), { width: image.width, height: image.height });
-    canvas.getContext('2d').drawImage(image, 0, 0);
-    return canvas.toDataURL().split(',')[1];
-  }, dataUrl(scene(name, 540, 540, POTS[name].top / -2 + 275)));
+  const base64 = await page.evaluate(
+    async (src) => {
+      const image = Object.assign(new Image(), { src });
+      await image.decode();
+      const canvas = Object.assign(document.createElement('canvas'), { width: image.width, height: image.height });
+      canvas.getContext('2d').drawImage(image, 0, 0);
+      return canvas.toDataURL().split(',')[1];
+    },
+    dataUrl(scene(name, 540, 540, POTS[name].top / -2 + 275)),
+  );
   return { name: `${name}.png`, mimeType: 'image/png', buffer: Buffer.from(base64, 'base64') };
 }
 
 /** Replaces the camera's video with a portrait view of the pot that `showPot` names. */
 export async function installCamera(page) {
-  await page.addInitScript((scenes) => {
-    const getUserMedia = navigator.mediaDevices.getUserMedia.bind(navigator.mediaDevices);
-    const image = Object.assign(new Image(), { src: scenes.jar });
-    window.showPot = (name) => { image.src = scenes[name]; };
-    navigator.mediaDevices.getUserMedia = async () => {
-      const canvas = Object.assign(document.createElement('canvas'), { width: 540, height: 960 });
-      setInterval(() => canvas.getContext('2d').drawImage(image, 0, 0), 125);
-      return new MediaStream([...canvas.captureStream().getTracks(), ...(await getUserMedia({ audio: true })).getTracks()]);
-    };
-  }, Object.fromEntries(Object.keys(POTS).map((name) => [name, dataUrl(scene(name, 540, 960, 560))])));
+  await page.addInitScript(
+    (scenes) => {
+      const getUserMedia = navigator.mediaDevices.getUserMedia.bind(navigator.mediaDevices);
+      const image = Object.assign(new Image(), { src: scenes.jar });
+      window.showPot = (name) => {
+        image.src = scenes[name];
+      };
+      navigator.mediaDevices.getUserMedia = async () => {
+        const canvas = Object.assign(document.createElement('canvas'), { width: 540, height: 960 });
+        setInterval(() => canvas.getContext('2d').drawImage(image, 0, 0), 125);
+        return new MediaStream([
+          ...canvas.captureStream().getTracks(),
+          ...(await getUserMedia({ audio: true })).getTracks(),
+        ]);
+      };
+    },
+    Object.fromEntries(Object.keys(POTS).map((name) => [name, dataUrl(scene(name, 540, 960, 560))])),
+  );
 }
 
 export const showPot = (page, name) => page.evaluate((pot) => window.showPot(pot), name);

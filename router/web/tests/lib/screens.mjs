@@ -12,8 +12,13 @@ const TRANSITION_MAX_MS = 1_000;
 /** axe would misjudge the contrast of a colour that is still changing. */
 async function awaitTransitions(page) {
   await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
-  await page.waitForFunction((maxMs) => document.getAnimations().every(({ playState, effect }) => (
-    playState !== 'running' || effect.getComputedTiming().endTime > maxMs)), TRANSITION_MAX_MS);
+  await page.waitForFunction(
+    (maxMs) =>
+      document
+        .getAnimations()
+        .every(({ playState, effect }) => playState !== 'running' || effect.getComputedTiming().endTime > maxMs),
+    TRANSITION_MAX_MS,
+  );
 }
 
 /** The footer's switch keeps a form's or a dialog's state. A room has no footer, but its sheets survive a reload. */

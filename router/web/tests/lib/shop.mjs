@@ -18,9 +18,20 @@ export function shopOf(stage, prefix) {
       return { ...who, id: await who.page.textContent(b.at('me-id')) };
     },
     async post({ page }, path, body = {}, method = 'POST') {
-      const token = await page.evaluate(() => JSON.parse(localStorage.getItem('rushroom.account') ?? localStorage.getItem('rushroom.session.bidder')).token);
-      const headers = { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json', 'Idempotency-Key': randomUUID() };
-      return stage.cluster.api(node(stage.cluster, 1), `/api/v1${path}`, { method, headers, ...(method !== 'GET' && { body: JSON.stringify(body) }) });
+      const token = await page.evaluate(
+        () =>
+          JSON.parse(localStorage.getItem('rushroom.account') ?? localStorage.getItem('rushroom.session.bidder')).token,
+      );
+      const headers = {
+        Authorization: `Bearer ${token}`,
+        'Content-Type': 'application/json',
+        'Idempotency-Key': randomUUID(),
+      };
+      return stage.cluster.api(node(stage.cluster, 1), `/api/v1${path}`, {
+        method,
+        headers,
+        ...(method !== 'GET' && { body: JSON.stringify(body) }),
+      });
     },
     async look(page, name) {
       await b.fits(page);

@@ -41,9 +41,15 @@ export async function quickAdd({ page }, { title, price, seconds, photo }) {
 /** Asserts that the page does not scroll, and that each element is entirely in the viewport. */
 export async function onOneScreen(page, selectors) {
   const { width, height } = page.viewportSize();
-  assert.deepEqual(await page.evaluate(() => [document.documentElement.scrollWidth, document.documentElement.scrollHeight]), [width, height]);
+  assert.deepEqual(
+    await page.evaluate(() => [document.documentElement.scrollWidth, document.documentElement.scrollHeight]),
+    [width, height],
+  );
   for (const selector of selectors) {
     const box = await page.locator(selector).boundingBox();
-    assert.ok(box.x >= 0 && box.y >= 0 && box.x + box.width <= width && box.y + box.height <= height, `${selector} is at ${JSON.stringify(box)}`);
+    assert.ok(
+      box.x >= 0 && box.y >= 0 && box.x + box.width <= width && box.y + box.height <= height,
+      `${selector} is at ${JSON.stringify(box)}`,
+    );
   }
 }

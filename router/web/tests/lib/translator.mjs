@@ -6,7 +6,8 @@ function translatePage() {
   const nodes = [];
   while (walker.nextNode()) nodes.push(walker.currentNode);
   for (const node of nodes) {
-    if (!node.data.trim() || node.parentElement.closest('font, script, style, textarea, [translate=no], .notranslate')) continue;
+    if (!node.data.trim() || node.parentElement.closest('font, script, style, textarea, [translate=no], .notranslate'))
+      continue;
     const [outer, inner] = [document.createElement('font'), document.createElement('font')];
     inner.textContent = node.data;
     outer.append(inner);
@@ -15,7 +16,8 @@ function translatePage() {
 }
 
 /** Keeps the page translated until its next load. */
-export const translate = (page) => page.evaluate(`{
+export const translate = (page) =>
+  page.evaluate(`{
   ${translatePage}
   translatePage();
   new MutationObserver(translatePage).observe(document.body, { subtree: true, childList: true, characterData: true });

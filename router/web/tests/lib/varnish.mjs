@@ -36,7 +36,12 @@ export async function startVarnish(edge) {
   };
   try {
     await once(child, 'spawn');
-    await eventually('Varnish has started', () => log, () => log.includes('Child starts') || child.exitCode !== null, 60_000);
+    await eventually(
+      'Varnish has started',
+      () => log,
+      () => log.includes('Child starts') || child.exitCode !== null,
+      60_000,
+    );
     assert.equal(child.exitCode, null, `Varnish exited: ${log}`);
   } catch (error) {
     await stop();

@@ -5,7 +5,15 @@ import { fitsNumber, parseQuantity } from './plan';
 import type { Cells, Column } from './rows';
 
 export type CellError =
-  | 'missing' | 'title' | 'description' | 'amount' | 'precision' | 'step' | 'buyNow' | 'duration' | 'quantity'
+  | 'missing'
+  | 'title'
+  | 'description'
+  | 'amount'
+  | 'precision'
+  | 'step'
+  | 'buyNow'
+  | 'duration'
+  | 'quantity'
   | 'currency';
 export type CellErrors = Partial<Record<Column, CellError>>;
 export type CheckedRow = { ok: true; body: Body; quantity: number } | { ok: false; errors: CellErrors };
@@ -20,9 +28,17 @@ export interface ImportRules {
 
 const AMOUNT_COLUMNS = ['start', 'step', 'reserve', 'buyNow'] as const;
 const LOT_DURATION_MIN_MS = 10_000;
-const CURRENCY_SIGNS = [['KRW', /[₩원]/], ['EUR', /€/], ['GBP', /£/], ['JPY', /[¥円]/], ['USD', /\$/]] as const;
+const CURRENCY_SIGNS = [
+  ['KRW', /[₩원]/],
+  ['EUR', /€/],
+  ['GBP', /£/],
+  ['JPY', /[¥円]/],
+  ['USD', /\$/],
+] as const;
 const TIME_UNITS = [
-  [/^(?:h|hrs?|hours?|시간)$/, 3_600_000], [/^(?:m|mins?|minutes?|분)$/, 60_000], [/^(?:s|secs?|seconds?|초)$/, 1_000],
+  [/^(?:h|hrs?|hours?|시간)$/, 3_600_000],
+  [/^(?:m|mins?|minutes?|분)$/, 60_000],
+  [/^(?:s|secs?|seconds?|초)$/, 1_000],
 ] as const;
 
 /** The currency that a text names by its code or its sign. */

@@ -28,7 +28,7 @@ export function parseQuantity(text: string): number | undefined {
 }
 
 const numbered = (title: string, number: number, quantity: number): string =>
-  (quantity > 1 ? `${title} #${number}` : title);
+  quantity > 1 ? `${title} #${number}` : title;
 
 /** Whether the title is short enough with its highest number. */
 export const fitsNumber = (title: string, quantity: number): boolean =>

@@ -8,7 +8,10 @@ const BATCH_LOTS = 25;
 /** Concurrent requests, which leave one of a browser's six connections to the rest of the page. */
 const CONCURRENT_DRAFTS = 5;
 
-export interface QueuedLot { auction: string; media_of?: string }
+export interface QueuedLot {
+  auction: string;
+  media_of?: string;
+}
 
 export interface SubmissionPorts<F> {
   /** Resolves to the draft's id. A repeat with the same idempotency key yields the same draft. */
@@ -42,15 +45,19 @@ export class LotSubmission<F> {
       if (signal?.aborted) return;
       const batch = this.#lots.slice(this.added, this.added + BATCH_LOTS);
       for (let start = 0; start < batch.length; start += CONCURRENT_DRAFTS) {
-        const results = await Promise.allSettled(batch.slice(start, start + CONCURRENT_DRAFTS).map(async (lot) => {
-          lot.id ??= await ports.createDraft(lot.body, lot.key);
-        }));
+        const results = await Promise.allSettled(
+          batch.slice(start, start + CONCURRENT_DRAFTS).map(async (lot) => {
+            lot.id ??= await ports.createDraft(lot.body, lot.key);
+          }),
+        );
         for (const result of results) if (result.status === 'rejected') throw result.reason;
       }
-      await ports.queue(batch.map(({ id = '', mediaOf }) => {
-        const source = typeof mediaOf === 'number' ? this.#lots[mediaOf]?.id : mediaOf;
-        return { auction: id, ...(source !== undefined && { media_of: source }) };
-      }));
+      await ports.queue(
+        batch.map(({ id = '', mediaOf }) => {
+          const source = typeof mediaOf === 'number' ? this.#lots[mediaOf]?.id : mediaOf;
+          return { auction: id, ...(source !== undefined && { media_of: source }) };
+        }),
+      );
       for (const { id = '', files } of batch) if (files.length > 0) ports.upload(id, files);
       this.added += batch.length;
       onProgress(this.added);

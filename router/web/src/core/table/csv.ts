@@ -28,9 +28,11 @@ function decode(bytes: Uint8Array): string {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return new TextDecoder('utf-16be').decode(bytes);
   // The Encoding Standard's "euc-kr" is CP949.
-  return decodeStrictly(bytes, 'utf-8')
-    ?? (hasCommonHangul(bytes) ? decodeStrictly(bytes, 'euc-kr') : undefined)
-    ?? new TextDecoder('windows-1252').decode(bytes);
+  return (
+    decodeStrictly(bytes, 'utf-8') ??
+    (hasCommonHangul(bytes) ? decodeStrictly(bytes, 'euc-kr') : undefined) ??
+    new TextDecoder('windows-1252').decode(bytes)
+  );
 }
 
 /** The real separator splits the header as well as the rows below it, which a comma within prices does not. */

@@ -1,13 +1,20 @@
 /** Finds a table's header below any title rows, and its columns by name. */
 
 /** Indexes are from 0. */
-export interface Header<C extends string> { row: number; columns: Partial<Record<C, number>> }
+export interface Header<C extends string> {
+  row: number;
+  columns: Partial<Record<C, number>>;
+}
 
 const SEARCHED_ROWS = 30;
 
 /** A column's name without case, spaces, punctuation or a remark in brackets. */
 const fold = (name: string): string =>
-  name.normalize('NFKC').toLowerCase().replace(/[([].*?[)\]]/g, '').replace(/[^\p{L}\p{N}]/gu, '');
+  name
+    .normalize('NFKC')
+    .toLowerCase()
+    .replace(/[([].*?[)\]]/g, '')
+    .replace(/[^\p{L}\p{N}]/gu, '');
 
 /** The first row that names the most columns. If it has several names of one column, the earliest alias wins. */
 export function findHeader<C extends string>(

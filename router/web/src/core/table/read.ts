@@ -17,7 +17,11 @@ async function parse(bytes: Uint8Array): Promise<Sheet[]> {
 }
 
 /** macOS saves Hangul decomposed, and text pasted from the web carries invisible spaces. */
-const clean = (cell: string): string => cell.normalize('NFC').replace(/[\u200b\ufeff]/g, '').trim();
+const clean = (cell: string): string =>
+  cell
+    .normalize('NFC')
+    .replace(/[\u200b\ufeff]/g, '')
+    .trim();
 
 function tidy({ name, rows }: Sheet): Sheet {
   const cleaned = rows.map((row) => row.map(clean));

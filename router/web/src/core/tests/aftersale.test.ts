@@ -7,7 +7,12 @@ const messages = (numbers: number[], since = 0) => numbers.map((number) => ({ nu
 it.each([
   ['keeps older messages that the page overlaps', messages([1, 2, 3]), messages([3, 4]), messages([1, 2, 3, 4])],
   ['leaves no gap', messages([1, 2]), messages([5, 6]), messages([5, 6])],
-  ['drops an erased thread whose numbers are used again', messages([1, 2]), messages([2, 3], 100), messages([2, 3], 100)],
+  [
+    'drops an erased thread whose numbers are used again',
+    messages([1, 2]),
+    messages([2, 3], 100),
+    messages([2, 3], 100),
+  ],
   ['drops an erased thread', messages([1, 2]), [], []],
 ])('merging messages %s', (_, loaded, newest, expected) => expect(mergeMessages(loaded, newest)).toEqual(expected));
 

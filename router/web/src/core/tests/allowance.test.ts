@@ -21,23 +21,60 @@ function pinged(delays: [number, number][]): OffsetEstimator {
   return clock;
 }
 
-const leftAt = (countdown: Countdown, clock: OffsetEstimator, now: number): number => countdown.left(clock.edgeTime(now), clock.uplinkMs(now)) ?? NaN;
+const leftAt = (countdown: Countdown, clock: OffsetEstimator, now: number): number =>
+  countdown.left(clock.edgeTime(now), clock.uplinkMs(now)) ?? NaN;
 
 describe('the time left to bid', () => {
   it.each<[string, [number, number][], number, number]>([
     ['a symmetric path', [[40, 40]], 120, 190],
     ['a slow uplink', [[70, 10]], 0, 70],
     ['a slow downlink', [[10, 70]], 0, 10],
-    ['uplink jitter', [[40, 40], [65, 40]], 0, 65],
-    ['downlink jitter', [[40, 40], [40, 300]], 0, 40],
-    ['a retransmission', [[40, 40], [900, 40]], 0, 80],
-    ['a busy machine on a LAN', [[0.5, 0.5], [50, 9]], 0, 1],
+    [
+      'uplink jitter',
+      [
+        [40, 40],
+        [65, 40],
+      ],
+      0,
+      65,
+    ],
+    [
+      'downlink jitter',
+      [
+        [40, 40],
+        [40, 300],
+      ],
+      0,
+      40,
+    ],
+    [
+      'a retransmission',
+      [
+        [40, 40],
+        [900, 40],
+      ],
+      0,
+      80,
+    ],
+    [
+      'a busy machine on a LAN',
+      [
+        [0.5, 0.5],
+        [50, 9],
+      ],
+      0,
+      1,
+    ],
     ['an absurd delay', [[40, 40]], 1e9, ALLOWANCE_MAX_MS],
   ])('allows for %s', (_, pings, delayMs, allowanceMs) => {
     expect(leftAt(live(delayMs), pinged(pings), 50_000)).toBe(10_000 - allowanceMs);
   });
 
-  it.each([[0, 120], [120, 0], [40, 400]])('neither jumps nor rises when the delay changes from %d to %d ms', (before, after) => {
+  it.each([
+    [0, 120],
+    [120, 0],
+    [40, 400],
+  ])('neither jumps nor rises when the delay changes from %d to %d ms', (before, after) => {
     const countdown = live(before);
     let last = countdown.left(1_000) ?? NaN;
     // A snapshot precedes the new reading, which would let the number rise.
@@ -82,7 +119,12 @@ describe('the time left to bid', () => {
   });
 
   // Each leg has up to 40 ms of jitter, and the edge's reading is up to 25 ms behind, which it does not correct.
-  it.each([[20, 20, 65], [100, 30, 90], [30, 100, 120], [120, 120, 150]])('lets bids sent at 50 ms count, with %d ms up, %d down and %d to the leader', (up, down, delayMs) => {
+  it.each([
+    [20, 20, 65],
+    [100, 30, 90],
+    [30, 100, 120],
+    [120, 120, 150],
+  ])('lets bids sent at 50 ms count, with %d ms up, %d down and %d to the leader', (up, down, delayMs) => {
     let seed = 56;
     const jitter = (maxMs: number): number => {
       seed = (Math.imul(seed, 1_103_515_245) + 12_345) >>> 0;

@@ -53,6 +53,9 @@ describe('reconnecting', () => {
 
   it('follows the advice of a full edge', () => {
     expect(advised({ retryAfterS: 2, edges: [] }, 0.5)).toEqual({ afterMs: 3_000, edge: undefined });
-    expect(advised({ retryAfterS: 2, edges: ['http://a', 'http://b'] }, 0.5)).toEqual({ afterMs: 250, edge: 'http://b' });
+    expect(advised({ retryAfterS: 2, edges: ['http://a', 'http://b'] }, 0.5)).toEqual({
+      afterMs: 250,
+      edge: 'http://b',
+    });
   });
 });

@@ -16,9 +16,21 @@ const check = (cells: Cells, remarks: Cells = {}): CheckedRow =>
 
 describe('a sheet', () => {
   it('loses its title rows, blank rows, repeated headers and total, and keeps its row numbers', () => {
-    const sheet = sheetOf('금요 경매', '', '번호|상품명|시작가(만원)', '1|찻잔|1.2', '||', '번호|상품명|시작가(만원)', '2|다관|3', '합계||4.2');
+    const sheet = sheetOf(
+      '금요 경매',
+      '',
+      '번호|상품명|시작가(만원)',
+      '1|찻잔|1.2',
+      '||',
+      '번호|상품명|시작가(만원)',
+      '2|다관|3',
+      '합계||4.2',
+    );
     const header = headerOf(sheet);
-    expect(rowsOf(sheet, header).map(({ line, cells }) => [line, cells.title])).toEqual([[4, '찻잔'], [7, '다관']]);
+    expect(rowsOf(sheet, header).map(({ line, cells }) => [line, cells.title])).toEqual([
+      [4, '찻잔'],
+      [7, '다관'],
+    ]);
     expect(check({ start: '1.2' }, remarksOf(sheet, header))).toMatchObject({ body: { start_price: 12_000 } });
   });
 
@@ -29,8 +41,9 @@ describe('a sheet', () => {
 
   it('gives a row in yen that has no prices amounts that suit the yen', () => {
     const rules = { defaults: blankForm('USD', 30_000), remarks: {}, currencies: ['USD', 'JPY'] };
-    expect(checkRow({ title: 'Mug', currency: 'JPY' }, rules))
-      .toMatchObject({ body: { currency: 'JPY', start_price: 1_000, increments: [[0, 100]] } });
+    expect(checkRow({ title: 'Mug', currency: 'JPY' }, rules)).toMatchObject({
+      body: { currency: 'JPY', start_price: 1_000, increments: [[0, 100]] },
+    });
   });
 
   it.each([en, ko])('recognizes every column of the template', (strings) => {
@@ -38,9 +51,13 @@ describe('a sheet', () => {
     expect(Object.keys(headerOf({ name: '', rows: [names] }).columns)).toHaveLength(names.length);
   });
 
-  it.each([[{ start: 'EUR' }, '12', 'EUR'], [{}, '$12', 'USD'], [{}, '1.2만', 'KRW'], [{}, '12', undefined]])(
-    'has the currency that %o and %s name',
-    (remarks, start, currency) => expect(detectCurrency(remarks, [{ start }], CURRENCIES)).toBe(currency),
+  it.each([
+    [{ start: 'EUR' }, '12', 'EUR'],
+    [{}, '$12', 'USD'],
+    [{}, '1.2만', 'KRW'],
+    [{}, '12', undefined],
+  ])('has the currency that %o and %s name', (remarks, start, currency) =>
+    expect(detectCurrency(remarks, [{ start }], CURRENCIES)).toBe(currency),
   );
 });
 
@@ -48,24 +65,47 @@ describe('a row', () => {
   it.each<[Cells, Partial<Body>]>([
     [{ start: '1.2만' }, { start_price: 12_000 }],
     [{ start: '₩12,000', reserve: '-', buyNow: '0' }, { start_price: 12_000 }],
-    [{ start: '1.234,50 €', currency: 'eur' }, { start_price: 123_450, currency: 'EUR', increments: [[0, 100]] }],
-    [{ title: 'Tea\n bowl', description: 'a\r\nb\u0007' }, { title: 'Tea bowl', description: 'a\nb' }],
+    [
+      { start: '1.234,50 €', currency: 'eur' },
+      { start_price: 123_450, currency: 'EUR', increments: [[0, 100]] },
+    ],
+    [
+      { title: 'Tea\n bowl', description: 'a\r\nb\u0007' },
+      { title: 'Tea bowl', description: 'a\nb' },
+    ],
   ])('reads %o', (cells, body) => expect(check(cells)).toMatchObject({ ok: true, body }));
 
   it.each<[Cells, Cells]>([
-    [{ title: '', start: '' }, { title: 'missing', start: 'missing' }],
+    [
+      { title: '', start: '' },
+      { title: 'missing', start: 'missing' },
+    ],
     [{ start: '12.000' }, { start: 'precision' }],
-    [{ start: '$12', reserve: '#REF!' }, { start: 'amount', reserve: 'amount' }],
-    [{ start: '5000', buyNow: '4000', step: '0' }, { buyNow: 'buyNow', step: 'step' }],
-    [{ quantity: '0', duration: '5' }, { quantity: 'quantity', duration: 'duration' }],
+    [
+      { start: '$12', reserve: '#REF!' },
+      { start: 'amount', reserve: 'amount' },
+    ],
+    [
+      { start: '5000', buyNow: '4000', step: '0' },
+      { buyNow: 'buyNow', step: 'step' },
+    ],
+    [
+      { quantity: '0', duration: '5' },
+      { quantity: 'quantity', duration: 'duration' },
+    ],
     [{ title: 'a'.repeat(118), quantity: '2' }, { title: 'title' }],
     [{ description: 'a'.repeat(4_001) }, { description: 'description' }],
     [{ currency: 'BTC' }, { currency: 'currency' }],
   ])('reports each wrong cell of case %#', (cells, errors) => expect(check(cells)).toEqual({ ok: false, errors }));
 
   it.each([
-    ['45', '', 45_000], ['2', '분', 120_000], ['1분 30초', '', 90_000], ['1:30', '', 90_000], ['2 Min', '', 120_000],
-    ['2 days', '', undefined], ['1분 30', '', undefined],
+    ['45', '', 45_000],
+    ['2', '분', 120_000],
+    ['1분 30초', '', 90_000],
+    ['1:30', '', 90_000],
+    ['2 Min', '', 120_000],
+    ['2 days', '', undefined],
+    ['1분 30', '', undefined],
   ])('reads the duration %s (%s)', (text, remark, ms) => expect(parseDuration(text, remark)).toBe(ms));
 
   it('gets the photos that it names, or else the one that is called like its title', () => {
@@ -85,7 +125,11 @@ it('numbers a quantity, whose lots share the photos of the first or of the origi
     { body: body('Cup'), quantity: 2, files: [], mediaOf: 'old' },
   ]);
   expect(plan.map((lot) => [lot.body.title, lot.files.length, lot.mediaOf])).toEqual([
-    ['Pot', 0, undefined], ['Mug #1', 1, undefined], ['Mug #2', 0, 1], ['Cup #1', 0, 'old'], ['Cup #2', 0, 'old'],
+    ['Pot', 0, undefined],
+    ['Mug #1', 1, undefined],
+    ['Mug #2', 0, 1],
+    ['Cup #1', 0, 'old'],
+    ['Cup #2', 0, 'old'],
   ]);
 });
 

@@ -3,10 +3,14 @@ import { inAppBrowser } from '../inapp';
 
 const PAGE = 'https://shop.example/s/1?tab=lots#top';
 const IPHONE = 'Mozilla/5.0 (iPhone; CPU iPhone OS 17_5 like Mac OS X) AppleWebKit/605.1.15 (KHTML, like Gecko)';
-const android = (mark: string) => `Mozilla/5.0 (Linux; Android 14; SM-S918N${mark}) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/126.0.0.0 Mobile Safari/537.36`;
+const android = (mark: string) =>
+  `Mozilla/5.0 (Linux; Android 14; SM-S918N${mark}) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/126.0.0.0 Mobile Safari/537.36`;
 
 it.each([
-  [`${IPHONE} Mobile/15E148 KAKAOTALK 10.8.5`, 'kakaotalk://web/openExternal?url=https%3A%2F%2Fshop.example%2Fs%2F1%3Ftab%3Dlots%23top'],
+  [
+    `${IPHONE} Mobile/15E148 KAKAOTALK 10.8.5`,
+    'kakaotalk://web/openExternal?url=https%3A%2F%2Fshop.example%2Fs%2F1%3Ftab%3Dlots%23top',
+  ],
   [`${android('; wv')} Line/14.10.0/IAB`, 'https://shop.example/s/1?tab=lots&openExternalBrowser=1#top'],
   [`${android('')} NAVER(inapp; search; 2000; 12.6.1)`, 'intent://shop.example/s/1?tab=lots#Intent;scheme=https;end'],
   [android('; wv'), 'intent://shop.example/s/1?tab=lots#Intent;scheme=https;end'],

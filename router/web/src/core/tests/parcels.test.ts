@@ -12,9 +12,16 @@ function parcel(buyer: string, lots: Record<string, OrderState>, more: Partial<P
     currency: 'KRW',
     paid: 0,
     unpaid: 0,
-    lots: Object.entries(lots).map(([number, state]) => (
-      { auction: number, offer: 1, number, title: '달항아리', amount: 1_000, shipping_fee: 0, state, created_ms: 0 }
-    )),
+    lots: Object.entries(lots).map(([number, state]) => ({
+      auction: number,
+      offer: 1,
+      number,
+      title: '달항아리',
+      amount: 1_000,
+      shipping_fee: 0,
+      state,
+      created_ms: 0,
+    })),
     ...more,
   };
 }
@@ -30,7 +37,10 @@ describe('the parcel list', () => {
   });
 
   it('never adds different currencies', () => {
-    const [won, dollars] = [{ currency: 'KRW', paid: 5, unpaid: 1 }, { currency: 'USD', paid: 7, unpaid: 0 }];
+    const [won, dollars] = [
+      { currency: 'KRW', paid: 5, unpaid: 1 },
+      { currency: 'USD', paid: 7, unpaid: 0 },
+    ];
     expect(totalsByCurrency([won, dollars, won])).toEqual([{ currency: 'KRW', paid: 10, unpaid: 2 }, dollars]);
   });
 
@@ -40,7 +50,11 @@ describe('the parcel list', () => {
   });
 
   it.each([
-    ['', true], ['CHO 항아리', true], ['688912345678', true], ['cccc-0000', true], ['cho teapot', false],
+    ['', true],
+    ['CHO 항아리', true],
+    ['688912345678', true],
+    ['cccc-0000', true],
+    ['cho teapot', false],
   ])('searches for "%s"', (search, isFound) => expect(matchesSearch(sent, 'Cho', search)).toBe(isFound));
 });
 
@@ -57,17 +71,30 @@ describe('a tracking import', () => {
   const HEADER = ['reference', 'carrier', 'tracking_number'];
 
   it('reads a carrier’s file with a title row, whatever the order column is called', () => {
-    const sheet = [['10월 출고 내역'], ['No', '운송장 번호', '받는분', '고객관리번호'], ['1', "'0688912345", '김', 'bbbb-0000-01-x7k']];
+    const sheet = [
+      ['10월 출고 내역'],
+      ['No', '운송장 번호', '받는분', '고객관리번호'],
+      ['1', "'0688912345", '김', 'bbbb-0000-01-x7k'],
+    ];
     expect(plan(sheet, '대한통운')).toEqual({ 3: 'ship bob CJ대한통운 0688912345' });
   });
 
   it('does not take a carrier’s name above the table for the header', () => {
-    const sheet = [['택배사', '한진택배'], ['주문번호', '운송장번호'], [bob.reference, '12']];
+    const sheet = [
+      ['택배사', '한진택배'],
+      ['주문번호', '운송장번호'],
+      [bob.reference, '12'],
+    ];
     expect(plan(sheet)).toEqual({ 3: 'ship bob UPS 12' });
   });
 
   it('needs a column of tracking numbers, and skips rows without one', () => {
-    expect(trackingRows([['reference', 'carrier'], [bob.reference, 'UPS']])).toBeUndefined();
+    expect(
+      trackingRows([
+        ['reference', 'carrier'],
+        [bob.reference, 'UPS'],
+      ]),
+    ).toBeUndefined();
     expect(trackingRows([HEADER, [bob.reference, 'UPS', '']])).toEqual([]);
   });
 
@@ -104,8 +131,16 @@ describe('a tracking import', () => {
 });
 
 const soldLot = (auction: string): Lot => ({
-  auction, title: auction, currency: 'KRW', start_price: 1, duration_ms: 1, status: 'closed', outcome: 'sold',
-  price: 11_000, winner: 'ann', winner_name: 'Ann',
+  auction,
+  title: auction,
+  currency: 'KRW',
+  start_price: 1,
+  duration_ms: 1,
+  status: 'closed',
+  outcome: 'sold',
+  price: 11_000,
+  winner: 'ann',
+  winner_name: 'Ann',
 });
 
 it('shows a lot’s second-chance buyer, and no buyer for a cancelled sale', () => {
@@ -114,6 +149,8 @@ it('shows a lot’s second-chance buyer, and no buyer for a cancelled sale', () 
     { auction: 'cancelled', offer: 1, buyer: 'ann', amount: 11_000, status: 'canceled' },
   ]);
   expect(lots.map((lot) => [lot.outcome, lot.winner, lot.winner_name, lot.price])).toEqual([
-    ['sold', 'bob', null, 10_000], ['cancelled', null, null, null], ['sold', 'ann', 'Ann', 11_000],
+    ['sold', 'bob', null, 10_000],
+    ['cancelled', null, null, null],
+    ['sold', 'ann', 'Ann', 11_000],
   ]);
 });

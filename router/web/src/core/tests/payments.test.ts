@@ -2,21 +2,46 @@ import { expect, it } from 'vitest';
 import { blankAddress } from '../address';
 import type { OrderPage, SellerSettings } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
-import { cardLabel, missingItem, nextPollMs, partialRefund, paymentProgress, setupSteps, unratedCurrencies, withParameter } from '../payments';
+import {
+  cardLabel,
+  missingItem,
+  nextPollMs,
+  partialRefund,
+  paymentProgress,
+  setupSteps,
+  unratedCurrencies,
+  withParameter,
+} from '../payments';
 
 const address = blankAddress('ko-KR');
 const card = { brand: 'visa', last4: '4242' };
 
-it.each([['visa', 'Visa'], ['amex', 'American Express'], ['jcb', 'JCB'], ['newcard', 'Newcard']])('names the brand %s', (brand, name) => {
+it.each([
+  ['visa', 'Visa'],
+  ['amex', 'American Express'],
+  ['jcb', 'JCB'],
+  ['newcard', 'Newcard'],
+])('names the brand %s', (brand, name) => {
   expect(cardLabel({ brand, last4: '0005' })).toBe(`${name} •••• 0005`);
 });
 
-it.each([['ko', '', 'KR'], ['en-GB', '', 'GB'], ['en', '', 'US'], ['en-US', 'KRW', 'KR'], ['de-DE', 'EUR', 'DE']])('guesses the country for %s and "%s"', (language, currency, country) => {
+it.each([
+  ['ko', '', 'KR'],
+  ['en-GB', '', 'GB'],
+  ['en', '', 'US'],
+  ['en-US', 'KRW', 'KR'],
+  ['de-DE', 'EUR', 'DE'],
+])('guesses the country for %s and "%s"', (language, currency, country) => {
   expect(blankAddress(language, currency).country).toBe(country);
 });
 
 it('asks for the address first, and for a card only where one is needed', () => {
-  expect([{}, { card }, { address }, { address, card }].map((wallet) => missingItem(wallet, 'card'))).toEqual(['address', 'address', 'card', undefined]);
+  expect([{}, { card }, { address }, { address, card }].map((wallet) => missingItem(wallet, 'card'))).toEqual([
+    'address',
+    'address',
+    'card',
+    undefined,
+  ]);
   expect([{}, { address }].map((wallet) => missingItem(wallet, 'address'))).toEqual(['address', undefined]);
 });
 
@@ -41,24 +66,48 @@ it.each<[Partial<OrderPage>, string]>([
 
 it('polls a charge less often the longer it takes, and a settled order never', () => {
   expect([0, 20_000, 3_600_000].map((ms) => nextPollMs('charging', ms))).toEqual([1_000, 5_000, 15_000]);
-  expect((['failed', 'paid', 'canceled'] as const).map((progress) => nextPollMs(progress, 0))).toEqual([30_000, undefined, undefined]);
+  expect((['failed', 'paid', 'canceled'] as const).map((progress) => nextPollMs(progress, 0))).toEqual([
+    30_000,
+    undefined,
+    undefined,
+  ]);
 });
 
 it.each([
-  ['5.50', 550], ['14.99', 1_499], ['15', 'too_large'], ['99999999999999999', 'too_large'], ['0', 'invalid'], ['', 'invalid'], ['-1', 'invalid'], ['1.005', 'invalid'],
+  ['5.50', 550],
+  ['14.99', 1_499],
+  ['15', 'too_large'],
+  ['99999999999999999', 'too_large'],
+  ['0', 'invalid'],
+  ['', 'invalid'],
+  ['-1', 'invalid'],
+  ['1.005', 'invalid'],
 ])('checks a partial refund of "%s" when $15 is left', (text, expected) => {
   expect(partialRefund(text, { total: 2_000, refunded: 500, currency: 'USD' })).toBe(expected);
 });
 
 it('lets a buyer confirm a delivery that the seller has reported', () => {
-  const order = { role: 'buyer', payment_mode: 'provider', available_actions: ['confirm_delivery'] } satisfies Partial<OrderPage>;
-  expect((['shipped', 'delivered'] as const).map((state) => availableSteps({ ...order, state }))).toEqual([['confirm_delivery'], ['accept_delivery']]);
+  const order = {
+    role: 'buyer',
+    payment_mode: 'provider',
+    available_actions: ['confirm_delivery'],
+  } satisfies Partial<OrderPage>;
+  expect((['shipped', 'delivered'] as const).map((state) => availableSteps({ ...order, state }))).toEqual([
+    ['confirm_delivery'],
+    ['accept_delivery'],
+  ]);
   expect(stepRequest('accept_delivery', 0)).toEqual({ action: 'confirm_delivery' });
 });
 
 const blank: SellerSettings = { shipping: [], payment_instructions: '' };
-const freeInWon: SellerSettings = { shipping: [{ currency: 'KRW', fee: 0, additional_fee: 0 }], payment_instructions: 'Test Bank' };
-const open = (...given: Parameters<typeof setupSteps>) => setupSteps(...given).filter(({ isDone }) => !isDone).map(({ name }) => name);
+const freeInWon: SellerSettings = {
+  shipping: [{ currency: 'KRW', fee: 0, additional_fee: 0 }],
+  payment_instructions: 'Test Bank',
+};
+const open = (...given: Parameters<typeof setupSteps>) =>
+  setupSteps(...given)
+    .filter(({ isDone }) => !isDone)
+    .map(({ name }) => name);
 
 it('asks a seller for what the payment provider needs', () => {
   expect(open({ provider: 'direct', takes_cards: false }, blank, 'none', [])).toEqual(['instructions', 'shipping']);

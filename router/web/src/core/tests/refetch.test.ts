@@ -14,7 +14,11 @@ it('merges the requests that arrive during a fetch into one more', async () => {
 });
 
 it('retries until a fetch succeeds or it is stopped', async () => {
-  const load = vi.fn<() => Promise<void>>().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValueOnce().mockRejectedValue(new Error('unavailable'));
+  const load = vi
+    .fn<() => Promise<void>>()
+    .mockRejectedValueOnce(new Error('unavailable'))
+    .mockResolvedValueOnce()
+    .mockRejectedValue(new Error('unavailable'));
   const fetcher = refetcher(load);
   fetcher.run();
   await vi.runAllTimersAsync();

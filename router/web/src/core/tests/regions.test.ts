@@ -3,9 +3,29 @@ import type { NodeView, Shard } from '../cluster';
 import { roundTripMatrix, summarizeRegions } from '../regions';
 
 const node = (id: number, region: string, more: Partial<NodeView> = {}): NodeView => ({
-  id, region, zone: 'a', roles: [], http: '', grpc: '', draining: false, sockets: null, viewers: null, status: 'up', alive: true, isStateless: false, replicas: 0, leaders: 0, ...more,
+  id,
+  region,
+  zone: 'a',
+  roles: [],
+  http: '',
+  grpc: '',
+  draining: false,
+  sockets: null,
+  viewers: null,
+  status: 'up',
+  alive: true,
+  isStateless: false,
+  replicas: 0,
+  leaders: 0,
+  ...more,
 });
-const shard = (id: number, leader: number | null, home_region: string | null): Shard => ({ id, leader, home_region, replicas: [], goal: null });
+const shard = (id: number, leader: number | null, home_region: string | null): Shard => ({
+  id,
+  leader,
+  home_region,
+  replicas: [],
+  goal: null,
+});
 
 const NODES = [
   node(1, 'eu', { leaders: 2, round_trips: { 3: 130, 5: 900 } }),
@@ -18,14 +38,24 @@ const NODES = [
 it('shows the longest round trip from each region to each region that has shard nodes', () => {
   expect(roundTripMatrix(NODES, ({ region }) => region)).toEqual({
     columns: ['eu', 'us'],
-    rows: [{ name: 'eu', ms: [0, 134] }, { name: 'us', ms: [133, undefined] }, { name: 'ap', ms: [240, 180] }],
+    rows: [
+      { name: 'eu', ms: [0, 134] },
+      { name: 'us', ms: [133, undefined] },
+      { name: 'ap', ms: [240, 180] },
+    ],
   });
 });
 
 it('shows no round trip for a dead node, or from one that reports none', () => {
-  const nodes = [node(1, 'eu', { round_trips: { 2: 50, 3: 70 } }), node(2, 'eu', { alive: false, round_trips: { 1: 50 } }), node(3, 'eu')];
+  const nodes = [
+    node(1, 'eu', { round_trips: { 2: 50, 3: 70 } }),
+    node(2, 'eu', { alive: false, round_trips: { 1: 50 } }),
+    node(3, 'eu'),
+  ];
   expect(roundTripMatrix(nodes, ({ id }) => String(id)).rows.map(({ ms }) => ms)).toEqual([
-    [undefined, undefined, 70], [undefined, undefined, undefined], [undefined, undefined, undefined],
+    [undefined, undefined, 70],
+    [undefined, undefined, undefined],
+    [undefined, undefined, undefined],
   ]);
 });
 

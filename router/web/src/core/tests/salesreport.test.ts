@@ -8,7 +8,9 @@ it('ends a period with the local day', () => {
 
 it('includes the whole last day of a search', () => {
   expect(searchParams(filterOfUrl('?from=2026-12-31&to=2026-12-31&state=paid'))).toEqual({
-    state: 'paid', from_ms: new Date(2026, 11, 31).getTime(), to_ms: new Date(2027, 0, 1).getTime(),
+    state: 'paid',
+    from_ms: new Date(2026, 11, 31).getTime(),
+    to_ms: new Date(2027, 0, 1).getTime(),
   });
 });
 

@@ -12,13 +12,22 @@ it.each([
   ['currency=USD&days=7', { from_ms: 3 * 86_400_000 }],
 ])('reads %s', (query, expected) => expect(parse(query)).toEqual({ ok: true, query: { limit: 30, ...expected } }));
 
-it.each([['min=cheap', 'min', 'format'], ['min=5&max=4', 'max', 'range']])('refuses %s', (query, field, why) => {
+it.each([
+  ['min=cheap', 'min', 'format'],
+  ['min=5&max=4', 'max', 'range'],
+])('refuses %s', (query, field, why) => {
   expect(parse(query)).toEqual({ ok: false, field, why });
 });
 
 const FOUND = {
-  shows: [{ id: 'now', phase: 'live' }, { id: 'later', phase: 'upcoming' }],
-  lots: [{ auction: 'cheap', currency: 'KRW', start_price: 100 }, { auction: 'dear', currency: 'KRW', start_price: 900 }],
+  shows: [
+    { id: 'now', phase: 'live' },
+    { id: 'later', phase: 'upcoming' },
+  ],
+  lots: [
+    { auction: 'cheap', currency: 'KRW', start_price: 100 },
+    { auction: 'dear', currency: 'KRW', start_price: 900 },
+  ],
   lot_count: 2,
   auctions: [{ id: 'open', phase: 'paused', currency: 'USD', price: 900 }],
   approximate: false,

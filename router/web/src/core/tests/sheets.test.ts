@@ -17,19 +17,34 @@ describe('sheets', () => {
   });
 
   it.each([
-    ['?lot=a&panel=lots', 'panel=lots'], ['?panel=lots', ''], ['?x=1&checkout=a', 'x=1'], ['?x=1', 'x=1'],
+    ['?lot=a&panel=lots', 'panel=lots'],
+    ['?panel=lots', ''],
+    ['?x=1&checkout=a', 'x=1'],
+    ['?x=1', 'x=1'],
   ])('closing the top sheet of %s leaves "%s"', (before, after) => expect(withoutTopSheet(before)).toBe(after));
 
   it.each([
-    ['', '/s/x'], ['?panel=lots&fbclid=1', '/s/x'], ['?panel=lots&lot=a', '/s/x?lot=a'], ['?lot=%23', '/s/x?lot=%23'],
+    ['', '/s/x'],
+    ['?panel=lots&fbclid=1', '/s/x'],
+    ['?panel=lots&lot=a', '/s/x?lot=a'],
+    ['?lot=%23', '/s/x?lot=%23'],
   ])('signing in at "%s" returns to %s', (search, back) => expect(pathWithLot('/s/x', search)).toBe(back));
 });
 
 describe('the stepper', () => {
-  const ladder: [number, number][] = [[0, 1_000], [50_000, 5_000]];
+  const ladder: [number, number][] = [
+    [0, 1_000],
+    [50_000, 5_000],
+  ];
   it.each([
-    [undefined, 1, 10_000], [undefined, -1, 10_000], [3, 1, 10_000], [10_500, -1, 10_000],
-    [49_000, 1, 50_000], [50_000, 1, 55_000], [55_000, -1, 50_000], [50_000, -1, 49_000],
+    [undefined, 1, 10_000],
+    [undefined, -1, 10_000],
+    [3, 1, 10_000],
+    [10_500, -1, 10_000],
+    [49_000, 1, 50_000],
+    [50_000, 1, 55_000],
+    [55_000, -1, 50_000],
+    [50_000, -1, 49_000],
   ] as const)('steps from %s by %d to %d', (amount, direction, expected) => {
     expect(stepAmount(amount, direction, 10_000, ladder)).toBe(expected);
   });
@@ -37,11 +52,20 @@ describe('the stepper', () => {
 
 describe('a pre-bid', () => {
   const lot = { currency: 'KRW', least: 10_000, buy_now: 50_000 };
-  it.each([['10,000', 10_000], ['2만5천', 25_000], ['49999', 49_999]])('of %s is %d', (text, minor) => {
+  it.each([
+    ['10,000', 10_000],
+    ['2만5천', 25_000],
+    ['49999', 49_999],
+  ])('of %s is %d', (text, minor) => {
     expect(checkPreBid(text, lot)).toEqual({ ok: true, minor });
   });
 
-  it.each([['', 'empty'], ['abc', 'format'], ['9999', 'low'], ['50000', 'buy_now']])('of "%s" is %s', (text, why) => {
+  it.each([
+    ['', 'empty'],
+    ['abc', 'format'],
+    ['9999', 'low'],
+    ['50000', 'buy_now'],
+  ])('of "%s" is %s', (text, why) => {
     expect(checkPreBid(text, lot)).toEqual({ ok: false, why });
   });
 });

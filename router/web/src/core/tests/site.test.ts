@@ -2,16 +2,33 @@ import { expect, it } from 'vitest';
 import { parseAccent, parseCommission, parseCurrencies, parseDocument, withCategoryIds } from '../site';
 
 it.each([
-  ['', null], ['0', 0], ['8', 800], ['8.2', 820], ['8,25 %', 825], ['５０', 5_000], ['0.07', 7],
-  ['50.01', undefined], ['-1', undefined], ['8.255', undefined], ['1e1', undefined], ['%', undefined],
+  ['', null],
+  ['0', 0],
+  ['8', 800],
+  ['8.2', 820],
+  ['8,25 %', 825],
+  ['５０', 5_000],
+  ['0.07', 7],
+  ['50.01', undefined],
+  ['-1', undefined],
+  ['8.255', undefined],
+  ['1e1', undefined],
+  ['%', undefined],
 ])('reads the commission %j as %s', (text, bps) => expect(parseCommission(text)).toBe(bps));
 
 it.each([
-  [' ', []], ['krw, usd KRW', ['KRW', 'USD']], ['won!', undefined], ['원', undefined],
+  [' ', []],
+  ['krw, usd KRW', ['KRW', 'USD']],
+  ['won!', undefined],
+  ['원', undefined],
 ])('reads the currencies %j as %j', (text, codes) => expect(parseCurrencies(text)).toEqual(codes));
 
 it.each([
-  ['', null], ['#0A8048', '#0a8048'], ['fc0', '#ffcc00'], ['green', undefined], ['#12345', undefined],
+  ['', null],
+  ['#0A8048', '#0a8048'],
+  ['fc0', '#ffcc00'],
+  ['green', undefined],
+  ['#12345', undefined],
 ])('reads the accent %j as %s', (text, accent) => expect(parseAccent(text)).toBe(accent));
 
 it('gives new categories distinct, valid ids and keeps existing ones', () => {

@@ -19,10 +19,21 @@ it.each([
 const sold = (currency: string, price: number) => ({ currency, price, outcome: 'sold' as const });
 
 it('totals sold lots by currency', () => {
-  expect(salesTotals([sold('KRW', 5), { currency: 'EUR', outcome: 'unsold' }, sold('USD', 7), sold('KRW', 6)])).toEqual([['KRW', 11], ['USD', 7]]);
+  expect(salesTotals([sold('KRW', 5), { currency: 'EUR', outcome: 'unsold' }, sold('USD', 7), sold('KRW', 6)])).toEqual(
+    [
+      ['KRW', 11],
+      ['USD', 7],
+    ],
+  );
 });
 
-it.each([[-1, 'bac'], [0, 'bac'], [1, 'abc'], [2, 'acb'], [9, 'acb']])('moves b to index %d', (index, order) => {
+it.each([
+  [-1, 'bac'],
+  [0, 'bac'],
+  [1, 'abc'],
+  [2, 'acb'],
+  [9, 'acb'],
+])('moves b to index %d', (index, order) => {
   expect(moveTo(['a', 'b', 'c'], 'b', index).join('')).toBe(order);
 });
 
@@ -34,7 +45,9 @@ it('keeps lots that were added or started during a reorder', () => {
 it('does not read won amounts as dollars', () => {
   const inWon = { ...blankForm('KRW', 10_000), title: 'Cup', buyNow: '90000' };
   const form = { ...inWon, ...defaultAmounts('USD') };
-  expect(checkForm(form)).toMatchObject({ body: { currency: 'USD', start_price: 1_000, increments: [[0, 100]], duration_ms: 10_000 } });
+  expect(checkForm(form)).toMatchObject({
+    body: { currency: 'USD', start_price: 1_000, increments: [[0, 100]], duration_ms: 10_000 },
+  });
   expect(form.buyNow).toBe('');
 });
 

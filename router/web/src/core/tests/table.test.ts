@@ -15,8 +15,9 @@ function workbook(rows: string): Uint8Array {
   const type = 'http://schemas.openxmlformats.org/officeDocument/2006/relationships/worksheet';
   return zipSync({
     'xl/workbook.xml': strToU8('<workbook><sheets><sheet name="Lots" sheetId="1" r:id="r1"/></sheets></workbook>'),
-    'xl/_rels/workbook.xml.rels':
-      strToU8(`<Relationships><Relationship Id="r1" Type="${type}" Target="worksheets/sheet1.xml"/></Relationships>`),
+    'xl/_rels/workbook.xml.rels': strToU8(
+      `<Relationships><Relationship Id="r1" Type="${type}" Target="worksheets/sheet1.xml"/></Relationships>`,
+    ),
     'xl/worksheets/sheet1.xml': strToU8(`<worksheet><sheetData>${rows}</sheetData></worksheet>`),
   });
 }
@@ -28,11 +29,20 @@ describe('delimited text', () => {
     ['tabs and carriage returns', 'Title\tPrice\rMug\t12,50\r\r'],
     ['a byte order mark and a separator line', '\ufeffsep=|\nTitle | Price\nMug | 12,50\n'],
     ['text formulas', 'Title;Price\nMug;="12,50"'],
-  ])('reads %s', async (_, text) => expect(await read(text)).toEqual([['Title', 'Price'], ['Mug', '12,50']]));
+  ])('reads %s', async (_, text) =>
+    expect(await read(text)).toEqual([
+      ['Title', 'Price'],
+      ['Mug', '12,50'],
+    ]),
+  );
 
   it('finds the separator below title rows that contain another', () => {
     const rows = parseCsv(strToU8('Lots, Friday\nTea, mostly\n\nTitle;Price\nMug;1,50\nCup;2,50'));
-    expect(rows.slice(3)).toEqual([['Title', 'Price'], ['Mug', '1,50'], ['Cup', '2,50']]);
+    expect(rows.slice(3)).toEqual([
+      ['Title', 'Price'],
+      ['Mug', '1,50'],
+      ['Cup', '2,50'],
+    ]);
   });
 
   it.each([
@@ -49,8 +59,9 @@ describe('delimited text', () => {
 
 describe('a workbook', () => {
   it('keeps row numbers, errors and significant digits', async () => {
-    const cells = '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>'
-      + '<c r="C3"></c><c r="D3" t="e"><v>#REF!</v></c><c r="E3"><v>9.4001E+21</v></c>';
+    const cells =
+      '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>' +
+      '<c r="C3"></c><c r="D3" t="e"><v>#REF!</v></c><c r="E3"><v>9.4001E+21</v></c>';
     const [sheet] = await parseXlsx(workbook(`<row r="3">${cells}</row>`));
     expect(sheet?.rows[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
   });

@@ -3,7 +3,14 @@ import { begin, type Inputs, isRunning, step, type Transport } from '../transpor
 
 const TICK_MS = 100;
 const SPECTATOR: Inputs = {
-  stream: 's1', webrtc: 'connecting', hls: 'loading', isBidding: false, isBetweenLots: false, hasPriority: false, isCapacityShort: false, viewers: 10,
+  stream: 's1',
+  webrtc: 'connecting',
+  hls: 'loading',
+  isBidding: false,
+  isBetweenLots: false,
+  hasPriority: false,
+  isCapacityShort: false,
+  viewers: 10,
 };
 
 /** Steps the machine as the page does, and records when each player starts. */
@@ -13,7 +20,10 @@ class Viewer {
   state: Transport;
   readonly starts = { webrtc: [] as number[], hls: [] as number[] };
 
-  constructor(inputs: Partial<Inputs>, readonly random = 0.5) {
+  constructor(
+    inputs: Partial<Inputs>,
+    readonly random = 0.5,
+  ) {
     this.inputs = { ...SPECTATOR, ...inputs };
     this.state = begin(this.inputs, 0, random);
     this.run({});
@@ -29,7 +39,8 @@ class Viewer {
     for (const until = this.now + ms; this.now < until; this.now += TICK_MS) {
       const before = this.state;
       this.state = step(before, this.inputs, this.now, this.random);
-      for (const name of ['webrtc', 'hls'] as const) if (isRunning(this.state[name]) && !isRunning(before[name])) this.starts[name].push(this.now);
+      for (const name of ['webrtc', 'hls'] as const)
+        if (isRunning(this.state[name]) && !isRunning(before[name])) this.starts[name].push(this.now);
     }
     return this.summary;
   }
@@ -78,7 +89,11 @@ describe('moving to HLS', () => {
     expect(viewer.run({}, 2_000)).toBe('webrtc: webrtc hls');
   });
 
-  it.each([[10, [8, 8, 8]], [10_000, [8, 13, 18]], [1_000_000, [8, 23, 38]]])('spreads the starts of %d stalled viewers', (viewers, seconds) => {
+  it.each([
+    [10, [8, 8, 8]],
+    [10_000, [8, 13, 18]],
+    [1_000_000, [8, 23, 38]],
+  ])('spreads the starts of %d stalled viewers', (viewers, seconds) => {
     const starts = [0, 0.5, 0.999].map((random) => {
       const viewer = new Viewer({ webrtc: 'playing', viewers }, random);
       viewer.run({ webrtc: 'connecting' }, 40_000);
@@ -134,11 +149,16 @@ describe('an idle bidder', () => {
     expect(viewer.run({}, 600_000)).toBe('hls: hls');
   });
 
-  it.each([{ isBetweenLots: false }, { isBidding: true }, { hasPriority: false }])('is not probed or moved with %o', (change) => {
-    const viewer = formerBidder();
-    expect(viewer.run({ isBetweenLots: true, isCapacityShort: true, hls: 'playing', ...change }, 60_000)).toBe('webrtc: webrtc');
-    expect(viewer.state.isProbing).toBe(false);
-  });
+  it.each([{ isBetweenLots: false }, { isBidding: true }, { hasPriority: false }])(
+    'is not probed or moved with %o',
+    (change) => {
+      const viewer = formerBidder();
+      expect(viewer.run({ isBetweenLots: true, isCapacityShort: true, hls: 'playing', ...change }, 60_000)).toBe(
+        'webrtc: webrtc',
+      );
+      expect(viewer.state.isProbing).toBe(false);
+    },
+  );
 
   it.each([{ isBetweenLots: false }, { isBidding: true }])('abandons the move on %o', (change) => {
     const viewer = formerBidder();
@@ -151,7 +171,11 @@ describe('when HLS fails', () => {
   it('reloads with a capped backoff, which a stable run resets', () => {
     const viewer = onHls({}, 0.999);
     viewer.run({ hls: 'failed' }, 60_000);
-    expect(gaps(viewer.starts.hls).slice(1).map((ms) => Math.floor(ms / 1_000))).toEqual([2, 4, 8, 16, 16]);
+    expect(
+      gaps(viewer.starts.hls)
+        .slice(1)
+        .map((ms) => Math.floor(ms / 1_000)),
+    ).toEqual([2, 4, 8, 16, 16]);
     viewer.run({ hls: 'playing' }, 60_000);
     expect(viewer.run({ hls: 'failed' })).toBe('hls:');
     expect(viewer.run({ hls: 'loading' }, 1_300)).toBe('hls: hls');
@@ -164,7 +188,11 @@ describe('when HLS fails', () => {
       viewer.run({ hls: 'failed' }, 140_000);
       return [viewer.starts.hls[1], viewer.starts.webrtc[0]].map((at = NaN) => Math.round((at - failedAt) / 1_000));
     });
-    expect(starts).toEqual([[0, 15], [3, 75], [5, 135]]);
+    expect(starts).toEqual([
+      [0, 15],
+      [3, 75],
+      [5, 135],
+    ]);
   });
 
   it('follows a new stream on HLS, without an offer or a request while none is up', () => {
@@ -181,7 +209,10 @@ describe('when HLS fails', () => {
     expect(viewer.run({}, 1_000)).toBe('hls: hls');
   });
 
-  it.each([['failed', true], ['unavailable', false]] as const)('after a long outage (%s), tries WebRTC (as a spectator: %s)', (hls, canUseHls) => {
+  it.each([
+    ['failed', true],
+    ['unavailable', false],
+  ] as const)('after a long outage (%s), tries WebRTC (as a spectator: %s)', (hls, canUseHls) => {
     const viewer = onHls();
     viewer.run({ hls, webrtc: 'connecting' }, 14_000);
     expect([viewer.starts.webrtc, viewer.state.canUseHls]).toEqual([[], true]);

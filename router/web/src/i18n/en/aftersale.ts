@@ -16,7 +16,8 @@ export const aftersale = {
   'thread.full': 'You’ve reached the message limit for this order.',
   'notice.message': 'New message about “{title}”',
   'problem.title': 'Problem with this order',
-  'problem.intro': '“{title}” will be on hold until our staff decides on a refund. The other party can read your description.',
+  'problem.intro':
+    '“{title}” will be on hold until our staff decides on a refund. The other party can read your description.',
   'problem.why': 'What’s wrong?',
   'problem.description': 'What happened?',
   'problem.send': 'Report problem',
@@ -37,7 +38,8 @@ export const aftersale = {
   'evidence.title': 'Record of the sale',
   'evidence.export': 'Download bid log',
   'evidence.clip': 'Video of the sale',
-  'evidence.noClip': 'There’s no video of this sale. It wasn’t recorded, has been deleted, or is on a node that’s down.',
+  'evidence.noClip':
+    'There’s no video of this sale. It wasn’t recorded, has been deleted, or is on a node that’s down.',
   'evidence.clipFailed': 'Couldn’t check for a video. Trying again…',
   'rating.title': 'Rating',
   'rating.ask': 'How was your order?',

@@ -5,11 +5,13 @@ export const cluster = {
   'cluster.signedIn': 'Signed in as',
   'cluster.signOut': 'Sign out',
   'cluster.stale': 'The cluster is not responding. Showing its last known state.',
-  'cluster.disabled': 'The admin API is off, so this console only shows status. Set admin.http = true on the nodes to manage the cluster here.',
+  'cluster.disabled':
+    'The admin API is off, so this console only shows status. Set admin.http = true on the nodes to manage the cluster here.',
   'cluster.noScope': 'This API token cannot read the cluster. It needs the scope cluster:read.',
   'cluster.warnings': 'Warnings',
   'cluster.source': 'Reported by node {id} · map version {version}',
-  'cluster.sourceOld': 'Reported by node {id}, which cannot reach the leader of shard 0. Map version {version} may be out of date.',
+  'cluster.sourceOld':
+    'Reported by node {id}, which cannot reach the leader of shard 0. Map version {version} may be out of date.',
   'cluster.copy': 'Copy',
   'cluster.copied': 'Copied',
   'cluster.copyFailed': 'Could not copy. Select the text instead.',
@@ -48,7 +50,8 @@ export const cluster = {
   'cluster.bidRate': 'Bids/s',
   'cluster.liveAuctions': 'Live auctions',
   'cluster.stateless': 'Stateless nodes',
-  'cluster.stateless.hint': 'This node holds no shards. To remove it, send it SIGTERM, and its clients move to other nodes.',
+  'cluster.stateless.hint':
+    'This node holds no shards. To remove it, send it SIGTERM, and its clients move to other nodes.',
   'cluster.nodes.hint': 'Select a node for its details and operations.',
   'cluster.shards.hint': 'Rates and stalls cover the last 10 seconds.',
   'cluster.shards.none': 'No shards match.',
@@ -149,14 +152,17 @@ export const cluster = {
   'cluster.policy.leader_region': 'In one region',
   'cluster.policy.leader_regionHint': 'Every auction is led from the same region.',
   'cluster.policy.markets': 'In several markets',
-  'cluster.policy.marketsHint': 'The markets share the shards equally, and a new show is created in its seller’s region.',
+  'cluster.policy.marketsHint':
+    'The markets share the shards equally, and a new show is created in its seller’s region.',
   'cluster.policy.survive': 'Survive the loss of',
   'cluster.policy.zone': 'A zone',
-  'cluster.policy.zoneHint': 'Replicas stay near the leader, so bids are fastest. Needs three zones in each home region.',
+  'cluster.policy.zoneHint':
+    'Replicas stay near the leader, so bids are fastest. Needs three zones in each home region.',
   'cluster.policy.region': 'A whole region',
   'cluster.policy.regionHint': 'Each bid waits for a round trip to another region. Needs shard nodes in three regions.',
   'cluster.roundTrips': 'Round trips',
-  'cluster.roundTrips.hint': 'From each node to the shard nodes; a region shows its longest. LAN means up to 10 ms, or not measured yet. Timeouts adapt up to {ms} ms.',
+  'cluster.roundTrips.hint':
+    'From each node to the shard nodes; a region shows its longest. LAN means up to 10 ms, or not measured yet. Timeouts adapt up to {ms} ms.',
   'cluster.roundTrips.table': 'Round trips to the shard nodes',
   'cluster.roundTrips.from': 'From',
   'cluster.roundTrips.grouping': 'Group by',
@@ -209,21 +215,32 @@ export const cluster = {
   'cluster.title.leader_region': 'Lead all auctions from {region}',
   'cluster.title.markets': 'Divide the shards among {regions}',
   'cluster.title.clear_regions': 'Remove the region policy',
-  'cluster.effect.rebalance': 'Spreads replicas and leaders over the nodes by their weights. Bidding continues while shards move.',
-  'cluster.effect.pause': 'No shard moves until you resume. This also stops the replacement of a failed node’s replicas.',
+  'cluster.effect.rebalance':
+    'Spreads replicas and leaders over the nodes by their weights. Bidding continues while shards move.',
+  'cluster.effect.pause':
+    'No shard moves until you resume. This also stops the replacement of a failed node’s replicas.',
   'cluster.effect.resume_rebalance': 'Pending moves and repairs start again.',
-  'cluster.effect.cancel': 'Drops pending moves, and rolls back running ones where that is still possible. Finished moves stay, and so does a node’s drained or decommissioned state.',
-  'cluster.effect.drain': 'The node stops leading shards, and its replicas move to any node that can take them. It keeps serving viewers.',
+  'cluster.effect.cancel':
+    'Drops pending moves, and rolls back running ones where that is still possible. Finished moves stay, and so does a node’s drained or decommissioned state.',
+  'cluster.effect.drain':
+    'The node stops leading shards, and its replicas move to any node that can take them. It keeps serving viewers.',
   'cluster.effect.resume': 'The node gets its share of replicas and leaders back.',
-  'cluster.effect.decommission': 'All of the node’s replicas move away. This cannot be undone, and its id can never be used again.',
-  'cluster.effect.move': 'The new replica catches up before the old one is removed. It then stays pinned to its node for a week.',
-  'cluster.effect.transfer': 'The shard’s clock stalls briefly during the transfer, so bidders lose no time. The node stays the preferred leader for a week.',
+  'cluster.effect.decommission':
+    'All of the node’s replicas move away. This cannot be undone, and its id can never be used again.',
+  'cluster.effect.move':
+    'The new replica catches up before the old one is removed. It then stays pinned to its node for a week.',
+  'cluster.effect.transfer':
+    'The shard’s clock stalls briefly during the transfer, so bidders lose no time. The node stays the preferred leader for a week.',
   'cluster.effect.clear_override': 'The shard returns to its computed placement.',
-  'cluster.effect.leader_region': 'The leader of every auction shard moves to this region. Bidding continues while shards move.',
-  'cluster.effect.markets': 'Each shard gets a home region, and its leader moves there. Existing auctions stay on their shards.',
+  'cluster.effect.leader_region':
+    'The leader of every auction shard moves to this region. Bidding continues while shards move.',
+  'cluster.effect.markets':
+    'Each shard gets a home region, and its leader moves there. Existing auctions stay on their shards.',
   'cluster.effect.clear_regions': 'Shards lose their home regions, and are spread over all nodes by weight.',
-  'cluster.effect.survive.zone': 'All replicas of a shard are in its home region. If that region fails, the shard stops until it is back.',
-  'cluster.effect.survive.region': 'A shard’s replicas are in different regions. It survives the loss of one, and each bid waits for a second region.',
+  'cluster.effect.survive.zone':
+    'All replicas of a shard are in its home region. If that region fails, the shard stops until it is back.',
+  'cluster.effect.survive.region':
+    'A shard’s replicas are in different regions. It survives the loss of one, and each bid waits for a second region.',
 
   'cluster.stage.plan': 'Review the plan',
   'cluster.stage.running': 'Apply',
@@ -243,7 +260,8 @@ export const cluster = {
   'cluster.force.reason': 'Reason, for the audit log',
   'cluster.force.review': 'Review with override',
   'cluster.force.hurry': 'Don’t wait for closing auctions',
-  'cluster.force.hurryHint': 'A shard normally waits up to a minute while one of its auctions is about to close. Giving a reason skips the wait.',
+  'cluster.force.hurryHint':
+    'A shard normally waits up to a minute while one of its auctions is about to close. Giving a reason skips the wait.',
   'cluster.done': 'The change has been applied.',
   'cluster.done.moves': 'No moves remain.',
   'cluster.done.decommission': 'No moves remain. Once the node shows as decommissioned, stop it and delete its data.',
@@ -288,14 +306,19 @@ export const cluster = {
   'cluster.override.exclude': 'Keep off node {id}',
   'cluster.override.prefer-leader': 'Prefer node {id} as leader',
 
-  'cluster.refusal.too_few': 'Too few nodes would remain to hold every replica, so one more failure could stop auctions. Add a node first.',
+  'cluster.refusal.too_few':
+    'Too few nodes would remain to hold every replica, so one more failure could stop auctions. Add a node first.',
   'cluster.refusal.last': 'This is the last node that can hold shards. Add or resume another node first.',
-  'cluster.refusal.same_zone': 'Two replicas would be in the same zone, so an outage of that zone would stop the shard.',
-  'cluster.refusal.policy_unsatisfiable': 'The cluster lacks the shard nodes that this policy needs. Add them, or choose another policy.',
+  'cluster.refusal.same_zone':
+    'Two replicas would be in the same zone, so an outage of that zone would stop the shard.',
+  'cluster.refusal.policy_unsatisfiable':
+    'The cluster lacks the shard nodes that this policy needs. Add them, or choose another policy.',
   'cluster.refusal.breaks_policy': 'A shard could no longer be placed as the region policy requires.',
   'cluster.refusal.version_too_low': 'The cluster version is too low for this. Finish upgrading all nodes first.',
-  'cluster.refusal.closes_soon': 'An auction on this shard is about to close, and a new leader would freeze its countdown for a moment. Try again after the close.',
-  'cluster.refusal.not_whole': 'A shard would be left without a majority of up-to-date replicas, and would stop taking bids.',
+  'cluster.refusal.closes_soon':
+    'An auction on this shard is about to close, and a new leader would freeze its countdown for a moment. Try again after the close.',
+  'cluster.refusal.not_whole':
+    'A shard would be left without a majority of up-to-date replicas, and would stop taking bids.',
   'cluster.refusal.under_way': 'This shard is already moving. Wait for that move, or cancel it.',
   'cluster.refusal.there': 'That node already has a replica of this shard.',
   'cluster.refusal.not_there': 'That node has no replica of this shard.',
@@ -307,7 +330,8 @@ export const cluster = {
   'cluster.refusal.nothing_to_cancel': 'There is nothing left that can be canceled.',
   'cluster.refusal.not_now': 'Leadership cannot be transferred right now. Try again in a moment.',
   'cluster.refusal.stale': 'The cluster kept changing while you confirmed. Nothing was applied.',
-  'cluster.refusal.not_leader': 'Only the shard’s leader can serve its backup, and this browser cannot reach that node. Use the command line.',
+  'cluster.refusal.not_leader':
+    'Only the shard’s leader can serve its backup, and this browser cannot reach that node. Use the command line.',
   'cluster.refusal.not_allowed': 'The shard nodes do not accept changes from the console. Set admin.http on them too.',
   'cluster.refusal.taken': 'That name is already in use.',
   'cluster.refusal.auth': 'You do not have permission to do this.',
@@ -320,13 +344,16 @@ export const cluster = {
   'cluster.demo.add': 'Add node',
   'cluster.demo.adding': 'Starting a new node…',
   'cluster.demo.killTitle': 'Kill node {id}?',
-  'cluster.demo.killText': 'Its process ends at once, as in a crash. Its shards elect new leaders, and the demo restarts it after 10 seconds.',
+  'cluster.demo.killText':
+    'Its process ends at once, as in a crash. Its shards elect new leaders, and the demo restarts it after 10 seconds.',
   'cluster.demo.killed': 'Node {id} was killed',
   'cluster.demo.restarting': 'Restarting node {id}…',
 
   'cluster.backup.continuous': 'Continuous backup',
-  'cluster.backup.continuousHint': 'The nodes upload every shard’s log as it grows, so that the cluster can be restored to one moment.',
-  'cluster.backup.offHint': 'Only manual backups protect this cluster. Set backup.url on every shard node to turn it on.',
+  'cluster.backup.continuousHint':
+    'The nodes upload every shard’s log as it grows, so that the cluster can be restored to one moment.',
+  'cluster.backup.offHint':
+    'Only manual backups protect this cluster. Set backup.url on every shard node to turn it on.',
   'cluster.backup.state.off': 'Off',
   'cluster.backup.state.starting': 'Starting',
   'cluster.backup.state.current': 'Up to date',
@@ -340,13 +367,16 @@ export const cluster = {
   'cluster.backup.cluster': 'Cluster id',
   'cluster.backup.failing': 'A node cannot back up. It keeps retrying, and bidding is not affected.',
   'cluster.backup.recent': 'Recent manual backups',
-  'cluster.backup.recentHint': 'Backups started within the last 128 cluster changes. An entry does not mean that every shard was saved.',
+  'cluster.backup.recentHint':
+    'Backups started within the last 128 cluster changes. An entry does not mean that every shard was saved.',
   'cluster.backup.none': 'No recent manual backup is on record.',
   'cluster.backup.download': 'Download one shard',
-  'cluster.backup.downloadHint': 'The file contains hidden max bids and personal data. The download is recorded in the audit log.',
+  'cluster.backup.downloadHint':
+    'The file contains hidden max bids and personal data. The download is recorded in the audit log.',
   'cluster.backup.save': 'Download',
   'cluster.backup.all': 'Back up the whole cluster',
-  'cluster.backup.allHint': 'Manual backups and restores run from the command line, with your own credentials for the backup store.',
+  'cluster.backup.allHint':
+    'Manual backups and restores run from the command line, with your own credentials for the backup store.',
   'cluster.backup.create': 'Back up every shard',
   'cluster.backup.verify': 'Verify the backups',
   'cluster.backup.restore': 'Preview a restore',
@@ -420,7 +450,8 @@ export const cluster = {
   'cluster.text.transfersWaiting': 'Payouts and refunds waiting for the payment provider: {n}',
 
   'cluster.audit.hint': 'Changes made by operators, moderators and API tokens.',
-  'cluster.audit.partial': 'Only recent cluster changes are shown. The full log requires its shards to be available, and an operator or auditor account.',
+  'cluster.audit.partial':
+    'Only recent cluster changes are shown. The full log requires its shards to be available, and an operator or auditor account.',
   'cluster.audit.none': 'No entries.',
   'cluster.audit.refresh': 'Refresh',
   'cluster.audit.older': 'Load older entries',

@@ -46,7 +46,8 @@ export const dashboard = {
 
   'dashboard.endShow': 'End show',
   'dashboard.endShowAsk': 'End this show?',
-  'dashboard.endShowText': 'The stream stops and a running lot is canceled. Lots already sold stay sold. This can’t be undone.',
+  'dashboard.endShowText':
+    'The stream stops and a running lot is canceled. Lots already sold stay sold. This can’t be undone.',
   'dashboard.showEnded': 'The show has ended',
   'dashboard.audit.endShow': 'Ended show',
   'dashboard.audit.export': 'Exported orders',

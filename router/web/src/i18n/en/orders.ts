@@ -44,9 +44,10 @@ export const orders = {
   'ledger.account.refunds_owed': 'Refunds still due',
   'ledger.account.commission_owed': 'Commission still due',
   'settings.shipping': 'Shipping fees',
-  'settings.shippingText': 'Leave a fee blank for free shipping. The additional fee applies to each extra lot '
-    + 'that a buyer combines from one show. Lots that have started keep their fees. '
-    + 'A lot’s fees can’t go up once it has had a pre-bid.',
+  'settings.shippingText':
+    'Leave a fee blank for free shipping. The additional fee applies to each extra lot ' +
+    'that a buyer combines from one show. Lots that have started keep their fees. ' +
+    'A lot’s fees can’t go up once it has had a pre-bid.',
   'settings.fee': 'First item',
   'settings.additional_fee': 'Each additional item',
   'settings.feeInvalid': 'Enter each fee as an amount in its currency.',
@@ -62,13 +63,15 @@ export const orders = {
   'checkout.locked': 'This ships with an order that you’ve already paid for, to the same address.',
   'checkout.summary': 'Order summary',
   'checkout.place': 'Place order',
-  'checkout.direct': 'You won’t be charged now. You’ll pay the seller directly, using the instructions on the next page.',
+  'checkout.direct':
+    'You won’t be charged now. You’ll pay the seller directly, using the instructions on the next page.',
   'checkout.stale': 'The total has changed. Review it and try again.',
   'checkout.details': 'View or cancel this order',
   'address.title': 'Shipping address',
   'address.change': 'Change',
   'address.correct': 'Change shipping address',
-  'address.correctText': 'This applies to every item in the package. The seller may have already packed it, so let them know.',
+  'address.correctText':
+    'This applies to every item in the package. The seller may have already packed it, so let them know.',
   'address.country': 'Country',
   'address.name': 'Full name',
   'address.phone': 'Phone',
@@ -204,7 +207,8 @@ export const orders = {
   'order.seller.awaiting_payment.title': 'Waiting for {amount}',
   'order.seller.awaiting_payment': 'Don’t ship until the order is paid.',
   'order.seller.payment_reported.title': 'Confirm payment of {amount}',
-  'order.seller.payment_reported': 'The buyer reports paying. This site can’t verify that, so confirm that you received the money before you ship.',
+  'order.seller.payment_reported':
+    'The buyer reports paying. This site can’t verify that, so confirm that you received the money before you ship.',
   'order.seller.paid.title': 'Paid. Ready to ship.',
   'order.seller.paid': 'Send the order, then add the carrier and tracking number.',
   'order.seller.shipped.title': 'Shipped',
@@ -267,7 +271,8 @@ export const orders = {
   'order.warn.confirm_delivery': 'This completes the order. It can’t be canceled afterward.',
   'order.warn.cancel': '“{title}” may be offered to another bidder. This can’t be undone.',
   'order.warn.decline': 'The item may be offered to another bidder. This can’t be undone.',
-  'order.warn.end': 'The buyer will no longer be able to pay for “{title}”. You can then offer it to the next bidder or run it again.',
+  'order.warn.end':
+    'The buyer will no longer be able to pay for “{title}”. You can then offer it to the next bidder or run it again.',
   'order.warn.refund': 'This cancels “{title}” and can’t be undone. The seller must refund any direct payment.',
   'order.warn.confirm_refund': 'This only records the refund. Send the money first.',
   'order.warn.withdraw_dispute': 'The order goes back to its earlier status, without a refund.',

@@ -38,8 +38,8 @@ export const parcels = {
 
   'tracking.title': 'Import tracking numbers',
   'tracking.help':
-    'Fill in the shipping list, or use your carrier’s file. Each row needs a parcel’s reference or an '
-    + 'order number, and a tracking number.',
+    'Fill in the shipping list, or use your carrier’s file. Each row needs a parcel’s reference or an ' +
+    'order number, and a tracking number.',
   'tracking.file': 'CSV or Excel file',
   'tracking.carrier': 'Carrier for rows that name none',
   'tracking.noColumn': 'No column is named “Tracking number”. Add that heading and choose the file again.',

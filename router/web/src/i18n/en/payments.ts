@@ -8,7 +8,8 @@ export const payments = {
   'wallet.step.card': 'Step 2 of 2: card',
   'wallet.addressText': 'Save it once, and everything you win ships here.',
   'wallet.consent': 'When you win, your card is charged automatically for your winning bid plus shipping.',
-  'wallet.secure': 'You enter your card on our payment processor’s page. We never see its full number, and saving it costs nothing.',
+  'wallet.secure':
+    'You enter your card on our payment processor’s page. We never see its full number, and saving it costs nothing.',
   'wallet.continue': 'Continue',
   'wallet.saveAddress': 'Save address',
   'wallet.addCard': 'Agree and add a card',
@@ -56,7 +57,8 @@ export const payments = {
   'chargeback.buyer.open': 'You’ve disputed this charge with your bank, which will decide on it.',
   'chargeback.buyer.won': 'Your bank has closed the dispute. The charge stands.',
   'chargeback.buyer.lost': 'Your bank has returned this payment to you.',
-  'chargeback.seller.open': 'The buyer has disputed this charge with their bank. The payout is on hold until the bank decides.',
+  'chargeback.seller.open':
+    'The buyer has disputed this charge with their bank. The payout is on hold until the bank decides.',
   'chargeback.seller.won': 'The bank has rejected the buyer’s chargeback. The payment stands.',
   'chargeback.seller.lost': 'The bank has returned this payment to the buyer, so it won’t be paid out.',
 
@@ -69,7 +71,8 @@ export const payments = {
   'order.warn.accept_delivery': 'The seller will be paid now.',
   'order.action.refund': 'Refund in full',
   'order.ask.refund': 'Refund {amount} to the buyer?',
-  'order.warn.refund_provider': 'This cancels “{title}” and refunds the buyer automatically. Any payout for it is taken back. This can’t be undone.',
+  'order.warn.refund_provider':
+    'This cancels “{title}” and refunds the buyer automatically. Any payout for it is taken back. This can’t be undone.',
   'order.action.refund_part': 'Refund part',
   'refund.text': 'The buyer keeps “{title}”. They have paid {amount} for it, including shipping.',
   'refund.amount': 'Amount to refund ({currency})',
@@ -106,8 +109,10 @@ export const payments = {
   'payouts.status.none': 'Not set up',
   'payouts.status.incomplete': 'Incomplete',
   'payouts.status.ready': 'Ready',
-  'payouts.text.none': 'Buyers pay by card, and you’re paid after delivery. Our payment processor will ask for your identity and bank details.',
-  'payouts.text.incomplete': 'Our payment processor needs more details, or is still checking them. Your money is held until then.',
+  'payouts.text.none':
+    'Buyers pay by card, and you’re paid after delivery. Our payment processor will ask for your identity and bank details.',
+  'payouts.text.incomplete':
+    'Our payment processor needs more details, or is still checking them. Your money is held until then.',
   'payouts.text.ready': 'You’re paid for each order after its delivery, less commission.',
   'payouts.country': 'Country of your bank account',
   'payouts.countryHint': 'You can’t change it later.',

@@ -4,8 +4,9 @@ export const prebid = {
   'lot.ahead.other': '{n} lots ahead',
   'lot.loadFailed': 'Couldn’t load this lot.',
   'prebid.title': 'Pre-bid',
-  'prebid.how': 'When the lot opens, we bid for you, only as much as needed. Your max stays private, '
-    + 'and you can change or withdraw it until then. Shipping can’t go up after you pre-bid.',
+  'prebid.how':
+    'When the lot opens, we bid for you, only as much as needed. Your max stays private, ' +
+    'and you can change or withdraw it until then. Shipping can’t go up after you pre-bid.',
   'prebid.amount': 'Your max bid',
   'prebid.place': 'Place pre-bid',
   'prebid.placeAmount': 'Pre-bid up to {amount}',

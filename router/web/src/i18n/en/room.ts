@@ -83,7 +83,8 @@ export const room = {
   'room.chatBreak': 'Chat reconnected. A few messages may be missing.',
   'room.details': 'Details',
   'room.rules': 'How bidding works',
-  'room.rule.rush': 'Higher bids cut the time left. Each 1% raise cuts {per}% of it, up to {most}%. The last {floor} seconds are never cut.',
+  'room.rule.rush':
+    'Higher bids cut the time left. Each 1% raise cuts {per}% of it, up to {most}%. The last {floor} seconds are never cut.',
   'room.rule.soft': 'A bid in the last {window} seconds resets the timer to {reset} seconds, up to {n} times.',
   'room.rule.fixed': 'No extensions. The highest bid at 0:00 wins.',
   'room.rule.increment': 'The bid increment is {amount}.',
@@ -140,7 +141,8 @@ export const room = {
   'video.connecting': 'Connecting to the stream…',
   'video.audio': 'Audio only. Unmute to listen.',
   'video.stalled': 'Reconnecting to the stream…',
-  'video.unsupported': 'This browser can’t play the stream’s format. Try another browser, or enable OpenH264 in Firefox.',
+  'video.unsupported':
+    'This browser can’t play the stream’s format. Try another browser, or enable OpenH264 in Firefox.',
   'video.live': 'LIVE',
   'video.delayed': 'Video delayed',
   'video.delayedBy': 'Video delayed {s} s',

@@ -51,7 +51,8 @@ export const studio = {
   'studio.show.ended': 'Ended',
   'studio.show.end': 'End show',
   'studio.show.endTitle': 'End this show?',
-  'studio.show.endText': 'The stream and chat close for everyone, and you can’t restart them. Lots that haven’t run go back to your drafts.',
+  'studio.show.endText':
+    'The stream and chat close for everyone, and you can’t restart them. Lots that haven’t run go back to your drafts.',
 
   'studio.new': 'New listing',
   'studio.create': 'Save draft',
@@ -115,7 +116,8 @@ export const studio = {
   'studio.requests.one': '{n} bidder is waiting for your approval.',
   'studio.requests.other': '{n} bidders are waiting for your approval.',
   'studio.leave.title': 'Leave and stop streaming?',
-  'studio.leave.text': 'Viewers will lose your video. A running auction continues unless it’s set to pause when your stream drops.',
+  'studio.leave.text':
+    'Viewers will lose your video. A running auction continues unless it’s set to pause when your stream drops.',
   'studio.leave.yes': 'Leave',
   'studio.leave.no': 'Keep streaming',
 
@@ -149,9 +151,11 @@ export const studio = {
   'studio.air.live': 'LIVE',
   'studio.air.rehearsal': 'Rehearsal',
   'studio.air.retrying': 'Reconnecting…',
-  'studio.air.external': 'You’re streaming from an encoder or another device. Starting video here replaces that stream.',
+  'studio.air.external':
+    'You’re streaming from an encoder or another device. Starting video here replaces that stream.',
   'studio.air.denied': 'Couldn’t access your camera or screen. Check your browser’s permissions.',
-  'studio.air.insecure': 'Browsers allow camera and screen access only over HTTPS. Open this page over HTTPS, or stream with an encoder.',
+  'studio.air.insecure':
+    'Browsers allow camera and screen access only over HTTPS. Open this page over HTTPS, or stream with an encoder.',
   'studio.air.noCamera': 'No camera was found. Connect one, or share your screen.',
   'studio.air.noScreen': 'This browser can’t share its screen. Use the camera or a desktop browser.',
   'studio.air.refused': 'Couldn’t start the stream. {why}',
@@ -163,19 +167,27 @@ export const studio = {
   'studio.encoder.rtmpUrl': 'Server (RTMP)',
   'studio.encoder.rtmpKey': 'Stream key (RTMP)',
   'studio.encoder.srtUrl': 'URL with stream key (SRT)',
-  'studio.encoder.gatewayHint': 'WHIP has the least delay, so use it if your encoder supports it. With RTMP or SRT, send H.264 video and AAC audio.',
+  'studio.encoder.gatewayHint':
+    'WHIP has the least delay, so use it if your encoder supports it. With RTMP or SRT, send H.264 video and AAC audio.',
   'studio.encoder.hint': 'Keep your token and keys private: anyone who has one can stream here. Expires {when}.',
-  'studio.warning.b_frames': 'Your encoder sends B-frames, so the video stutters for viewers. Set B-frames to 0 (for x264, choose the baseline profile) and restart the stream.',
-  'studio.warning.long_keyframe_interval': 'New viewers wait several seconds for video, because your encoder rarely sends keyframes. Set the keyframe interval to 1 second and restart the stream.',
-  'studio.warning.large_packets': 'Viewers on some mobile networks and VPNs get no video, because your encoder sends large packets. Set its packet size (MTU) to 1200 bytes or less and restart the stream.',
-  'studio.warning.unsupported_audio': 'Viewers hear no sound, because your encoder’s audio codec is not supported. Set the audio codec to Opus and restart the stream.',
-  'studio.warning.codec_unfit_for_hls': 'If the audience is large, some viewers get no video, because your encoder’s video codec cannot be served as HLS. Set the video codec to H.264 and restart the stream.',
-  'studio.warning.browserCodec': 'If the audience is large, some viewers get no video, because this browser does not send H.264. Stream from Chrome or Safari instead.',
+  'studio.warning.b_frames':
+    'Your encoder sends B-frames, so the video stutters for viewers. Set B-frames to 0 (for x264, choose the baseline profile) and restart the stream.',
+  'studio.warning.long_keyframe_interval':
+    'New viewers wait several seconds for video, because your encoder rarely sends keyframes. Set the keyframe interval to 1 second and restart the stream.',
+  'studio.warning.large_packets':
+    'Viewers on some mobile networks and VPNs get no video, because your encoder sends large packets. Set its packet size (MTU) to 1200 bytes or less and restart the stream.',
+  'studio.warning.unsupported_audio':
+    'Viewers hear no sound, because your encoder’s audio codec is not supported. Set the audio codec to Opus and restart the stream.',
+  'studio.warning.codec_unfit_for_hls':
+    'If the audience is large, some viewers get no video, because your encoder’s video codec cannot be served as HLS. Set the video codec to H.264 and restart the stream.',
+  'studio.warning.browserCodec':
+    'If the audience is large, some viewers get no video, because this browser does not send H.264. Stream from Chrome or Safari instead.',
   'studio.obs': 'Recommended settings for OBS 30 or later',
   'studio.obs.service': 'Under Stream, choose the WHIP service. Under Output, choose Advanced mode.',
   'studio.obs.video': 'Video: H.264, 1280×720, 30 fps, CBR at 2,500 kbps. Audio: Opus.',
   'studio.obs.keyframes': 'Keyframe interval: 1 second. With the default, new viewers wait up to 10 seconds for video.',
-  'studio.obs.bFrames': 'B-frames: 0, because they make video stutter in browsers. For x264, choose the baseline profile and the zerolatency tune.',
+  'studio.obs.bFrames':
+    'B-frames: 0, because they make video stutter in browsers. For x264, choose the baseline profile and the zerolatency tune.',
 
   'studio.controls': 'Auction controls',
   'studio.terms': 'Starts at {amount} · {duration}',
@@ -241,7 +253,8 @@ export const studio = {
   'goods.hint': 'The first is your cover. Photos up to 100 MB, videos up to 10 minutes.',
   'goods.why.damaged': 'This file is damaged or incomplete.',
   'goods.why.kind': 'Use a JPEG, PNG, HEIC, AVIF, WebP or GIF photo, or an MP4, MOV, WebM or MKV video.',
-  'goods.why.too_large': 'This file is too large. Photos can be up to 100 MB, 250 megapixels and 32,766 pixels per side, and videos up to 2 GB and 8192 × 4352.',
+  'goods.why.too_large':
+    'This file is too large. Photos can be up to 100 MB, 250 megapixels and 32,766 pixels per side, and videos up to 2 GB and 8192 × 4352.',
   'goods.why.too_long': 'Videos can be up to 10 minutes long.',
   'goods.why.lost': 'We lost this file, so buyers can’t see it. Upload it again and it will take this one’s place.',
   'goods.givenUp': 'We couldn’t process this file. Remove it and upload it again.',

@@ -14,7 +14,8 @@ export const bidders: Record<keyof typeof english, string> = {
   'level.belowShow': '방송보다 입찰 자격이 낮아요. 먼저 수정해 주세요.',
   'ready.address': '배송지 등록하고 입찰하기',
   'ready.card': '결제 정보 등록하고 입찰하기',
-  'ready.limit': '지금은 {amount}까지 입찰할 수 있어요. 결제한 주문이 쌓이면 한도가 풀리고, 미결제가 있으면 다시 적용돼요.',
+  'ready.limit':
+    '지금은 {amount}까지 입찰할 수 있어요. 결제한 주문이 쌓이면 한도가 풀리고, 미결제가 있으면 다시 적용돼요.',
   'ready.guestLimit': '게스트는 이 상품에 {amount}까지 입찰할 수 있어요.',
   'ready.suspendedUntil': '미결제 주문 때문에 {when}까지 입찰할 수 없어요. 잘못된 제한이라면 고객센터에 문의해 주세요.',
   'reason.needs_address': '입찰하려면 배송지를 등록해 주세요.',

@@ -7,7 +7,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.signedIn': '로그인 계정:',
   'cluster.signOut': '로그아웃',
   'cluster.stale': '클러스터가 응답하지 않아요. 마지막으로 받은 상태를 보여 드려요.',
-  'cluster.disabled': '관리 API가 꺼져 있어 상태만 볼 수 있어요. 여기서 클러스터를 관리하려면 노드에 admin.http = true를 설정하세요.',
+  'cluster.disabled':
+    '관리 API가 꺼져 있어 상태만 볼 수 있어요. 여기서 클러스터를 관리하려면 노드에 admin.http = true를 설정하세요.',
   'cluster.noScope': '이 API 토큰으로는 클러스터를 볼 수 없어요. cluster:read 권한이 필요해요.',
   'cluster.warnings': '경고',
   'cluster.source': '노드 {id} 기준 · 맵 버전 {version}',
@@ -158,7 +159,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.policy.region': '리전 전체',
   'cluster.policy.regionHint': '입찰마다 다른 리전까지 한 번 왕복해요. 세 리전에 샤드 노드가 필요해요.',
   'cluster.roundTrips': '왕복 시간',
-  'cluster.roundTrips.hint': '각 노드에서 샤드 노드까지의 시간이고, 리전은 가장 긴 값을 보여줘요. LAN은 10 ms 이하이거나 아직 측정 전이라는 뜻이에요. 타임아웃은 {ms} ms까지 자동으로 조정돼요.',
+  'cluster.roundTrips.hint':
+    '각 노드에서 샤드 노드까지의 시간이고, 리전은 가장 긴 값을 보여줘요. LAN은 10 ms 이하이거나 아직 측정 전이라는 뜻이에요. 타임아웃은 {ms} ms까지 자동으로 조정돼요.',
   'cluster.roundTrips.table': '샤드 노드까지의 왕복 시간',
   'cluster.roundTrips.from': '출발',
   'cluster.roundTrips.grouping': '묶는 기준',
@@ -214,18 +216,24 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.effect.rebalance': '가중치에 따라 복제본과 리더를 노드에 고르게 나눠요. 이동 중에도 입찰은 계속돼요.',
   'cluster.effect.pause': '재개할 때까지 샤드를 옮기지 않아요. 장애가 난 노드의 복제본 복구도 멈춰요.',
   'cluster.effect.resume_rebalance': '대기 중인 이동과 복구를 다시 시작해요.',
-  'cluster.effect.cancel': '대기 중인 이동은 취소하고, 진행 중인 이동은 가능하면 되돌려요. 이미 끝난 이동과 노드의 비움·제거 상태는 그대로예요.',
-  'cluster.effect.drain': '이 노드의 리더 역할을 넘기고, 받을 노드가 있는 복제본은 옮겨요. 시청자 접속은 그대로 유지돼요.',
+  'cluster.effect.cancel':
+    '대기 중인 이동은 취소하고, 진행 중인 이동은 가능하면 되돌려요. 이미 끝난 이동과 노드의 비움·제거 상태는 그대로예요.',
+  'cluster.effect.drain':
+    '이 노드의 리더 역할을 넘기고, 받을 노드가 있는 복제본은 옮겨요. 시청자 접속은 그대로 유지돼요.',
   'cluster.effect.resume': '이 노드가 다시 복제본과 리더를 맡아요.',
   'cluster.effect.decommission': '이 노드의 복제본을 모두 옮겨요. 되돌릴 수 없고, 같은 노드 ID도 다시 쓸 수 없어요.',
-  'cluster.effect.move': '새 복제본이 데이터를 따라잡은 뒤 기존 복제본을 지워요. 그 뒤 일주일 동안 해당 노드에 고정돼요.',
-  'cluster.effect.transfer': '리더가 바뀌는 동안 샤드의 시계가 잠깐 멈추므로 입찰 시간은 줄지 않아요. 일주일 동안 이 노드를 우선 리더로 유지해요.',
+  'cluster.effect.move':
+    '새 복제본이 데이터를 따라잡은 뒤 기존 복제본을 지워요. 그 뒤 일주일 동안 해당 노드에 고정돼요.',
+  'cluster.effect.transfer':
+    '리더가 바뀌는 동안 샤드의 시계가 잠깐 멈추므로 입찰 시간은 줄지 않아요. 일주일 동안 이 노드를 우선 리더로 유지해요.',
   'cluster.effect.clear_override': '샤드가 자동 계산된 배치로 돌아가요.',
   'cluster.effect.leader_region': '모든 경매 샤드의 리더가 이 리전으로 이동해요. 이동 중에도 입찰은 계속돼요.',
   'cluster.effect.markets': '샤드마다 홈 리전이 정해지고 리더가 그곳으로 이동해요. 기존 경매는 원래 샤드에 남아요.',
   'cluster.effect.clear_regions': '샤드의 홈 리전이 없어지고, 가중치에 따라 모든 노드에 분산돼요.',
-  'cluster.effect.survive.zone': '샤드의 복제본이 모두 홈 리전에 놓여요. 그 리전에 장애가 나면 복구될 때까지 샤드가 멈춰요.',
-  'cluster.effect.survive.region': '샤드의 복제본이 서로 다른 리전에 놓여요. 한 리전에 장애가 나도 동작하지만, 입찰마다 다른 리전의 응답을 기다려요.',
+  'cluster.effect.survive.zone':
+    '샤드의 복제본이 모두 홈 리전에 놓여요. 그 리전에 장애가 나면 복구될 때까지 샤드가 멈춰요.',
+  'cluster.effect.survive.region':
+    '샤드의 복제본이 서로 다른 리전에 놓여요. 한 리전에 장애가 나도 동작하지만, 입찰마다 다른 리전의 응답을 기다려요.',
 
   'cluster.stage.plan': '계획 검토',
   'cluster.stage.running': '적용',
@@ -290,13 +298,16 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.override.exclude': '노드 {id}에서 제외',
   'cluster.override.prefer-leader': '노드 {id}{을/를} 우선 리더로',
 
-  'cluster.refusal.too_few': '복제본을 모두 둘 노드가 부족해져, 장애가 한 번만 더 나도 경매가 멈출 수 있어요. 먼저 노드를 추가하세요.',
+  'cluster.refusal.too_few':
+    '복제본을 모두 둘 노드가 부족해져, 장애가 한 번만 더 나도 경매가 멈출 수 있어요. 먼저 노드를 추가하세요.',
   'cluster.refusal.last': '샤드를 맡을 수 있는 마지막 노드예요. 먼저 다른 노드를 추가하거나 복귀시키세요.',
   'cluster.refusal.same_zone': '복제본 두 개가 같은 존에 놓여, 그 존에 장애가 나면 샤드가 멈춰요.',
-  'cluster.refusal.policy_unsatisfiable': '이 정책에 필요한 샤드 노드가 부족해요. 노드를 추가하거나 다른 정책을 선택하세요.',
+  'cluster.refusal.policy_unsatisfiable':
+    '이 정책에 필요한 샤드 노드가 부족해요. 노드를 추가하거나 다른 정책을 선택하세요.',
   'cluster.refusal.breaks_policy': '샤드를 리전 정책대로 배치할 수 없게 돼요.',
   'cluster.refusal.version_too_low': '클러스터 버전이 낮아요. 먼저 모든 노드의 업그레이드를 마치세요.',
-  'cluster.refusal.closes_soon': '이 샤드의 경매가 곧 마감돼요. 지금 리더를 바꾸면 카운트다운이 잠깐 멈추니 마감 후에 다시 시도하세요.',
+  'cluster.refusal.closes_soon':
+    '이 샤드의 경매가 곧 마감돼요. 지금 리더를 바꾸면 카운트다운이 잠깐 멈추니 마감 후에 다시 시도하세요.',
   'cluster.refusal.not_whole': '최신 복제본이 과반에 못 미치는 샤드가 생겨 입찰을 받을 수 없게 돼요.',
   'cluster.refusal.under_way': '이미 이동 중인 샤드예요. 끝날 때까지 기다리거나 취소하세요.',
   'cluster.refusal.there': '그 노드에는 이미 이 샤드의 복제본이 있어요.',
@@ -309,7 +320,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.refusal.nothing_to_cancel': '취소할 수 있는 작업이 남아 있지 않아요.',
   'cluster.refusal.not_now': '지금은 리더를 넘길 수 없어요. 잠시 후 다시 시도하세요.',
   'cluster.refusal.stale': '확인하는 동안 클러스터 상태가 계속 바뀌어 적용하지 않았어요.',
-  'cluster.refusal.not_leader': '백업은 샤드의 리더에서만 받을 수 있는데, 이 브라우저에서는 그 노드에 연결할 수 없어요. 명령줄을 이용하세요.',
+  'cluster.refusal.not_leader':
+    '백업은 샤드의 리더에서만 받을 수 있는데, 이 브라우저에서는 그 노드에 연결할 수 없어요. 명령줄을 이용하세요.',
   'cluster.refusal.not_allowed': '샤드 노드가 콘솔의 변경을 받지 않아요. 샤드 노드에도 admin.http를 설정하세요.',
   'cluster.refusal.taken': '이미 사용 중인 이름이에요.',
   'cluster.refusal.auth': '이 작업을 할 권한이 없어요.',
@@ -322,12 +334,14 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.demo.add': '노드 추가',
   'cluster.demo.adding': '새 노드를 시작하는 중…',
   'cluster.demo.killTitle': '노드 {id}{을/를} 강제 종료할까요?',
-  'cluster.demo.killText': '장애가 난 것처럼 프로세스가 즉시 끝나요. 샤드는 새 리더를 뽑고, 노드는 10초 뒤에 재시작돼요.',
+  'cluster.demo.killText':
+    '장애가 난 것처럼 프로세스가 즉시 끝나요. 샤드는 새 리더를 뽑고, 노드는 10초 뒤에 재시작돼요.',
   'cluster.demo.killed': '노드 {id}{을/를} 종료했어요',
   'cluster.demo.restarting': '노드 {id} 재시작 중…',
 
   'cluster.backup.continuous': '연속 백업',
-  'cluster.backup.continuousHint': '노드가 모든 샤드의 로그를 계속 업로드해서, 클러스터를 특정 시점으로 복원할 수 있어요.',
+  'cluster.backup.continuousHint':
+    '노드가 모든 샤드의 로그를 계속 업로드해서, 클러스터를 특정 시점으로 복원할 수 있어요.',
   'cluster.backup.offHint': '지금은 수동 백업으로만 복원할 수 있어요. 켜려면 모든 샤드 노드에 backup.url을 설정하세요.',
   'cluster.backup.state.off': '꺼짐',
   'cluster.backup.state.starting': '시작 중',
@@ -342,10 +356,12 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.backup.cluster': '클러스터 ID',
   'cluster.backup.failing': '백업에 실패한 노드가 있어요. 계속 재시도하며, 입찰에는 영향이 없어요.',
   'cluster.backup.recent': '최근 수동 백업',
-  'cluster.backup.recentHint': '최근 클러스터 변경 128건 중 백업을 시작한 기록이에요. 모든 샤드가 저장됐다는 뜻은 아니에요.',
+  'cluster.backup.recentHint':
+    '최근 클러스터 변경 128건 중 백업을 시작한 기록이에요. 모든 샤드가 저장됐다는 뜻은 아니에요.',
   'cluster.backup.none': '최근 수동 백업 기록이 없어요.',
   'cluster.backup.download': '샤드별 다운로드',
-  'cluster.backup.downloadHint': '파일에는 비공개 자동 입찰 한도와 개인정보가 들어 있어요. 다운로드하면 감사 로그에 기록돼요.',
+  'cluster.backup.downloadHint':
+    '파일에는 비공개 자동 입찰 한도와 개인정보가 들어 있어요. 다운로드하면 감사 로그에 기록돼요.',
   'cluster.backup.save': '다운로드',
   'cluster.backup.all': '클러스터 전체 백업',
   'cluster.backup.allHint': '수동 백업과 복원은 백업 저장소의 인증 정보를 가지고 명령줄에서 실행해요.',
@@ -422,7 +438,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.text.transfersWaiting': '결제 대행사의 처리를 기다리는 정산과 환불: {n}건',
 
   'cluster.audit.hint': '운영자, 모더레이터, API 토큰이 변경한 내역이에요.',
-  'cluster.audit.partial': '최근 클러스터 변경만 보여요. 전체 로그는 운영자나 감사자로 로그인하고 샤드가 정상일 때 볼 수 있어요.',
+  'cluster.audit.partial':
+    '최근 클러스터 변경만 보여요. 전체 로그는 운영자나 감사자로 로그인하고 샤드가 정상일 때 볼 수 있어요.',
   'cluster.audit.none': '기록이 없어요.',
   'cluster.audit.refresh': '새로고침',
   'cluster.audit.older': '이전 기록 더 보기',

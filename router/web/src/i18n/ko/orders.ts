@@ -46,8 +46,9 @@ export const orders: Record<keyof typeof english, string> = {
   'ledger.account.refunds_owed': '환불할 금액',
   'ledger.account.commission_owed': '납부할 수수료',
   'settings.shipping': '배송비',
-  'settings.shippingText': '비워 두면 무료 배송이에요. 같은 라이브에서 낙찰된 상품을 합배송하면 두 번째 상품부터 추가 배송비가 붙어요. 이미 시작한 경매의 배송비는 바뀌지 않아요. '
-    + '사전 입찰을 받은 상품의 배송비는 올릴 수 없어요.',
+  'settings.shippingText':
+    '비워 두면 무료 배송이에요. 같은 라이브에서 낙찰된 상품을 합배송하면 두 번째 상품부터 추가 배송비가 붙어요. 이미 시작한 경매의 배송비는 바뀌지 않아요. ' +
+    '사전 입찰을 받은 상품의 배송비는 올릴 수 없어요.',
   'settings.fee': '기본 배송비',
   'settings.additional_fee': '추가 배송비',
   'settings.feeInvalid': '배송비는 3,000처럼 숫자로 입력해 주세요.',
@@ -205,7 +206,8 @@ export const orders: Record<keyof typeof english, string> = {
   'order.seller.awaiting_payment.title': '{amount} 결제 대기 중',
   'order.seller.awaiting_payment': '결제를 확인한 뒤 발송해 주세요.',
   'order.seller.payment_reported.title': '{amount} 입금을 확인해 주세요',
-  'order.seller.payment_reported': '구매자가 입금했다고 알렸어요. 사이트에서는 입금 여부를 알 수 없으니 입금을 직접 확인한 뒤 발송해 주세요.',
+  'order.seller.payment_reported':
+    '구매자가 입금했다고 알렸어요. 사이트에서는 입금 여부를 알 수 없으니 입금을 직접 확인한 뒤 발송해 주세요.',
   'order.seller.paid.title': '상품을 발송해 주세요',
   'order.seller.paid': '결제가 완료됐어요. 상품을 보낸 뒤 택배사와 운송장 번호를 입력해 주세요.',
   'order.seller.shipped.title': '상품이 배송 중이에요',
@@ -268,7 +270,8 @@ export const orders: Record<keyof typeof english, string> = {
   'order.warn.confirm_delivery': '거래가 완료되며 이후에는 취소할 수 없어요.',
   'order.warn.cancel': '‘{title}’{이/가} 다른 입찰자에게 넘어갈 수 있으며 되돌릴 수 없어요.',
   'order.warn.decline': '상품이 다른 입찰자에게 넘어갈 수 있으며 되돌릴 수 없어요.',
-  'order.warn.end': '구매자가 더 이상 ‘{title}’{을/를} 결제할 수 없어요. 취소한 뒤 차순위 입찰자에게 제안하거나 다시 올릴 수 있어요.',
+  'order.warn.end':
+    '구매자가 더 이상 ‘{title}’{을/를} 결제할 수 없어요. 취소한 뒤 차순위 입찰자에게 제안하거나 다시 올릴 수 있어요.',
   'order.warn.refund': '‘{title}’ 주문이 취소되며 되돌릴 수 없어요. 직접 입금받은 금액은 판매자가 환불해야 해요.',
   'order.warn.confirm_refund': '실제 송금은 일어나지 않아요. 먼저 구매자에게 송금해 주세요.',
   'order.warn.withdraw_dispute': '환불 없이 주문이 이전 상태로 돌아가요.',

@@ -39,7 +39,8 @@ export const parcels: Record<keyof typeof en, string> = {
   'slip.heldBack.other': '이 주문의 다른 상품 {n}개는 이번 택배에 들어 있지 않아요.',
 
   'tracking.title': '운송장 일괄 등록',
-  'tracking.help': '발송 목록에 운송장 번호를 채우거나 택배사에서 받은 파일을 올려 주세요. 행마다 포장 명세서 번호나 주문 번호, 그리고 운송장 번호가 있어야 해요.',
+  'tracking.help':
+    '발송 목록에 운송장 번호를 채우거나 택배사에서 받은 파일을 올려 주세요. 행마다 포장 명세서 번호나 주문 번호, 그리고 운송장 번호가 있어야 해요.',
   'tracking.file': 'CSV 또는 엑셀 파일',
   'tracking.carrier': '택배사가 없는 행에 쓸 택배사',
   'tracking.noColumn': '‘운송장 번호’ 열이 없어요. 열 이름을 넣고 파일을 다시 선택해 주세요.',

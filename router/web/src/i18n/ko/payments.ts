@@ -10,7 +10,8 @@ export const payments: Record<keyof typeof english, string> = {
   'wallet.step.card': '2/2단계: 결제 카드',
   'wallet.addressText': '한 번만 저장하면 낙찰받은 상품을 모두 이 주소로 보내 드려요.',
   'wallet.consent': '낙찰되면 낙찰가와 배송비가 등록한 카드로 자동 결제돼요.',
-  'wallet.secure': '카드 정보는 결제 대행사 페이지에서 입력해요. 전체 카드번호는 저장하지 않고, 등록할 때는 결제되지 않아요.',
+  'wallet.secure':
+    '카드 정보는 결제 대행사 페이지에서 입력해요. 전체 카드번호는 저장하지 않고, 등록할 때는 결제되지 않아요.',
   'wallet.continue': '다음',
   'wallet.saveAddress': '배송지 저장',
   'wallet.addCard': '동의하고 카드 등록',
@@ -63,7 +64,8 @@ export const payments: Record<keyof typeof english, string> = {
   'chargeback.seller.lost': '카드사가 결제 금액을 구매자에게 돌려줘서 정산되지 않아요.',
 
   'order.buyer.canceled_provider': '결제할 금액이 없어요.',
-  'order.buyer.delivery_claimed': '판매자가 배송 완료로 처리했어요. 상품을 받았다면 구매를 확정하고, 아니라면 문제를 신고해 주세요.',
+  'order.buyer.delivery_claimed':
+    '판매자가 배송 완료로 처리했어요. 상품을 받았다면 구매를 확정하고, 아니라면 문제를 신고해 주세요.',
   'order.seller.delivery_claimed': '구매자가 아직 구매를 확정하지 않았어요.',
   'order.warn.claim_delivery': '구매자가 구매를 확정하거나 대기 기간이 지나면 정산돼요.',
   'order.action.accept_delivery': '구매 확정',
@@ -71,7 +73,8 @@ export const payments: Record<keyof typeof english, string> = {
   'order.warn.accept_delivery': '판매자에게 바로 정산돼요.',
   'order.action.refund': '전액 환불',
   'order.ask.refund': '구매자에게 {amount}{을/를} 환불할까요?',
-  'order.warn.refund_provider': '‘{title}’ 주문이 취소되고 구매자에게 자동으로 환불돼요. 이미 정산된 금액은 회수되며 되돌릴 수 없어요.',
+  'order.warn.refund_provider':
+    '‘{title}’ 주문이 취소되고 구매자에게 자동으로 환불돼요. 이미 정산된 금액은 회수되며 되돌릴 수 없어요.',
   'order.action.refund_part': '부분 환불',
   'refund.text': '‘{title}’ 주문은 그대로 유지돼요. 배송비를 포함한 결제 금액은 {amount}{이에요/예요}.',
   'refund.amount': '환불 금액 ({currency})',
@@ -108,7 +111,8 @@ export const payments: Record<keyof typeof english, string> = {
   'payouts.status.none': '등록 안 됨',
   'payouts.status.incomplete': '등록 중',
   'payouts.status.ready': '등록 완료',
-  'payouts.text.none': '구매자가 카드로 결제하면 배송 완료 후 정산돼요. 결제 대행사에서 본인 확인과 계좌 등록을 진행해 주세요.',
+  'payouts.text.none':
+    '구매자가 카드로 결제하면 배송 완료 후 정산돼요. 결제 대행사에서 본인 확인과 계좌 등록을 진행해 주세요.',
   'payouts.text.incomplete': '결제 대행사에서 추가 정보를 요청했거나 심사 중이에요. 끝날 때까지 판매 대금을 보관해요.',
   'payouts.text.ready': '주문마다 배송이 완료되면 수수료를 빼고 정산돼요.',
   'payouts.country': '계좌를 개설한 국가',

@@ -85,7 +85,8 @@ export const room: Record<keyof typeof english, string> = {
   'room.chatBreak': '채팅이 다시 연결됐어요. 일부 메시지가 빠졌을 수 있어요.',
   'room.details': '상세',
   'room.rules': '경매 방식',
-  'room.rule.rush': '입찰할수록 마감이 빨라져요. 가격이 1% 오를 때마다 남은 시간이 {per}%씩, 최대 {most}% 줄어요. 마지막 {floor}초는 줄지 않아요.',
+  'room.rule.rush':
+    '입찰할수록 마감이 빨라져요. 가격이 1% 오를 때마다 남은 시간이 {per}%씩, 최대 {most}% 줄어요. 마지막 {floor}초는 줄지 않아요.',
   'room.rule.soft': '마감 {window}초 이내에 입찰하면 남은 시간이 {reset}초로 연장돼요(최대 {n}회).',
   'room.rule.fixed': '연장 없이 마감 시점의 최고 입찰자가 낙찰받아요.',
   'room.rule.increment': '입찰 단위는 {amount}{이에요/예요}.',
@@ -142,7 +143,8 @@ export const room: Record<keyof typeof english, string> = {
   'video.connecting': '방송에 연결하는 중…',
   'video.audio': '지금은 음성만 나오고 있어요. 소리를 켜 주세요.',
   'video.stalled': '방송에 다시 연결하는 중…',
-  'video.unsupported': '이 브라우저에서는 재생할 수 없는 영상 형식이에요. 다른 브라우저를 쓰거나 Firefox에서 OpenH264를 켜 주세요.',
+  'video.unsupported':
+    '이 브라우저에서는 재생할 수 없는 영상 형식이에요. 다른 브라우저를 쓰거나 Firefox에서 OpenH264를 켜 주세요.',
   'video.live': 'LIVE',
   'video.delayed': '영상 지연 중',
   'video.delayedBy': '영상 {s}초 지연',

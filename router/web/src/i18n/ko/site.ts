@@ -132,7 +132,8 @@ export const site: Record<keyof typeof english, string> = {
   'signin.noProviders': '이 사이트는 계정 로그인을 제공하지 않아요. 게스트로 입찰과 채팅에 참여할 수 있어요.',
   'signin.arriving': '로그인 중…',
   'signin.inApp': '앱 안에서는 구글 등 일부 로그인을 쓸 수 없어요. 브라우저에서 이 페이지를 열어 주세요.',
-  'signin.inApp.manual': '앱 안에서는 구글 등 일부 로그인을 쓸 수 없어요. 앱 메뉴에서 ‘브라우저로 열기’를 누르거나 링크를 브라우저에 붙여 넣어 주세요.',
+  'signin.inApp.manual':
+    '앱 안에서는 구글 등 일부 로그인을 쓸 수 없어요. 앱 메뉴에서 ‘브라우저로 열기’를 누르거나 링크를 브라우저에 붙여 넣어 주세요.',
   'signin.inApp.guest': '게스트로 한 입찰과 주문은 이 앱에서만 볼 수 있어요.',
   'signin.inApp.open': '브라우저로 열기',
   'signin.inApp.copy': '링크 복사',
@@ -142,9 +143,11 @@ export const site: Record<keyof typeof english, string> = {
   'signin.failed.ended': '로그인이 만료됐어요. 다시 로그인해 주세요.',
   'signin.failed.blocked': '이용이 정지된 계정이에요.',
   'signout.title': '게스트 계정에서 로그아웃할까요?',
-  'signout.text': '같은 닉네임을 입력해도 이 게스트로 다시 로그인할 수 없어요. 입찰, 주문, 판매 내역도 볼 수 없게 돼요.',
+  'signout.text':
+    '같은 닉네임을 입력해도 이 게스트로 다시 로그인할 수 없어요. 입찰, 주문, 판매 내역도 볼 수 없게 돼요.',
   'guest.keepOrders': '게스트 주문은 일정 기간 동안 이 브라우저에서만 볼 수 있어요. 로그인하면 계정에 보관돼요.',
-  'guest.browserOnly': '게스트 주문은 이 브라우저에서만 볼 수 있어요. 로그아웃하거나 일정 기간 동안 방문하지 않으면 볼 수 없게 돼요.',
+  'guest.browserOnly':
+    '게스트 주문은 이 브라우저에서만 볼 수 있어요. 로그아웃하거나 일정 기간 동안 방문하지 않으면 볼 수 없게 돼요.',
   'guest.moves': '로그인하면 게스트로 낙찰받은 상품이 계정으로 옮겨져요.',
   'provider.kakao': '카카오',
   'provider.naver': '네이버',
@@ -164,7 +167,8 @@ export const site: Record<keyof typeof english, string> = {
   'me.preferences': '환경 설정',
   'me.push': '알림',
   'me.pushText': '상위 입찰, 낙찰, 관심 상품, 라이브 시작 소식을 알려 드려요.',
-  'me.pushBlocked': '이 브라우저에서는 알림이 허용되지 않았어요. iPhone이나 iPad에서는 홈 화면에 추가한 뒤 열어 주세요.',
+  'me.pushBlocked':
+    '이 브라우저에서는 알림이 허용되지 않았어요. iPhone이나 iPad에서는 홈 화면에 추가한 뒤 열어 주세요.',
   'me.methods': '로그인 수단',
   'me.methodsText': '연결된 수단 중 어느 것으로든 로그인할 수 있어요. 다른 계정에서 사용 중인 수단은 연결할 수 없어요.',
   'me.primary': '기본',
@@ -181,9 +185,12 @@ export const site: Record<keyof typeof english, string> = {
   'me.export': '내 데이터 다운로드',
   'me.erase': '회원 탈퇴',
   'me.eraseAsk': '정말 탈퇴할까요?',
-  'me.eraseText': '프로필, 로그인 수단, 배송지가 삭제되고 내 라이브가 종료되며 복구할 수 없어요. 입찰과 주문 기록은 이름 없이 남아요.',
-  'me.eraseDelay': '결제한 주문의 배송지는 상품이 발송되고 분쟁이 끝날 때까지 보관돼요. 삭제된 정보는 보통 하루 안에 서버 디스크에서 지워지지만 이전 백업에는 남아요.',
-  'me.eraseRefused': '예약되었거나 진행 중인 경매, 끝나지 않은 판매가 있으면 탈퇴할 수 없어요. 경매를 취소하거나 마감하고, 판매를 완료하거나 환불한 뒤 다시 시도해 주세요.',
+  'me.eraseText':
+    '프로필, 로그인 수단, 배송지가 삭제되고 내 라이브가 종료되며 복구할 수 없어요. 입찰과 주문 기록은 이름 없이 남아요.',
+  'me.eraseDelay':
+    '결제한 주문의 배송지는 상품이 발송되고 분쟁이 끝날 때까지 보관돼요. 삭제된 정보는 보통 하루 안에 서버 디스크에서 지워지지만 이전 백업에는 남아요.',
+  'me.eraseRefused':
+    '예약되었거나 진행 중인 경매, 끝나지 않은 판매가 있으면 탈퇴할 수 없어요. 경매를 취소하거나 마감하고, 판매를 완료하거나 환불한 뒤 다시 시도해 주세요.',
 
   'notice.outbid': '‘{title}’에 {amount} 상위 입찰이 들어왔어요',
   'notice.soon': '‘{title}’ 경매가 곧 시작돼요',

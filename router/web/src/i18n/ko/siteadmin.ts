@@ -35,7 +35,8 @@ export const siteadmin: Record<keyof typeof english, string> = {
   'siteadmin.document.since': '{when} 게시',
   'siteadmin.document.en': '영어 본문',
   'siteadmin.document.ko': '한국어 본문',
-  'siteadmin.document.hint': '한 언어만 입력해도 돼요. 줄을 “# ”으로 시작하면 제목, “- ”로 시작하면 목록이 돼요. 새 버전을 게시하면 이용자에게 동의를 받아요.',
+  'siteadmin.document.hint':
+    '한 언어만 입력해도 돼요. 줄을 “# ”으로 시작하면 제목, “- ”로 시작하면 목록이 돼요. 새 버전을 게시하면 이용자에게 동의를 받아요.',
   'siteadmin.document.tooLong': '본문은 60,000자까지 입력할 수 있어요.',
   'siteadmin.document.minor': '경미한 수정: 다시 동의받지 않기',
   'siteadmin.document.publish': '게시',

@@ -117,7 +117,8 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.requests.one': '{n}명이 입찰 승인을 기다리고 있어요.',
   'studio.requests.other': '{n}명이 입찰 승인을 기다리고 있어요.',
   'studio.leave.title': '방송을 끄고 나갈까요?',
-  'studio.leave.text': '시청자에게 영상이 더 이상 나가지 않아요. 방송이 끊길 때 일시정지하도록 설정하지 않은 경매는 계속 진행돼요.',
+  'studio.leave.text':
+    '시청자에게 영상이 더 이상 나가지 않아요. 방송이 끊길 때 일시정지하도록 설정하지 않은 경매는 계속 진행돼요.',
   'studio.leave.yes': '나가기',
   'studio.leave.no': '계속 방송하기',
 
@@ -153,7 +154,8 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.air.retrying': '다시 연결 중…',
   'studio.air.external': '인코더나 다른 기기에서 방송 중이에요. 여기서 시작하면 그 영상을 대신해요.',
   'studio.air.denied': '카메라나 화면에 접근할 수 없어요. 브라우저 권한을 확인해 주세요.',
-  'studio.air.insecure': '카메라와 화면 공유는 HTTPS에서만 쓸 수 있어요. HTTPS 주소로 접속하거나 인코더로 방송해 주세요.',
+  'studio.air.insecure':
+    '카메라와 화면 공유는 HTTPS에서만 쓸 수 있어요. HTTPS 주소로 접속하거나 인코더로 방송해 주세요.',
   'studio.air.noCamera': '카메라를 찾을 수 없어요. 카메라를 연결하거나 화면을 공유해 주세요.',
   'studio.air.noScreen': '이 브라우저는 화면 공유를 지원하지 않아요. 카메라나 PC 브라우저를 사용해 주세요.',
   'studio.air.refused': '방송을 시작하지 못했어요. {why}',
@@ -165,19 +167,28 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.encoder.rtmpUrl': '서버 주소 (RTMP)',
   'studio.encoder.rtmpKey': '스트림 키 (RTMP)',
   'studio.encoder.srtUrl': '스트림 키가 포함된 주소 (SRT)',
-  'studio.encoder.gatewayHint': '인코더가 지원한다면 지연이 가장 짧은 WHIP을 사용하세요. RTMP나 SRT로 보낼 때는 영상을 H.264, 오디오를 AAC로 설정하세요.',
-  'studio.encoder.hint': '토큰이나 키가 있으면 누구나 여기에 영상을 송출할 수 있으니 공유하지 마세요. {when}에 만료돼요.',
-  'studio.warning.b_frames': '인코더가 B-프레임을 보내고 있어 시청자 화면이 끊겨요. B-프레임을 0으로 설정하고(x264는 baseline 프로파일) 방송을 다시 시작해 주세요.',
-  'studio.warning.long_keyframe_interval': '키프레임 간격이 길어 새 시청자가 영상을 몇 초씩 기다려요. 키프레임 간격을 1초로 설정하고 방송을 다시 시작해 주세요.',
-  'studio.warning.large_packets': '인코더가 보내는 패킷이 너무 커서 일부 모바일 네트워크나 VPN에서는 영상이 나오지 않아요. 패킷 크기(MTU)를 1200바이트 이하로 설정하고 방송을 다시 시작해 주세요.',
-  'studio.warning.unsupported_audio': '지원하지 않는 오디오 코덱이라 시청자에게 소리가 들리지 않아요. 오디오 코덱을 Opus로 설정하고 방송을 다시 시작해 주세요.',
-  'studio.warning.codec_unfit_for_hls': 'HLS로 제공할 수 없는 영상 코덱이라 시청자가 많으면 일부에게 영상이 나오지 않아요. 영상 코덱을 H.264로 설정하고 방송을 다시 시작해 주세요.',
-  'studio.warning.browserCodec': '이 브라우저는 H.264를 보내지 않아 시청자가 많으면 일부에게 영상이 나오지 않아요. Chrome이나 Safari에서 방송해 주세요.',
+  'studio.encoder.gatewayHint':
+    '인코더가 지원한다면 지연이 가장 짧은 WHIP을 사용하세요. RTMP나 SRT로 보낼 때는 영상을 H.264, 오디오를 AAC로 설정하세요.',
+  'studio.encoder.hint':
+    '토큰이나 키가 있으면 누구나 여기에 영상을 송출할 수 있으니 공유하지 마세요. {when}에 만료돼요.',
+  'studio.warning.b_frames':
+    '인코더가 B-프레임을 보내고 있어 시청자 화면이 끊겨요. B-프레임을 0으로 설정하고(x264는 baseline 프로파일) 방송을 다시 시작해 주세요.',
+  'studio.warning.long_keyframe_interval':
+    '키프레임 간격이 길어 새 시청자가 영상을 몇 초씩 기다려요. 키프레임 간격을 1초로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.warning.large_packets':
+    '인코더가 보내는 패킷이 너무 커서 일부 모바일 네트워크나 VPN에서는 영상이 나오지 않아요. 패킷 크기(MTU)를 1200바이트 이하로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.warning.unsupported_audio':
+    '지원하지 않는 오디오 코덱이라 시청자에게 소리가 들리지 않아요. 오디오 코덱을 Opus로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.warning.codec_unfit_for_hls':
+    'HLS로 제공할 수 없는 영상 코덱이라 시청자가 많으면 일부에게 영상이 나오지 않아요. 영상 코덱을 H.264로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.warning.browserCodec':
+    '이 브라우저는 H.264를 보내지 않아 시청자가 많으면 일부에게 영상이 나오지 않아요. Chrome이나 Safari에서 방송해 주세요.',
   'studio.obs': 'OBS 권장 설정 (버전 30 이상)',
   'studio.obs.service': '‘방송’에서 서비스를 WHIP으로, ‘출력’에서 출력 방식을 ‘고급’으로 선택하세요.',
   'studio.obs.video': '영상은 H.264, 1280×720, 30 fps, CBR 2,500 kbps, 오디오는 Opus로 설정하세요.',
   'studio.obs.keyframes': '키프레임 간격은 1초로 설정하세요. 기본값에서는 새 시청자가 영상을 최대 10초 기다려요.',
-  'studio.obs.bFrames': 'B-프레임은 브라우저에서 끊김을 일으키므로 0으로 설정하세요. x264는 프로파일을 baseline, 조정을 zerolatency로 선택하세요.',
+  'studio.obs.bFrames':
+    'B-프레임은 브라우저에서 끊김을 일으키므로 0으로 설정하세요. x264는 프로파일을 baseline, 조정을 zerolatency로 선택하세요.',
 
   'studio.controls': '경매 진행',
   'studio.terms': '시작가 {amount} · {duration}',
@@ -243,7 +254,8 @@ export const studio: Record<keyof typeof english, string> = {
   'goods.hint': '첫 번째 사진이 대표 사진이 돼요. 사진은 100MB, 동영상은 10분까지 올릴 수 있어요.',
   'goods.why.damaged': '손상됐거나 불완전한 파일이에요.',
   'goods.why.kind': 'JPEG, PNG, HEIC, AVIF, WebP, GIF 사진이나 MP4, MOV, WebM, MKV 동영상을 올려 주세요.',
-  'goods.why.too_large': '파일이 너무 커요. 사진은 100MB, 2억 5천만 화소, 한 변 32,766픽셀까지, 동영상은 2GB, 8192 × 4352까지 올릴 수 있어요.',
+  'goods.why.too_large':
+    '파일이 너무 커요. 사진은 100MB, 2억 5천만 화소, 한 변 32,766픽셀까지, 동영상은 2GB, 8192 × 4352까지 올릴 수 있어요.',
   'goods.why.too_long': '동영상은 10분까지 올릴 수 있어요.',
   'goods.why.lost': '서버에서 파일이 유실되어 구매자에게 보이지 않아요. 다시 올리면 이 자리를 대신해요.',
   'goods.givenUp': '파일을 처리하지 못했어요. 삭제한 뒤 다시 올려 주세요.',

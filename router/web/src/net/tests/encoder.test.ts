@@ -22,21 +22,31 @@ class FakeConnection {
   sender = {
     track: TRACK,
     getParameters: () => ({ encodings: this.encodings }),
-    setParameters: vi.fn(async ({ encodings }: { encodings: RTCRtpEncodingParameters[] }) => { this.encodings = encodings; }),
+    setParameters: vi.fn(async ({ encodings }: { encodings: RTCRtpEncodingParameters[] }) => {
+      this.encodings = encodings;
+    }),
   };
-  constructor() { connections.push(this); }
+  constructor() {
+    connections.push(this);
+  }
   addTransceiver(_track: unknown, { sendEncodings }: { sendEncodings: RTCRtpEncodingParameters[] }) {
     this.encodings = sendEncodings;
     return { setCodecPreferences: () => undefined };
   }
-  getSenders() { return [this.sender]; }
+  getSenders() {
+    return [this.sender];
+  }
   become(state: string) {
     this.connectionState = state;
     this.onconnectionstatechange();
   }
-  close() { this.connectionState = 'closed'; }
+  close() {
+    this.connectionState = 'closed';
+  }
   async setLocalDescription() {}
-  async setRemoteDescription() { this.become('connected'); }
+  async setRemoteDescription() {
+    this.become('connected');
+  }
   async getStats() {
     this.bytesReceived += 500;
     return new Map([['t', { id: 't', type: 'transport', bytesReceived: this.bytesReceived }]]);
@@ -54,7 +64,9 @@ beforeEach(() => {
     return { json: async () => body };
   });
   vi.stubGlobal('window', { setTimeout, clearTimeout, addEventListener: () => undefined });
-  vi.stubGlobal('navigator', { mediaDevices: { getUserMedia: async () => ({ getTracks: () => [TRACK], getVideoTracks: () => [TRACK] }) } });
+  vi.stubGlobal('navigator', {
+    mediaDevices: { getUserMedia: async () => ({ getTracks: () => [TRACK], getVideoTracks: () => [TRACK] }) },
+  });
   vi.stubGlobal('RTCRtpReceiver', { getCapabilities: () => undefined });
   vi.stubGlobal('RTCPeerConnection', FakeConnection);
 });
@@ -73,7 +85,10 @@ async function goLive(): Promise<Broadcaster> {
 /** The RIDs that the newest connection sends after `ms`. */
 async function sentAfter(ms: number): Promise<string> {
   await vi.advanceTimersByTimeAsync(ms);
-  return connections.at(-1)!.encodings.map(({ rid, active }) => (active === false ? '' : rid)).join('');
+  return connections
+    .at(-1)!
+    .encodings.map(({ rid, active }) => (active === false ? '' : rid))
+    .join('');
 }
 
 it.each([

@@ -10,16 +10,53 @@ const { post } = vi.hoisted(() => ({ post: vi.fn() }));
 vi.mock('../api', async () => ({ call: post, Refused: (await import('../client')).Refused }));
 vi.mock('../origins', () => ({ origin: () => 'http://node.test', elsewhere: () => undefined }));
 
-const TRANSPORT = { id: '6f4e9a16', type: 'transport', dtlsState: 'connected', iceState: 'connected', selectedCandidatePairId: '9e3203f7' };
-const SELECTED = { id: '9e3203f7', type: 'candidate-pair', bytesReceived: 13_570, nominated: true, selected: true, state: 'succeeded' };
-const CANCELLED = { id: '3bddfa88', type: 'candidate-pair', bytesReceived: 0, nominated: false, selected: false, state: 'cancelled' };
-const INBOUND = {
-  id: '26c0d31', type: 'inbound-rtp', kind: 'video', bytesReceived: 2_017, frameHeight: 240, frameWidth: 320, framesDecoded: 2,
-  framesDropped: 1, jitterBufferDelay: 0.052702, jitterBufferEmittedCount: 3,
+const TRANSPORT = {
+  id: '6f4e9a16',
+  type: 'transport',
+  dtlsState: 'connected',
+  iceState: 'connected',
+  selectedCandidatePairId: '9e3203f7',
 };
-const OUTBOUND = { id: 'd17a8657', type: 'outbound-rtp', kind: 'video', bytesSent: 7_722, frameHeight: 240, frameWidth: 320, framesPerSecond: 9 };
+const SELECTED = {
+  id: '9e3203f7',
+  type: 'candidate-pair',
+  bytesReceived: 13_570,
+  nominated: true,
+  selected: true,
+  state: 'succeeded',
+};
+const CANCELLED = {
+  id: '3bddfa88',
+  type: 'candidate-pair',
+  bytesReceived: 0,
+  nominated: false,
+  selected: false,
+  state: 'cancelled',
+};
+const INBOUND = {
+  id: '26c0d31',
+  type: 'inbound-rtp',
+  kind: 'video',
+  bytesReceived: 2_017,
+  frameHeight: 240,
+  frameWidth: 320,
+  framesDecoded: 2,
+  framesDropped: 1,
+  jitterBufferDelay: 0.052702,
+  jitterBufferEmittedCount: 3,
+};
+const OUTBOUND = {
+  id: 'd17a8657',
+  type: 'outbound-rtp',
+  kind: 'video',
+  bytesSent: 7_722,
+  frameHeight: 240,
+  frameWidth: 320,
+  framesPerSecond: 9,
+};
 
-const report = (...rows: { id: string; type: string; [field: string]: unknown }[]) => new Map(rows.map((row) => [row.id, row]));
+const report = (...rows: { id: string; type: string; [field: string]: unknown }[]) =>
+  new Map(rows.map((row) => [row.id, row]));
 
 let offeredCodecs: string[];
 let connections: FakeConnection[];
@@ -35,11 +72,19 @@ class FakeConnection {
   localDescription = { sdp: offeredCodecs.map((codec) => `a=rtpmap:96 ${codec}/90000`).join('\r\n') };
   polls = 0;
   counters = { framesReceived: 0, framesDecoded: 0, packetsReceived: 0 };
-  constructor() { connections.push(this); }
+  constructor() {
+    connections.push(this);
+  }
   addTransceiver() {}
-  getReceivers() { return []; }
-  close() { this.connectionState = 'closed'; }
-  async createOffer() { return { type: 'offer', sdp: this.localDescription.sdp }; }
+  getReceivers() {
+    return [];
+  }
+  close() {
+    this.connectionState = 'closed';
+  }
+  async createOffer() {
+    return { type: 'offer', sdp: this.localDescription.sdp };
+  }
   async setLocalDescription() {}
   async setRemoteDescription() {
     this.connectionState = 'connected';
@@ -54,7 +99,14 @@ class FakeConnection {
     }
     const { packetsReceived, ...frames } = this.counters;
     const audio = { id: '51c7a0be', type: 'inbound-rtp', kind: 'audio', packetsReceived };
-    return report({ ...INBOUND, ...frames }, audio, OUTBOUND, { ...SELECTED, bytesReceived: 500 * this.polls }, CANCELLED, TRANSPORT);
+    return report(
+      { ...INBOUND, ...frames },
+      audio,
+      OUTBOUND,
+      { ...SELECTED, bytesReceived: 500 * this.polls },
+      CANCELLED,
+      TRANSPORT,
+    );
   }
 }
 
@@ -85,7 +137,10 @@ it('counts received bytes once, whether the browser reports them per transport o
 });
 
 it('keeps counting when another candidate pair is selected', () => {
-  const switched = report({ ...SELECTED, selected: false }, { ...CANCELLED, selected: true, state: 'succeeded', bytesReceived: 30 });
+  const switched = report(
+    { ...SELECTED, selected: false },
+    { ...CANCELLED, selected: true, state: 'succeeded', bytesReceived: 30 },
+  );
   expect(bytesIn(switched)).toBe(13_600);
 });
 
@@ -126,13 +181,16 @@ it.each([
   ['screen', false, undefined, 'insecure'],
   ['screen', true, {}, 'noScreen'],
   ['camera', true, { getUserMedia: () => Promise.reject(new Error('NotAllowedError')) }, 'denied'],
-] as const)('names the cause when the %s is unavailable (secure context: %s, devices: %o)', async (source, isSecureContext, mediaDevices, state) => {
-  Object.assign(window, { isSecureContext });
-  vi.stubGlobal('navigator', { mediaDevices });
-  const broadcaster = new Broadcaster('lamp');
-  await broadcaster.start(source, 'Lamp');
-  expect(broadcaster.onAir.value).toBe(state);
-});
+] as const)(
+  'names the cause when the %s is unavailable (secure context: %s, devices: %o)',
+  async (source, isSecureContext, mediaDevices, state) => {
+    Object.assign(window, { isSecureContext });
+    vi.stubGlobal('navigator', { mediaDevices });
+    const broadcaster = new Broadcaster('lamp');
+    await broadcaster.start(source, 'Lamp');
+    expect(broadcaster.onAir.value).toBe(state);
+  },
+);
 
 it.each([
   ['NotFoundError', undefined, 'preview'],
@@ -156,7 +214,14 @@ it.each([
 it('does not publish a preview when an abandoned start gets its permission late', async () => {
   const media = { getTracks: () => [], getVideoTracks: () => [] };
   let grant: (granted: typeof media) => void;
-  const getUserMedia = vi.fn().mockReturnValueOnce(new Promise((resolve) => { grant = resolve; })).mockResolvedValue(media);
+  const getUserMedia = vi
+    .fn()
+    .mockReturnValueOnce(
+      new Promise((resolve) => {
+        grant = resolve;
+      }),
+    )
+    .mockResolvedValue(media);
   vi.stubGlobal('navigator', { mediaDevices: { getUserMedia } });
   const broadcaster = new Broadcaster('lamp');
   const abandoned = broadcaster.start('camera', 'Lamp');
@@ -167,13 +232,25 @@ it('does not publish a preview when an abandoned start gets its permission late'
 });
 
 it('returns to the previous camera if the chosen one cannot be opened', async () => {
-  const [front, reopened] = [1, 2].map(() => ({ kind: 'video', stop: vi.fn(), getSettings: () => ({ deviceId: 'front' }) }));
+  const [front, reopened] = [1, 2].map(() => ({
+    kind: 'video',
+    stop: vi.fn(),
+    getSettings: () => ({ deviceId: 'front' }),
+  }));
   class FakeStream {
     constructor(readonly tracks: unknown[]) {}
-    getTracks() { return this.tracks; }
-    getVideoTracks() { return this.tracks; }
+    getTracks() {
+      return this.tracks;
+    }
+    getVideoTracks() {
+      return this.tracks;
+    }
   }
-  const getUserMedia = vi.fn().mockResolvedValueOnce(new FakeStream([front])).mockRejectedValueOnce(new Error('NotReadableError')).mockResolvedValueOnce(new FakeStream([reopened]));
+  const getUserMedia = vi
+    .fn()
+    .mockResolvedValueOnce(new FakeStream([front]))
+    .mockRejectedValueOnce(new Error('NotReadableError'))
+    .mockResolvedValueOnce(new FakeStream([reopened]));
   vi.stubGlobal('navigator', { mediaDevices: { getUserMedia } });
   vi.stubGlobal('MediaStream', FakeStream);
   const broadcaster = new Broadcaster('lamp');
@@ -210,7 +287,10 @@ it('hands an audio-only stream over to another node', async () => {
   expect(connections.map((one) => one.connectionState)).toEqual(['closed', 'connected']);
 });
 
-it.each([[true, 'audio'], [false, 'connecting']])('waits 10 s for the first keyframe in one session (audio: %s)', async (audio, meanwhile) => {
+it.each([
+  [true, 'audio'],
+  [false, 'connecting'],
+])('waits 10 s for the first keyframe in one session (audio: %s)', async (audio, meanwhile) => {
   const watcher = watch({ video: false, audio });
   expect(await stateAfter(10_000, watcher)).toEqual([1, meanwhile]);
   stream.video = true;
@@ -226,7 +306,10 @@ it('waits 10 s for a keyframe after packet loss', async () => {
   expect(await stateAfter(1_000, watcher)).toEqual([1, 'playing']);
 });
 
-it.each([[0, 4_600], [6_000, 2_600]])('leaves a node that dies %d ms into the wait for a keyframe within %d ms', async (diesAt, within) => {
+it.each([
+  [0, 4_600],
+  [6_000, 2_600],
+])('leaves a node that dies %d ms into the wait for a keyframe within %d ms', async (diesAt, within) => {
   const watcher = watch({ video: false });
   expect(await stateAfter(diesAt, watcher)).toEqual([1, 'connecting']);
   nodeIsUp = false;
@@ -241,11 +324,15 @@ it('reports video that arrives but never decodes', async () => {
   expect(await stateAfter(17_000, watch({ audio: true, decodable: false }))).toEqual([1, 'unsupported']);
 });
 
-it.each([[true, 'unsupported'], [false, 'audio']])('tells a missing codec from an audio-only stream with one more offer (refused: %s)', async (isRefused, picture) => {
+it.each([
+  [true, 'unsupported'],
+  [false, 'audio'],
+])('tells a missing codec from an audio-only stream with one more offer (refused: %s)', async (isRefused, picture) => {
   offeredCodecs = ['VP8'];
   const watcher = watch({ video: false, audio: true });
   await vi.advanceTimersByTimeAsync(1_000);
-  if (isRefused) post.mockRejectedValueOnce(new Refused({ status: 400, code: 'bad_request', title: 'Bad request' } as Problem));
+  if (isRefused)
+    post.mockRejectedValueOnce(new Refused({ status: 400, code: 'bad_request', title: 'Bad request' } as Problem));
   expect(await stateAfter(15_000, watcher)).toEqual([2, picture]);
   expect(connections.map((one) => one.connectionState)).toEqual([isRefused ? 'closed' : 'connected', 'closed']);
 });

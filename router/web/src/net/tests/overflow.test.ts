@@ -9,7 +9,11 @@ import { Refused } from '../client';
 import { Watcher } from '../whep';
 
 const { post } = vi.hoisted(() => ({ post: vi.fn() }));
-vi.mock('../api', async () => ({ call: post, Refused: (await import('../client')).Refused, problemOf: (error: Refused) => error.problem }));
+vi.mock('../api', async () => ({
+  call: post,
+  Refused: (await import('../client')).Refused,
+  problemOf: (error: Refused) => error.problem,
+}));
 vi.mock('../origins', () => ({ origin: () => 'http://node.test', elsewhere: () => undefined }));
 
 const [AS_SPECTATOR, AS_BIDDER] = ['/whep/lamp?fallback=hls', '/whep/lamp'];
@@ -29,15 +33,24 @@ class FakeConnection {
   connectionState = 'connected';
   localDescription = { sdp: '' };
   polls = 0;
-  constructor() { connections.push(this); }
+  constructor() {
+    connections.push(this);
+  }
   addTransceiver(): void {}
-  close(): void { this.connectionState = 'closed'; }
-  async createOffer(): Promise<object> { return this.localDescription; }
+  close(): void {
+    this.connectionState = 'closed';
+  }
+  async createOffer(): Promise<object> {
+    return this.localDescription;
+  }
   async setLocalDescription(): Promise<void> {}
   async setRemoteDescription(): Promise<void> {}
   async getStats(): Promise<Map<string, object>> {
     this.polls += 1;
-    return new Map([['video', { type: 'inbound-rtp', kind: 'video', framesDecoded: this.polls }], ['transport', { type: 'transport', bytesReceived: this.polls }]]);
+    return new Map([
+      ['video', { type: 'inbound-rtp', kind: 'video', framesDecoded: this.polls }],
+      ['transport', { type: 'transport', bytesReceived: this.polls }],
+    ]);
   }
 }
 
@@ -51,15 +64,33 @@ class FakeVideo extends EventTarget {
   liveEdgeS = 0;
   presentFrame: (() => void) | undefined;
   readonly seekable = { length: 1, end: (): number => this.liveEdgeS };
-  set src(_url: string) { this.loadedAt = Date.now(); }
-  get error(): object | null { return this.loadedAt === undefined || mediaErrorCode === undefined ? null : { ...MEDIA_ERRORS, code: mediaErrorCode }; }
-  get readyState(): number { return this.loadedAt === undefined ? 0 : 4; }
-  get currentTime(): number { return this.skippedS + ((this.frozenAt ?? Date.now()) - (this.loadedAt ?? 0)) / 1_000; }
-  set currentTime(positionS: number) { this.skippedS += positionS - this.currentTime; }
-  getStartDate(): Date { return new Date((this.loadedAt ?? NaN) - DELAY_MS); }
-  canPlayType(): string { return 'maybe'; }
+  set src(_url: string) {
+    this.loadedAt = Date.now();
+  }
+  get error(): object | null {
+    return this.loadedAt === undefined || mediaErrorCode === undefined
+      ? null
+      : { ...MEDIA_ERRORS, code: mediaErrorCode };
+  }
+  get readyState(): number {
+    return this.loadedAt === undefined ? 0 : 4;
+  }
+  get currentTime(): number {
+    return this.skippedS + ((this.frozenAt ?? Date.now()) - (this.loadedAt ?? 0)) / 1_000;
+  }
+  set currentTime(positionS: number) {
+    this.skippedS += positionS - this.currentTime;
+  }
+  getStartDate(): Date {
+    return new Date((this.loadedAt ?? NaN) - DELAY_MS);
+  }
+  canPlayType(): string {
+    return 'maybe';
+  }
   removeAttribute(): void {}
-  load(): void { [this.loadedAt, this.frozenAt] = [undefined, undefined]; }
+  load(): void {
+    [this.loadedAt, this.frozenAt] = [undefined, undefined];
+  }
   requestVideoFrameCallback(callback: () => void): number {
     this.presentFrame = callback;
     return 1;
@@ -95,7 +126,8 @@ beforeEach(() => {
   vi.useFakeTimers();
   vi.spyOn(Math, 'random').mockReturnValue(0.5);
   post.mockReset().mockImplementation(async (path: string) => {
-    if (isCapacityShort && path === AS_SPECTATOR) throw busy('the remaining capacity is reserved for bidders; play HLS');
+    if (isCapacityShort && path === AS_SPECTATOR)
+      throw busy('the remaining capacity is reserved for bidders; play HLS');
     return { headers: new Headers(), text: async () => 'v=0' };
   });
   vi.stubGlobal('fetch', async (url: string) => {
@@ -116,7 +148,10 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-it.each([['https://cdn.test', 'https://cdn.test'], ['', 'http://node.test']])('plays a refused spectator HLS from base URL "%s", and shows its delay', async (hlsBaseUrl, base) => {
+it.each([
+  ['https://cdn.test', 'https://cdn.test'],
+  ['', 'http://node.test'],
+])('plays a refused spectator HLS from base URL "%s", and shows its delay', async (hlsBaseUrl, base) => {
   const { overflow } = await overflowed({ hlsBaseUrl });
   await vi.advanceTimersByTimeAsync(60_000);
   expect([overflow.picture.value, overflow.delayS.value]).toEqual(['playing', DELAY_MS / 1_000]);
@@ -136,13 +171,20 @@ it('keeps HLS for a bidder until a WebRTC frame is presented, not merely decoded
   const { overflow, watcher, webrtc, hls } = await overflowed();
   stopBidding = startBidding();
   await vi.advanceTimersByTimeAsync(2_000);
-  expect([offers(), watcher.picture.value, overflow.picture.value]).toEqual([[AS_SPECTATOR, AS_BIDDER], 'playing', 'playing']);
+  expect([offers(), watcher.picture.value, overflow.picture.value]).toEqual([
+    [AS_SPECTATOR, AS_BIDDER],
+    'playing',
+    'playing',
+  ]);
   webrtc.presentFrame?.();
   await vi.advanceTimersByTimeAsync(100);
   expect([overflow.picture.value, hls.readyState]).toEqual([undefined, 0]);
 });
 
-it.each([[true, 'playing', 0], [false, undefined, 1]])('probes once for an idle bidder between lots (capacity short: %s)', async (isShort, picture, sessions) => {
+it.each([
+  [true, 'playing', 0],
+  [false, undefined, 1],
+])('probes once for an idle bidder between lots (capacity short: %s)', async (isShort, picture, sessions) => {
   const { overflow, webrtc } = await overflowed();
   stopBidding = startBidding();
   await vi.advanceTimersByTimeAsync(2_000);
@@ -152,7 +194,11 @@ it.each([[true, 'playing', 0], [false, undefined, 1]])('probes once for an idle 
   await vi.advanceTimersByTimeAsync(119_000);
   expect([offers().length, overflow.picture.value]).toEqual([2, undefined]);
   await vi.advanceTimersByTimeAsync(60_000);
-  expect([offers(), overflow.picture.value, openConnections()]).toEqual([[AS_SPECTATOR, AS_BIDDER, AS_SPECTATOR], picture, sessions]);
+  expect([offers(), overflow.picture.value, openConnections()]).toEqual([
+    [AS_SPECTATOR, AS_BIDDER, AS_SPECTATOR],
+    picture,
+    sessions,
+  ]);
 });
 
 it('resumes after a stall and the 404s of a failover', async () => {
@@ -175,10 +221,18 @@ it('does not reload a paused player, and skips to the live edge when it resumes'
   expect([playlistRequests.length, Math.round(hls.currentTime)]).toEqual([1, 300]);
 });
 
-it.each([['a VP8 stream', { hlsBaseUrl: '' }, 1], ['an edge without HLS', {}, 0]])('returns to WebRTC without the spectator mark for %s', async (_, connection, requests) => {
+it.each([
+  ['a VP8 stream', { hlsBaseUrl: '' }, 1],
+  ['an edge without HLS', {}, 0],
+])('returns to WebRTC without the spectator mark for %s', async (_, connection, requests) => {
   playlistRefusal = { status: 409, code: 'unsupported_codec' };
   const { overflow, watcher } = await overflowed(connection);
-  expect([offers(), watcher.picture.value, overflow.picture.value, playlistRequests.length]).toEqual([[AS_SPECTATOR, AS_BIDDER], 'playing', undefined, requests]);
+  expect([offers(), watcher.picture.value, overflow.picture.value, playlistRequests.length]).toEqual([
+    [AS_SPECTATOR, AS_BIDDER],
+    'playing',
+    undefined,
+    requests,
+  ]);
 });
 
 it.each([
@@ -200,7 +254,11 @@ it('reloads a native player that fails to decode after it has played', async () 
   expect([overflow.picture.value, offers(), playlistRequests.length]).toEqual(['playing', [AS_SPECTATOR], 2]);
 });
 
-it.each([['not_found', AS_BIDDER], ['unavailable', AS_BIDDER], ['busy', AS_SPECTATOR]])('after a lasting `%s` for the playlist, offers %s', async (code, offer) => {
+it.each([
+  ['not_found', AS_BIDDER],
+  ['unavailable', AS_BIDDER],
+  ['busy', AS_SPECTATOR],
+])('after a lasting `%s` for the playlist, offers %s', async (code, offer) => {
   playlistRefusal = { status: 503, code };
   await overflowed();
   await vi.advanceTimersByTimeAsync(11_000);

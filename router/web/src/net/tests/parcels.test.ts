@@ -12,8 +12,16 @@ vi.mock('../api', async () => ({
   problemOf: (error: Refused) => error.problem,
 }));
 
-const lot = (auction: string, state: OrderState): ParcelLot =>
-  ({ auction, offer: 1, number: auction, title: auction, amount: 1_000, shipping_fee: 0, state, created_ms: 0 });
+const lot = (auction: string, state: OrderState): ParcelLot => ({
+  auction,
+  offer: 1,
+  number: auction,
+  title: auction,
+  amount: 1_000,
+  shipping_fee: 0,
+  state,
+  created_ms: 0,
+});
 
 const address = { name: 'Ann', phone: '5550100', country: 'KR', postal_code: '06236', line1: 'Street 1' };
 const parcel: ParcelDetails = {

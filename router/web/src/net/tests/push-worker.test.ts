@@ -3,23 +3,31 @@ import { expect, it, vi } from 'vitest';
 import source from '../../../public/push.js?raw';
 import { formatMoney } from '../../core/money';
 
-interface FakePushEvent { data: { json: () => unknown } | null; waitUntil: (work: Promise<void>) => void }
+interface FakePushEvent {
+  data: { json: () => unknown } | null;
+  waitUntil: (work: Promise<void>) => void;
+}
 
 /** Delivers a push message. Returns the options of each notification shown. */
 async function push(payload: string | null): Promise<NotificationOptions[]> {
   const listeners = new Map<string, (event: FakePushEvent) => void>();
   const showNotification = vi.fn<(title: string, options: NotificationOptions) => void>();
   new Function('self', source)({
-    location: { href: `https://node.test/push.js?${new URLSearchParams({ locale: 'en-US', outbid: '{title}: {amount}', live: '{seller} is live: {title}' })}` },
+    location: {
+      href: `https://node.test/push.js?${new URLSearchParams({ locale: 'en-US', outbid: '{title}: {amount}', live: '{seller} is live: {title}' })}`,
+    },
     clients: { matchAll: async () => [{ visibilityState: 'visible' }] },
     registration: { showNotification },
     addEventListener: listeners.set.bind(listeners),
   });
-  await new Promise<void>((waitUntil) => listeners.get('push')?.({ data: payload === null ? null : { json: () => JSON.parse(payload) }, waitUntil }));
+  await new Promise<void>((waitUntil) =>
+    listeners.get('push')?.({ data: payload === null ? null : { json: () => JSON.parse(payload) }, waitUntil }),
+  );
   return showNotification.mock.calls.map(([, options]) => options);
 }
 
-const outbid = (price: number, currency: string): string => JSON.stringify({ kind: 'outbid', auction: 'lamp', title: 'Lamp', price, currency });
+const outbid = (price: number, currency: string): string =>
+  JSON.stringify({ kind: 'outbid', auction: 'lamp', title: 'Lamp', price, currency });
 
 it('shows a notification while a page is visible', async () => {
   expect(await push(outbid(12_000, 'KRW'))).toMatchObject([{ body: 'Lamp: ₩12,000', tag: 'lamp', data: 'lamp' }]);
@@ -38,15 +46,22 @@ it('keeps a reminder apart from the announcement of its show', async () => {
 
 it('leads from a message to its order', async () => {
   const message = JSON.stringify({ kind: 'message', auction: 'lamp', offer: 2, title: 'Lamp' });
-  expect(await push(message)).toMatchObject([{ body: 'Lamp', tag: 'order lamp 2', data: { auction: 'lamp', offer: 2 } }]);
+  expect(await push(message)).toMatchObject([
+    { body: 'Lamp', tag: 'order lamp 2', data: { auction: 'lamp', offer: 2 } },
+  ]);
 });
 
 it('formats every currency as the pages do', async () => {
   for (const currency of [...Intl.supportedValuesOf('currency'), 'CLF', 'UYI', 'UYW']) {
-    expect(await push(outbid(1_234_500, currency))).toMatchObject([{ body: `Lamp: ${formatMoney(1_234_500, currency, 'en-US')}` }]);
+    expect(await push(outbid(1_234_500, currency))).toMatchObject([
+      { body: `Lamp: ${formatMoney(1_234_500, currency, 'en-US')}` },
+    ]);
   }
 });
 
-it.each([null, 'not JSON', '{}', outbid(1, '?')])('shows a notification for the unreadable message %s', async (payload) => {
-  expect(await push(payload)).toHaveLength(1);
-});
+it.each([null, 'not JSON', '{}', outbid(1, '?')])(
+  'shows a notification for the unreadable message %s',
+  async (payload) => {
+    expect(await push(payload)).toHaveLength(1);
+  },
+);

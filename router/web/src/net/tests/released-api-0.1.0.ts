@@ -111,10 +111,15 @@ export function fullSite(token: string | undefined | Promise<string | undefined>
   };
 }
 
-export const body: Body<{ requestBody: { content: { 'application/json': { watching: boolean } } } }> = { watching: true };
+export const body: Body<{ requestBody: { content: { 'application/json': { watching: boolean } } } }> = {
+  watching: true,
+};
 
-export function refused(error: unknown): [Error, string, string, number, string | null | undefined, number | null | undefined, boolean | undefined] {
-  const refusal = error instanceof Refused ? error : new Refused({ code: 'unavailable', title: 'unreachable', status: 0 });
+export function refused(
+  error: unknown,
+): [Error, string, string, number, string | null | undefined, number | null | undefined, boolean | undefined] {
+  const refusal =
+    error instanceof Refused ? error : new Refused({ code: 'unavailable', title: 'unreachable', status: 0 });
   const { code, title, status, detail, retry_after_ms: retryAfterMs, verdict } = refusal.problem;
   return [refusal, code, title, status, detail, retryAfterMs, verdict?.ok];
 }
@@ -122,18 +127,38 @@ export function refused(error: unknown): [Error, string, string, number, string 
 export function untypedCalls(site: Site, hat: ReleasedHat, signal: AbortSignal | undefined): Promise<Response>[] {
   const { call } = client(site);
   const raw = { type: 'application/sdp', text: '' };
-  return [call('/healthz'), call('/whip/lot', { method: 'POST', body: {}, headers: { Accept: '*/*' }, hat, raw, signal, once: true, ms: 1 })];
+  return [
+    call('/healthz'),
+    call('/whip/lot', { method: 'POST', body: {}, headers: { Accept: '*/*' }, hat, raw, signal, once: true, ms: 1 }),
+  ];
 }
 
 export function everyOperation(site: Site, paths: ReleasedPaths): Promise<unknown>[] {
   const { ask } = client(site);
-  return [ask('get', paths.get, {}), ask('put', paths.put, {}), ask('post', paths.post, {}), ask('delete', paths.delete, {})];
+  return [
+    ask('get', paths.get, {}),
+    ask('put', paths.put, {}),
+    ask('post', paths.post, {}),
+    ask('delete', paths.delete, {}),
+  ];
 }
 
-export async function typedCalls(site: Site, hat: ReleasedHat, signal: AbortSignal | undefined): Promise<[string[], string | null | undefined, boolean, undefined]> {
+export async function typedCalls(
+  site: Site,
+  hat: ReleasedHat,
+  signal: AbortSignal | undefined,
+): Promise<[string[], string | null | undefined, boolean, undefined]> {
   const { ask } = client(site);
   const { items, next } = await ask('get', '/api/v1/search', { query: { q: 'lamp', limit: 1 } });
-  const verdict = await ask('post', '/api/v1/auctions/{id}/bids', { at: { id: 'lot' }, body: { amount: 100 }, headers: { Accept: '*/*' }, hat, signal, once: true, ms: 1 });
+  const verdict = await ask('post', '/api/v1/auctions/{id}/bids', {
+    at: { id: 'lot' },
+    body: { amount: 100 },
+    headers: { Accept: '*/*' },
+    hat,
+    signal,
+    once: true,
+    ms: 1,
+  });
   const nothing = await ask('put', '/api/v1/me/auctions/{id}', { at: { id: 'lot' }, body: { watching: true } });
   return [items.map(({ auction }) => auction.title), next, verdict.ok, nothing];
 }

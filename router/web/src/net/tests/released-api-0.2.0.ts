@@ -87,7 +87,12 @@ interface ReleasedPaths {
 
 export function everyOperation(site: Site, paths: ReleasedPaths): Promise<unknown>[] {
   const { ask } = client(site);
-  return [ask('get', paths.get, {}), ask('put', paths.put, {}), ask('post', paths.post, {}), ask('delete', paths.delete, {})];
+  return [
+    ask('get', paths.get, {}),
+    ask('put', paths.put, {}),
+    ask('post', paths.post, {}),
+    ask('delete', paths.delete, {}),
+  ];
 }
 
 export async function showCalls(site: Site): Promise<[string, string | null | undefined, string[]]> {
@@ -103,7 +108,10 @@ export async function orderCalls(site: Site): Promise<[string, number, string[],
   const at = { id: 'lot' };
   const address = { name: 'Ann', phone: '010-1234-5678', country: 'KR', line1: '1 Teheran-ro' };
   const { total, lots } = await ask('get', '/api/v1/orders/{id}/quote', { at });
-  await ask('put', '/api/v1/orders/{id}/checkout', { at, body: { address, total, lots: lots.map((lot) => lot.auction) } });
+  await ask('put', '/api/v1/orders/{id}/checkout', {
+    at,
+    body: { address, total, lots: lots.map((lot) => lot.auction) },
+  });
   const order = await ask('post', '/api/v1/orders/{id}/actions', { at, body: { action: 'ship', carrier: 'Post' } });
   const { items } = await ask('get', '/api/v1/me/sales', { query: { limit: 1 } });
   return [order.status, order.amount_due, order.actions, items.map((sale) => sale.number)];

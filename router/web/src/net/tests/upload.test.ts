@@ -28,15 +28,18 @@ afterEach(() => vi.unstubAllGlobals());
 async function uploadPhoto(limit: number, refuse: () => Response): Promise<number[]> {
   const sizes: number[] = [];
   let stored = 0;
-  vi.stubGlobal('fetch', async (_: string, { method, headers, body }: { method: string; headers: Record<string, string>; body: Blob }) => {
-    if (method === 'PATCH') {
-      sizes.push(body.size);
-      if (body.size > limit) return refuse();
-      expect(headers['Upload-Offset']).toBe(String(stored));
-      stored += body.size;
-    }
-    return new Response(null, { status: 204, headers: { 'Upload-Offset': String(stored) } });
-  });
+  vi.stubGlobal(
+    'fetch',
+    async (_: string, { method, headers, body }: { method: string; headers: Record<string, string>; body: Blob }) => {
+      if (method === 'PATCH') {
+        sizes.push(body.size);
+        if (body.size > limit) return refuse();
+        expect(headers['Upload-Offset']).toBe(String(stored));
+        stored += body.size;
+      }
+      return new Response(null, { status: 204, headers: { 'Upload-Offset': String(stored) } });
+    },
+  );
   const { upload } = await import('../upload');
   await upload('lamp', PHOTO, new AbortController().signal, () => undefined);
   expect(stored).toBe(PHOTO.size);
@@ -49,7 +52,14 @@ it.each([nginx, gateway, reset])('shrinks its chunks to a limit of 1 MiB: %o', a
 
 it.each([
   ['null', { value: null }],
-  ['blocked', { get: () => { throw new DOMException('Denied', 'SecurityError'); } }],
+  [
+    'blocked',
+    {
+      get: () => {
+        throw new DOMException('Denied', 'SecurityError');
+      },
+    },
+  ],
 ])('uploads when localStorage is %s', async (_, descriptor) => {
   Object.defineProperty(globalThis, 'localStorage', { configurable: true, ...descriptor });
   expect(await uploadPhoto(Infinity, nginx)).toEqual([3 * MIB]);
@@ -57,7 +67,7 @@ it.each([
 
 it('remembers the limit for the next file', async () => {
   await uploadPhoto(1_000_000, nginx);
-  expect(Math.max(...await uploadPhoto(1_000_000, nginx))).toBe(MIB / 4);
+  expect(Math.max(...(await uploadPhoto(1_000_000, nginx)))).toBe(MIB / 4);
 });
 
 it('fails if even the smallest chunk is refused', async () => {

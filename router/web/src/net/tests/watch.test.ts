@@ -4,17 +4,28 @@ import type { ServerMessage } from '../../core/types';
 import type { Subscriber } from '../socket';
 import { watch } from '../watch';
 
-const edge = vi.hoisted(() => ({ sent: [] as Record<string, unknown>[], subscriber: undefined as Subscriber | undefined }));
+const edge = vi.hoisted(() => ({
+  sent: [] as Record<string, unknown>[],
+  subscriber: undefined as Subscriber | undefined,
+}));
 
 vi.mock('../socket', () => ({
   connect: (_hat: string, subscriber: Subscriber) => {
     edge.subscriber = subscriber;
-    return { isGreeted: true, hears: () => true, send: (frame: Record<string, unknown>) => edge.sent.push(frame), hold: () => undefined, drop: () => true, release: () => undefined };
+    return {
+      isGreeted: true,
+      hears: () => true,
+      send: (frame: Record<string, unknown>) => edge.sent.push(frame),
+      hold: () => undefined,
+      drop: () => true,
+      release: () => undefined,
+    };
   },
 }));
 
 let unwatch: () => void;
-const refuse = (about: object) => edge.subscriber?.message({ t: 'problem', problem: { code: 'unavailable' }, ...about } as ServerMessage);
+const refuse = (about: object) =>
+  edge.subscriber?.message({ t: 'problem', problem: { code: 'unavailable' }, ...about } as ServerMessage);
 const watchesSent = () => {
   vi.runAllTimers();
   return edge.sent.filter(({ t }) => t === 'watch').length;

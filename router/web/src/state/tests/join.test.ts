@@ -6,14 +6,23 @@ import type { Subscriber } from '../../net/socket';
 import { Room } from '../room';
 import { ShowRoom } from '../show';
 
-const edge = vi.hoisted(() => ({ sent: [] as Record<string, unknown>[], subscriber: undefined as Subscriber | undefined }));
+const edge = vi.hoisted(() => ({
+  sent: [] as Record<string, unknown>[],
+  subscriber: undefined as Subscriber | undefined,
+}));
 
 vi.mock('../../net/api', () => ({}));
 vi.mock('../../net/session', () => ({ session: () => signal(undefined) }));
 vi.mock('../../net/socket', () => ({
   connect: (_hat: string, subscriber: Subscriber) => {
     edge.subscriber = subscriber;
-    return { moves: signal(0), send: (frame: Record<string, unknown>) => edge.sent.push(frame), hold: () => undefined, drop: () => false, release: () => undefined };
+    return {
+      moves: signal(0),
+      send: (frame: Record<string, unknown>) => edge.sent.push(frame),
+      hold: () => undefined,
+      drop: () => false,
+      release: () => undefined,
+    };
   },
 }));
 
@@ -35,14 +44,36 @@ it.each([
   expect(edge.sent).toEqual([{ t: 'join', ...fields }]);
 });
 
-const lot = (auction: string): Lot => ({ auction, title: auction, currency: 'KRW', start_price: 1, duration_ms: 1, status: 'queued' });
-const show = (version: number, lots: string): Show => ({ id: 'jar', version, seller: 'sue', title: 'Tea', description: '', phase: 'upcoming', created_at_ms: 1, lots: [...lots].map(lot) });
+const lot = (auction: string): Lot => ({
+  auction,
+  title: auction,
+  currency: 'KRW',
+  start_price: 1,
+  duration_ms: 1,
+  status: 'queued',
+});
+const show = (version: number, lots: string): Show => ({
+  id: 'jar',
+  version,
+  seller: 'sue',
+  title: 'Tea',
+  description: '',
+  phase: 'upcoming',
+  created_at_ms: 1,
+  lots: [...lots].map(lot),
+});
 
 it('applies deltas to the show that the socket sent, even if an HTTP response is ahead', () => {
   const room = new ShowRoom('jar');
   const order = (): string | undefined => room.show.value?.lots.map(({ auction }) => auction).join('');
   const delta = (version: number, removed: string[], index: number, auction: string): void => {
-    edge.subscriber?.message({ t: 'show_delta', a: 'jar', show: show(version, ''), removed, placed: [{ index, lot: lot(auction) }] });
+    edge.subscriber?.message({
+      t: 'show_delta',
+      a: 'jar',
+      show: show(version, ''),
+      removed,
+      placed: [{ index, lot: lot(auction) }],
+    });
   };
   edge.subscriber?.opened();
   delta(1, [], 0, 'z');

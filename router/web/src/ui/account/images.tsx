@@ -38,7 +38,9 @@ async function shrink(file: File, kind: ImageKind): Promise<Blob | null> {
 function reloadImages(user: string): void {
   imageRevision.value = `?v=${Date.now()}`;
   for (const kind of KINDS) {
-    fetch(`/api/v1/sellers/${user}/images/${kind}`, { cache: 'reload' }).then((got) => got.blob()).catch(() => null);
+    fetch(`/api/v1/sellers/${user}/images/${kind}`, { cache: 'reload' })
+      .then((got) => got.blob())
+      .catch(() => null);
   }
 }
 
@@ -60,15 +62,19 @@ export function ProfileImages({ id, name }: { id: string; name: string }): VNode
       toast(t('ui.saved'));
     });
   };
-  const remove = (kind: ImageKind): void => run(async () => {
-    await deleteImage(kind);
-    mark(kind, false);
-    reloadImages(id);
-    toast(t('images.removed'));
-  });
+  const remove = (kind: ImageKind): void =>
+    run(async () => {
+      await deleteImage(kind);
+      mark(kind, false);
+      reloadImages(id);
+      toast(t('images.removed'));
+    });
   return (
     <section class="panel stack profile-images" data-testid="profile-images" aria-busy={isBusy}>
-      <div><h2>{t('images.title')}</h2><p class="hint">{t('images.hint')}</p></div>
+      <div>
+        <h2>{t('images.title')}</h2>
+        <p class="hint">{t('images.hint')}</p>
+      </div>
       <div class="profile-banner" style={{ '--hue': hue(id) }}>
         <SellerImage id={id} kind="banner" onLoad={() => mark('banner', true)} />
       </div>
@@ -89,7 +95,11 @@ export function ProfileImages({ id, name }: { id: string; name: string }): VNode
           )}
         </div>
       ))}
-      {isUnreadable && <p class="field-error" role="alert">{t('images.unreadable')}</p>}
+      {isUnreadable && (
+        <p class="field-error" role="alert">
+          {t('images.unreadable')}
+        </p>
+      )}
       <ErrorLine problem={problem} />
     </section>
   );
@@ -98,18 +108,27 @@ export function ProfileImages({ id, name }: { id: string; name: string }): VNode
 export function TakeDownImages({ seller }: { seller: string }): VNode {
   const [isAsking, setAsking] = useState(false);
   const { problem, run } = useSingleAction();
-  const takeDown = (): void => run(async () => {
-    await takeDownImages(seller);
-    reloadImages(seller);
-    setAsking(false);
-    toast(t('images.removed'));
-  });
+  const takeDown = (): void =>
+    run(async () => {
+      await takeDownImages(seller);
+      reloadImages(seller);
+      setAsking(false);
+      toast(t('images.removed'));
+    });
   return (
     <>
-      <button type="button" class="button soft" onClick={() => setAsking(true)}>{t('images.takeDown')}</button>
+      <button type="button" class="button soft" onClick={() => setAsking(true)}>
+        {t('images.takeDown')}
+      </button>
       {isAsking && (
-        <Confirm title={t('images.takeDownTitle')} text={t('images.takeDownText')} yes={t('images.takeDown')} danger
-          onYes={takeDown} onNo={() => setAsking(false)}>
+        <Confirm
+          title={t('images.takeDownTitle')}
+          text={t('images.takeDownText')}
+          yes={t('images.takeDown')}
+          danger
+          onYes={takeDown}
+          onNo={() => setAsking(false)}
+        >
           <ErrorLine problem={problem} />
         </Confirm>
       )}

@@ -16,20 +16,45 @@ export function Preferences(): VNode {
       <h2>{t('me.preferences')}</h2>
       {hasAccount.value && (
         <div class="setting">
-          <p class="setting-text"><span id="me-push">{t('me.push')}</span><span class="hint">{t(speaksUp.value === undefined ? 'me.pushBlocked' : 'me.pushText')}</span></p>
-          <button type="button" class="switch" role="switch" aria-checked={isOn} aria-labelledby="me-push" data-testid="away" data-on={isOn} onClick={() => run(isOn ? keepQuiet : speakUp)} />
+          <p class="setting-text">
+            <span id="me-push">{t('me.push')}</span>
+            <span class="hint">{t(speaksUp.value === undefined ? 'me.pushBlocked' : 'me.pushText')}</span>
+          </p>
+          <button
+            type="button"
+            class="switch"
+            role="switch"
+            aria-checked={isOn}
+            aria-labelledby="me-push"
+            data-testid="away"
+            data-on={isOn}
+            onClick={() => run(isOn ? keepQuiet : speakUp)}
+          />
         </div>
       )}
       <ErrorLine problem={problem} />
       <div class="setting">
-        <p class="setting-text" id="me-theme">{t('theme.title')}</p>
+        <p class="setting-text" id="me-theme">
+          {t('theme.title')}
+        </p>
         <div class="segmented" role="group" aria-labelledby="me-theme">
           {(['system', 'light', 'dark'] as const).map((choice) => (
-            <button key={choice} type="button" data-choice={choice} aria-pressed={themeChoice.value === choice} onClick={() => setTheme(choice)}>{t(`theme.${choice}`)}</button>
+            <button
+              key={choice}
+              type="button"
+              data-choice={choice}
+              aria-pressed={themeChoice.value === choice}
+              onClick={() => setTheme(choice)}
+            >
+              {t(`theme.${choice}`)}
+            </button>
           ))}
         </div>
       </div>
-      <div class="setting"><p class="setting-text">{t('lang.switch')}</p><LanguageSwitch /></div>
+      <div class="setting">
+        <p class="setting-text">{t('lang.switch')}</p>
+        <LanguageSwitch />
+      </div>
     </section>
   );
 }

@@ -17,7 +17,15 @@ import { toast } from '../kit/toast';
 
 const HANDLE = /^(?:[a-z][a-z0-9_]{2,19})?$/;
 
-export function ProfileForm({ me, bio, onSaved }: { me: Account; bio: string; onSaved: (saved: { me: Account; bio: string }) => void }): VNode {
+export function ProfileForm({
+  me,
+  bio,
+  onSaved,
+}: {
+  me: Account;
+  bio: string;
+  onSaved: (saved: { me: Account; bio: string }) => void;
+}): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [isHandleInvalid, setHandleInvalid] = useState(false);
   const submit = (event: Event) => {
@@ -40,17 +48,46 @@ export function ProfileForm({ me, bio, onSaved }: { me: Account; bio: string; on
       <h2>{t('me.profile')}</h2>
       <div class="field">
         <label for="me-name">{t('me.name')}</label>
-        <input id="me-name" name="name" autocomplete="nickname" required maxLength={40} defaultValue={me.name} aria-describedby="me-name-hint" />
-        <p class="hint" id="me-name-hint">{t('me.nameHint')}</p>
+        <input
+          id="me-name"
+          name="name"
+          autocomplete="nickname"
+          required
+          maxLength={40}
+          defaultValue={me.name}
+          aria-describedby="me-name-hint"
+        />
+        <p class="hint" id="me-name-hint">
+          {t('me.nameHint')}
+        </p>
       </div>
       <div class="field">
         <label for="me-handle">{t('me.handle')}</label>
-        <input id="me-handle" name="handle" autocomplete="username" autocapitalize="none" spellcheck={false} maxLength={21} defaultValue={me.handle ?? ''} aria-invalid={isHandleInvalid || isTaken} aria-describedby="me-handle-hint" />
-        <p class={isHandleInvalid || isTaken ? 'field-error' : 'hint'} id="me-handle-hint" aria-live="polite">{t(isTaken ? 'me.handleTaken' : 'me.handleHint')}</p>
+        <input
+          id="me-handle"
+          name="handle"
+          autocomplete="username"
+          autocapitalize="none"
+          spellcheck={false}
+          maxLength={21}
+          defaultValue={me.handle ?? ''}
+          aria-invalid={isHandleInvalid || isTaken}
+          aria-describedby="me-handle-hint"
+        />
+        <p class={isHandleInvalid || isTaken ? 'field-error' : 'hint'} id="me-handle-hint" aria-live="polite">
+          {t(isTaken ? 'me.handleTaken' : 'me.handleHint')}
+        </p>
       </div>
-      <label class="field">{t('me.bio')}<textarea id="me-bio" name="bio" rows={3} maxLength={300} defaultValue={bio} /></label>
+      <label class="field">
+        {t('me.bio')}
+        <textarea id="me-bio" name="bio" rows={3} maxLength={300} defaultValue={bio} />
+      </label>
       {!isTaken && <ErrorLine problem={problem} />}
-      <p><button type="submit" class="button" aria-disabled={isBusy}>{t('ui.save')}</button></p>
+      <p>
+        <button type="submit" class="button" aria-disabled={isBusy}>
+          {t('ui.save')}
+        </button>
+      </p>
     </form>
   );
 }
@@ -65,7 +102,9 @@ export function FollowedSellers(): VNode {
         {list.items?.map(({ id, name }) => (
           <li key={id} class="setting">
             <Avatar id={id} name={userName(id, name)} photo />
-            <a class="setting-text" href={href({ page: 'seller', id })}>{userName(id, name)}</a>
+            <a class="setting-text" href={href({ page: 'seller', id })}>
+              {userName(id, name)}
+            </a>
             <FollowButton seller={id} known small />
           </li>
         ))}

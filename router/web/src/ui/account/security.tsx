@@ -29,25 +29,48 @@ export function SignInMethods({ me, onChange }: { me: Account; onChange: (me: Ac
       onChange(next);
     });
   }, []);
-  const link = (provider: string) => run(async () => location.assign(`${origin()}/auth/${provider}?back=/me&link=${await linkTicket()}`));
+  const link = (provider: string) =>
+    run(async () => location.assign(`${origin()}/auth/${provider}?back=/me&link=${await linkTicket()}`));
   return (
     <section class="panel">
       <h2>{t('me.methods')}</h2>
       <p class="muted small">{t('me.methodsText')}</p>
       <ul data-testid="me-identities">
-        <li class="setting"><p class="setting-text">{issuerName(me.issuer)}<span class="hint">{t('me.linked', { when: when(me.since_ms) })}</span></p><span class="badge">{t('me.primary')}</span></li>
+        <li class="setting">
+          <p class="setting-text">
+            {issuerName(me.issuer)}
+            <span class="hint">{t('me.linked', { when: when(me.since_ms) })}</span>
+          </p>
+          <span class="badge">{t('me.primary')}</span>
+        </li>
         {me.identities.map(({ id, issuer, since_ms }, index) => (
           <li key={id} class="setting">
-            <p class="setting-text">{issuerName(issuer)}<span class="hint">{t('me.linked', { when: when(since_ms) })}</span></p>
-            <GuardedButton meaning={index} class="button ghost-danger small" onClick={() => run(async () => onChange(await dropIdentity(id)))}>{t('me.unlink')}</GuardedButton>
+            <p class="setting-text">
+              {issuerName(issuer)}
+              <span class="hint">{t('me.linked', { when: when(since_ms) })}</span>
+            </p>
+            <GuardedButton
+              meaning={index}
+              class="button ghost-danger small"
+              onClick={() => run(async () => onChange(await dropIdentity(id)))}
+            >
+              {t('me.unlink')}
+            </GuardedButton>
           </li>
         ))}
       </ul>
       <Failed />
       <ErrorLine problem={problem} />
-      <p class="hint" role="status">{wasLinked && t('me.already')}</p>
+      <p class="hint" role="status">
+        {wasLinked && t('me.already')}
+      </p>
       <div class="lever-row">
-        {useWays()?.map(({ id, label }) => <button key={id} type="button" class="button soft small" data-testid={`link-${id}`} onClick={() => link(id)}><Plus />{t('me.link', { label: providerName(label) })}</button>)}
+        {useWays()?.map(({ id, label }) => (
+          <button key={id} type="button" class="button soft small" data-testid={`link-${id}`} onClick={() => link(id)}>
+            <Plus />
+            {t('me.link', { label: providerName(label) })}
+          </button>
+        ))}
       </div>
     </section>
   );
@@ -59,15 +82,31 @@ export function Devices({ me }: { me: Account }): VNode {
       <h2>{t('me.devices')}</h2>
       <ul data-testid="me-sessions">
         {me.sessions.map(({ id, device, used_ms }) => (
-          <li key={id} class="setting"><p class="setting-text">{device || t('me.unknownDevice')}<span class="hint">{t('me.used', { when: when(used_ms) })}</span></p></li>
+          <li key={id} class="setting">
+            <p class="setting-text">
+              {device || t('me.unknownDevice')}
+              <span class="hint">{t('me.used', { when: when(used_ms) })}</span>
+            </p>
+          </li>
         ))}
       </ul>
-      <button type="button" class="button soft small" data-testid="sign-out-everywhere" onClick={() => void signOut('bidder', true)}>{t('me.everywhere')}</button>
+      <button
+        type="button"
+        class="button soft small"
+        data-testid="sign-out-everywhere"
+        onClick={() => void signOut('bidder', true)}
+      >
+        {t('me.everywhere')}
+      </button>
     </section>
   );
 }
 
-const download = async (): Promise<void> => saveFile('rushroom-account.json', new Blob([JSON.stringify(await exportMe(), null, 2)], { type: 'application/json' }));
+const download = async (): Promise<void> =>
+  saveFile(
+    'rushroom-account.json',
+    new Blob([JSON.stringify(await exportMe(), null, 2)], { type: 'application/json' }),
+  );
 
 export function PersonalData({ me }: { me: Account }): VNode {
   const { isBusy, problem, run } = useSingleAction();
@@ -79,19 +118,53 @@ export function PersonalData({ me }: { me: Account }): VNode {
   return (
     <section class="panel">
       <h2>{t('me.data')}</h2>
-      <div class="setting"><p class="setting-text">{t('me.id')}<code class="hint" data-testid="me-id">{me.id}</code></p></div>
+      <div class="setting">
+        <p class="setting-text">
+          {t('me.id')}
+          <code class="hint" data-testid="me-id">
+            {me.id}
+          </code>
+        </p>
+      </div>
       <div class="lever-row">
-        <button type="button" class="button soft small" data-testid="export" aria-disabled={isBusy} onClick={() => run(download)}><Download />{t('me.export')}</button>
-        <button type="button" class="button ghost-danger small" data-testid="erase" onClick={() => setAsking(true)}>{t('me.erase')}</button>
+        <button
+          type="button"
+          class="button soft small"
+          data-testid="export"
+          aria-disabled={isBusy}
+          onClick={() => run(download)}
+        >
+          <Download />
+          {t('me.export')}
+        </button>
+        <button type="button" class="button ghost-danger small" data-testid="erase" onClick={() => setAsking(true)}>
+          {t('me.erase')}
+        </button>
       </div>
       {problem?.status === 409 ? (
         <div class="banner warn stack" role="alert" data-testid="erase-refused">
           <p>{t('me.eraseRefused')}</p>
-          <p class="lever-row"><a class="button soft small" href="/studio">{t('studio.title')}</a><a class="button soft small" href="/sales">{t('nav.sales')}</a></p>
+          <p class="lever-row">
+            <a class="button soft small" href="/studio">
+              {t('studio.title')}
+            </a>
+            <a class="button soft small" href="/sales">
+              {t('nav.sales')}
+            </a>
+          </p>
         </div>
-      ) : <ErrorLine problem={problem} />}
+      ) : (
+        <ErrorLine problem={problem} />
+      )}
       {isAsking && (
-        <Confirm title={t('me.eraseAsk')} text={t('me.eraseText')} yes={t('me.erase')} danger onYes={erase} onNo={() => setAsking(false)}>
+        <Confirm
+          title={t('me.eraseAsk')}
+          text={t('me.eraseText')}
+          yes={t('me.erase')}
+          danger
+          onYes={erase}
+          onNo={() => setAsking(false)}
+        >
           <p class="muted">{t('me.eraseDelay')}</p>
         </Confirm>
       )}

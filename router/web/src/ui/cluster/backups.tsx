@@ -21,25 +21,47 @@ function save(blob: Blob, name: string): void {
 const TONES: Record<BackupState, string> = { off: 'warn', starting: '', current: 'good', stale: 'bad', failing: 'bad' };
 
 function formatAge(ms: number): string {
-  const [unit, unitMs] = ms < 120_000 ? ['second', 1_000] as const : ms < 7_200_000 ? ['minute', 60_000] as const : ['hour', 3_600_000] as const;
+  const [unit, unitMs] =
+    ms < 120_000
+      ? (['second', 1_000] as const)
+      : ms < 7_200_000
+        ? (['minute', 60_000] as const)
+        : (['hour', 3_600_000] as const);
   return new Intl.RelativeTimeFormat(locale.value).format(-Math.floor(ms / unitMs), unit);
 }
 
 function ContinuousBackup({ backup }: { backup: BackupHealth }): VNode {
   const state = backupState(backup);
   const [from, until] = [backup.restorable_from_ms, backup.restorable_until_ms];
-  const badge = <span class={`badge ${TONES[state]}`} data-testid="backup-state" data-state={state}>{t(`cluster.backup.state.${state}`)}</span>;
+  const badge = (
+    <span class={`badge ${TONES[state]}`} data-testid="backup-state" data-state={state}>
+      {t(`cluster.backup.state.${state}`)}
+    </span>
+  );
   return (
-    <Section title={t('cluster.backup.continuous')} hint={t(backup.enabled ? 'cluster.backup.continuousHint' : 'cluster.backup.offHint')} tools={badge}>
+    <Section
+      title={t('cluster.backup.continuous')}
+      hint={t(backup.enabled ? 'cluster.backup.continuousHint' : 'cluster.backup.offHint')}
+      tools={badge}
+    >
       {backup.enabled && (
         <dl class="facts ops-facts">
-          <dt>{t('cluster.backup.from')}</dt><dd>{from === null ? '–' : formatDate(from)}</dd>
-          <dt>{t('cluster.backup.until')}</dt><dd>{until === null ? '–' : `${formatDate(until)} (${formatAge(backup.age_ms ?? 0)})`}</dd>
-          <dt>{t('cluster.backup.encryption')}</dt><dd>{t(backup.encrypted ? 'cluster.backup.encrypted' : 'cluster.backup.unencrypted')}</dd>
-          <dt>{t('cluster.backup.cluster')}</dt><dd>{backup.cluster ?? '–'}</dd>
+          <dt>{t('cluster.backup.from')}</dt>
+          <dd>{from === null ? '–' : formatDate(from)}</dd>
+          <dt>{t('cluster.backup.until')}</dt>
+          <dd>{until === null ? '–' : `${formatDate(until)} (${formatAge(backup.age_ms ?? 0)})`}</dd>
+          <dt>{t('cluster.backup.encryption')}</dt>
+          <dd>{t(backup.encrypted ? 'cluster.backup.encrypted' : 'cluster.backup.unencrypted')}</dd>
+          <dt>{t('cluster.backup.cluster')}</dt>
+          <dd>{backup.cluster ?? '–'}</dd>
         </dl>
       )}
-      {backup.error !== null && <div class="banner bad ops-note"><p>{t('cluster.backup.failing')}</p><code lang="en">{backup.error}</code></div>}
+      {backup.error !== null && (
+        <div class="banner bad ops-note">
+          <p>{t('cluster.backup.failing')}</p>
+          <code lang="en">{backup.error}</code>
+        </div>
+      )}
     </Section>
   );
 }
@@ -53,15 +75,32 @@ function DownloadForm({ overview }: { overview: Overview }): VNode {
     setBusy(true);
     setError(undefined);
     const name = `rushroom-shard-${shard}-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}.backup`;
-    void downloadBackup(shard).then((blob) => save(blob, name), (caught: unknown) => setError(adminError(caught))).finally(() => setBusy(false));
+    void downloadBackup(shard)
+      .then(
+        (blob) => save(blob, name),
+        (caught: unknown) => setError(adminError(caught)),
+      )
+      .finally(() => setBusy(false));
   };
   return (
     <Section title={t('cluster.backup.download')} hint={t('cluster.backup.downloadHint')}>
       <form class="row" onSubmit={submit}>
-        <select id="backup-shard" aria-label={t('cluster.col.shard')} value={shard} onChange={(event) => setShard(Number(event.currentTarget.value))}>
-          {overview.shards.map(({ id }) => <option key={id} value={id}>{shardName(id)}</option>)}
+        <select
+          id="backup-shard"
+          aria-label={t('cluster.col.shard')}
+          value={shard}
+          onChange={(event) => setShard(Number(event.currentTarget.value))}
+        >
+          {overview.shards.map(({ id }) => (
+            <option key={id} value={id}>
+              {shardName(id)}
+            </option>
+          ))}
         </select>
-        <button type="submit" class="button" data-action="backup" disabled={isBusy}><Download />{t('cluster.backup.save')}</button>
+        <button type="submit" class="button" data-action="backup" disabled={isBusy}>
+          <Download />
+          {t('cluster.backup.save')}
+        </button>
       </form>
       {error && <ErrorNote error={error} />}
     </Section>
@@ -75,18 +114,34 @@ export function BackupsTab({ overview }: { overview: Overview }): VNode {
       <div class="stack">
         {overview.backup && <ContinuousBackup backup={overview.backup} />}
         <Section title={t('cluster.backup.recent')} hint={t('cluster.backup.recentHint')}>
-          {recent.length === 0 ? <p class={overview.backup?.enabled ? 'empty' : 'banner warn'}>{t('cluster.backup.none')}</p> : (
+          {recent.length === 0 ? (
+            <p class={overview.backup?.enabled ? 'empty' : 'banner warn'}>{t('cluster.backup.none')}</p>
+          ) : (
             <Table label={t('cluster.backup.recent')} heads={[t('cluster.col.time'), t('cluster.col.who')]}>
-              {recent.map((entry) => <tr key={entry.at_ms} data-testid="backup"><td>{formatDate(entry.at_ms)}</td><td>{entry.who}</td></tr>)}
+              {recent.map((entry) => (
+                <tr key={entry.at_ms} data-testid="backup">
+                  <td>{formatDate(entry.at_ms)}</td>
+                  <td>{entry.who}</td>
+                </tr>
+              ))}
             </Table>
           )}
         </Section>
         {hasScope('backups:create') && <DownloadForm overview={overview} />}
       </div>
       <Section title={t('cluster.backup.all')} hint={t('cluster.backup.allHint')}>
-        <div class="field"><h3>{t('cluster.backup.create')}</h3><CopyBox text={`rushroom admin backup --all --to ${LOCATION}`} /></div>
-        <div class="field"><h3>{t('cluster.backup.verify')}</h3><CopyBox text={`rushroom admin backup verify ${LOCATION}`} /></div>
-        <div class="field"><h3>{t('cluster.backup.restore')}</h3><CopyBox text={`rushroom admin restore --all --from ${LOCATION} --dry-run`} /></div>
+        <div class="field">
+          <h3>{t('cluster.backup.create')}</h3>
+          <CopyBox text={`rushroom admin backup --all --to ${LOCATION}`} />
+        </div>
+        <div class="field">
+          <h3>{t('cluster.backup.verify')}</h3>
+          <CopyBox text={`rushroom admin backup verify ${LOCATION}`} />
+        </div>
+        <div class="field">
+          <h3>{t('cluster.backup.restore')}</h3>
+          <CopyBox text={`rushroom admin restore --all --from ${LOCATION} --dry-run`} />
+        </div>
       </Section>
     </div>
   );

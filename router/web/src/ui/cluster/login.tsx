@@ -16,19 +16,39 @@ export function ConsoleLogin({ denial }: { denial: AdminError }): VNode {
   const isRejected = apiToken.value !== '';
   return (
     <div class="panel stack ops-login" data-testid="console-login">
-      <span class="empty-icon"><Shield /></span>
-      <div><h2>{t('cluster.login.title')}</h2><p class="muted">{t(hasAccount.value ? 'cluster.login.noRole' : 'cluster.login.text')}</p></div>
+      <span class="empty-icon">
+        <Shield />
+      </span>
+      <div>
+        <h2>{t('cluster.login.title')}</h2>
+        <p class="muted">{t(hasAccount.value ? 'cluster.login.noRole' : 'cluster.login.text')}</p>
+      </div>
       {!hasAccount.value && <Ways />}
       <form class="field" onSubmit={submit}>
         <label for="console-token">{t('cluster.token')}</label>
         <div class="row">
-          <input id="console-token" name="token" type="password" required pattern="\s*[!-~]+\s*" autocomplete="off" placeholder="rushroom_…" aria-invalid={isRejected} />
-          <button type="submit" class="button" data-testid="use-token">{t('cluster.login.submit')}</button>
+          <input
+            id="console-token"
+            name="token"
+            type="password"
+            required
+            pattern="\s*[!-~]+\s*"
+            autocomplete="off"
+            placeholder="rushroom_…"
+            aria-invalid={isRejected}
+          />
+          <button type="submit" class="button" data-testid="use-token">
+            {t('cluster.login.submit')}
+          </button>
         </div>
         {isRejected && (
           <div class="lever-row">
-            <p class="field-error" role="alert">{t(denial.message.includes('expired') ? 'cluster.login.expired' : 'cluster.login.rejected')}</p>
-            <button type="button" class="link" onClick={() => setApiToken('')}>{t('cluster.login.forget')}</button>
+            <p class="field-error" role="alert">
+              {t(denial.message.includes('expired') ? 'cluster.login.expired' : 'cluster.login.rejected')}
+            </p>
+            <button type="button" class="link" onClick={() => setApiToken('')}>
+              {t('cluster.login.forget')}
+            </button>
           </div>
         )}
       </form>

@@ -16,29 +16,53 @@ import { PendingMoves, ProgressBar, routeOf } from './progress';
 const REASON_MAX = 200;
 const STEPS = ['plan', 'running', 'done'] as const;
 
-interface StepProps { operation: Operation; flow: OperationFlow; force: string; setForce: (reason: string) => void }
+interface StepProps {
+  operation: Operation;
+  flow: OperationFlow;
+  force: string;
+  setForce: (reason: string) => void;
+}
 
 function ReasonField({ force, setForce }: Pick<StepProps, 'force' | 'setForce'>): VNode {
   return (
     <label class="field">
       {t('cluster.force.reason')}
-      <input id="force-reason" value={force} maxLength={REASON_MAX} autocomplete="off" onInput={(event) => setForce(event.currentTarget.value)} />
+      <input
+        id="force-reason"
+        value={force}
+        maxLength={REASON_MAX}
+        autocomplete="off"
+        onInput={(event) => setForce(event.currentTarget.value)}
+      />
     </label>
   );
 }
 
 /** Each affected node's number of replicas, before and after. */
 function Impact({ moves }: { moves: PlannedMove[] }): VNode {
-  const count = (id: number, end: 'from' | 'to'): number => moves.filter((move) => move.shard !== 0 && move[end] === id).length;
-  const rows = nodes.value.map((node) => ({ node, delta: count(node.id, 'to') - count(node.id, 'from') })).filter(({ delta }) => delta !== 0);
+  const count = (id: number, end: 'from' | 'to'): number =>
+    moves.filter((move) => move.shard !== 0 && move[end] === id).length;
+  const rows = nodes.value
+    .map((node) => ({ node, delta: count(node.id, 'to') - count(node.id, 'from') }))
+    .filter(({ delta }) => delta !== 0);
   const most = Math.max(1, ...rows.map(({ node, delta }) => node.replicas + Math.max(0, delta)));
   return (
-    <Table label={t('cluster.plan.impact')} heads={[t('cluster.col.node'), t('cluster.plan.impact'), `#${t('cluster.plan.change')}`]}>
+    <Table
+      label={t('cluster.plan.impact')}
+      heads={[t('cluster.col.node'), t('cluster.plan.impact'), `#${t('cluster.plan.change')}`]}
+    >
       {rows.map(({ node, delta }) => (
         <tr key={node.id}>
           <th scope="row">{nodeName(node.id)}</th>
-          <td><span class="ops-rate"><Meter share={(node.replicas + delta) / most} />{node.replicas} → {node.replicas + delta}</span></td>
-          <td class="num"><span class={`badge ${delta > 0 ? 'good' : 'warn'}`}>{delta > 0 ? `+${delta}` : `−${-delta}`}</span></td>
+          <td>
+            <span class="ops-rate">
+              <Meter share={(node.replicas + delta) / most} />
+              {node.replicas} → {node.replicas + delta}
+            </span>
+          </td>
+          <td class="num">
+            <span class={`badge ${delta > 0 ? 'good' : 'warn'}`}>{delta > 0 ? `+${delta}` : `−${-delta}`}</span>
+          </td>
         </tr>
       ))}
     </Table>
@@ -50,7 +74,14 @@ function MoveList({ title, moves }: { title: string; moves: PlannedMove[] }): VN
   return (
     <details class="disclosure" open={moves.length <= 3}>
       <summary>{title}</summary>
-      <ul class="ops-plan-list">{moves.map((move) => <li key={`${move.shard}/${move.from}/${move.to}`}><strong>{shardName(move.shard)}</strong>{routeOf(move)}</li>)}</ul>
+      <ul class="ops-plan-list">
+        {moves.map((move) => (
+          <li key={`${move.shard}/${move.from}/${move.to}`}>
+            <strong>{shardName(move.shard)}</strong>
+            {routeOf(move)}
+          </li>
+        ))}
+      </ul>
     </details>
   );
 }
@@ -69,11 +100,23 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
   };
   return (
     <form class="stack" onSubmit={submit} data-step="plan" data-moves={plan.moves.length}>
-      {flow.state.step === 'plan' && flow.state.hasChanged && <p class="banner warn" role="alert">{t('cluster.plan.changed')}</p>}
+      {flow.state.step === 'plan' && flow.state.hasChanged && (
+        <p class="banner warn" role="alert">
+          {t('cluster.plan.changed')}
+        </p>
+      )}
       <p class="muted">{t(`cluster.effect.${operation.kind}`)}</p>
       {'survive' in operation && <p class="muted">{t(`cluster.effect.survive.${operation.survive}`)}</p>}
-      {plan.warnings.length > 0 && <ul class="banner warn" lang="en">{plan.warnings.map((warning) => <li key={warning}>{warning}</li>)}</ul>}
-      {isMoving && isEmpty && <p class="banner">{t(operation.kind === 'rebalance' ? 'cluster.plan.balanced' : 'cluster.plan.nothing')}</p>}
+      {plan.warnings.length > 0 && (
+        <ul class="banner warn" lang="en">
+          {plan.warnings.map((warning) => (
+            <li key={warning}>{warning}</li>
+          ))}
+        </ul>
+      )}
+      {isMoving && isEmpty && (
+        <p class="banner">{t(operation.kind === 'rebalance' ? 'cluster.plan.balanced' : 'cluster.plan.nothing')}</p>
+      )}
       {isMoving && plan.moves.length > 0 && <Impact moves={plan.moves} />}
       {(isMoving || operation.kind === 'transfer') && !isEmpty && (
         <div>
@@ -82,16 +125,49 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
           {isMoving && !isForced && (
             <details class="disclosure" onToggle={(event) => event.currentTarget.open || props.setForce('')}>
               <summary data-testid="hurry">{t('cluster.force.hurry')}</summary>
-              <div class="stack"><p class="hint">{t('cluster.force.hurryHint')}</p><ReasonField {...props} /></div>
+              <div class="stack">
+                <p class="hint">{t('cluster.force.hurryHint')}</p>
+                <ReasonField {...props} />
+              </div>
             </details>
           )}
         </div>
       )}
-      {isMoving && isPaused && <label class="check"><input type="checkbox" checked={resumeMoves} onChange={(event) => setResumeMoves(event.currentTarget.checked)} />{t('cluster.plan.resume')}</label>}
-      {idToType && <label class="field">{t('cluster.plan.typeId', { id: idToType })}<input id="confirm-id" inputMode="numeric" autocomplete="off" value={typedId} onInput={(event) => setTypedId(event.currentTarget.value)} /></label>}
+      {isMoving && isPaused && (
+        <label class="check">
+          <input
+            type="checkbox"
+            checked={resumeMoves}
+            onChange={(event) => setResumeMoves(event.currentTarget.checked)}
+          />
+          {t('cluster.plan.resume')}
+        </label>
+      )}
+      {idToType && (
+        <label class="field">
+          {t('cluster.plan.typeId', { id: idToType })}
+          <input
+            id="confirm-id"
+            inputMode="numeric"
+            autocomplete="off"
+            value={typedId}
+            onInput={(event) => setTypedId(event.currentTarget.value)}
+          />
+        </label>
+      )}
       <div class="dialog-actions">
-        <button type="button" class="button soft" onClick={closeDialog}>{t('ui.close')}</button>
-        <GuardedButton meaning={plan} type="submit" class={idToType || isForced ? 'button danger' : 'button'} data-testid="confirm" disabled={flow.isBusy || typedId.trim() !== idToType}>{t(`cluster.action.${operation.kind}`)}</GuardedButton>
+        <button type="button" class="button soft" onClick={closeDialog}>
+          {t('ui.close')}
+        </button>
+        <GuardedButton
+          meaning={plan}
+          type="submit"
+          class={idToType || isForced ? 'button danger' : 'button'}
+          data-testid="confirm"
+          disabled={flow.isBusy || typedId.trim() !== idToType}
+        >
+          {t(`cluster.action.${operation.kind}`)}
+        </GuardedButton>
       </div>
     </form>
   );
@@ -108,10 +184,19 @@ function RefusedStep({ error, wasSent, ...props }: StepProps & { error: AdminErr
     <form class="stack" onSubmit={submit} data-step="refused">
       <ErrorNote error={error} />
       {wasSent && [0, 504].includes(error.status) && <p class="muted">{t('cluster.refusal.unknown')}</p>}
-      {canForce && <><p class="muted">{t('cluster.force.hint')}</p><ReasonField {...props} /></>}
+      {canForce && (
+        <>
+          <p class="muted">{t('cluster.force.hint')}</p>
+          <ReasonField {...props} />
+        </>
+      )}
       <div class="dialog-actions">
-        <button type="button" class="button soft" data-testid="close-operation" onClick={closeDialog}>{t('ui.close')}</button>
-        <GuardedButton type="submit" class="button outline" data-testid="replan" disabled={flow.isBusy}>{t(force.trim() ? 'cluster.force.review' : 'cluster.plan.again')}</GuardedButton>
+        <button type="button" class="button soft" data-testid="close-operation" onClick={closeDialog}>
+          {t('ui.close')}
+        </button>
+        <GuardedButton type="submit" class="button outline" data-testid="replan" disabled={flow.isBusy}>
+          {t(force.trim() ? 'cluster.force.review' : 'cluster.plan.again')}
+        </GuardedButton>
       </div>
     </form>
   );
@@ -120,11 +205,25 @@ function RefusedStep({ error, wasSent, ...props }: StepProps & { error: AdminErr
 function RunningStep({ overview }: { overview: Overview }): VNode {
   return (
     <div class="stack" data-step="running">
-      {pending.value.length > 0 ? <><ProgressBar /><PendingMoves overview={overview} limit={6} /></> : <p class="loading"><span class="spinner" aria-hidden="true" />{t('ui.loading')}</p>}
+      {pending.value.length > 0 ? (
+        <>
+          <ProgressBar />
+          <PendingMoves overview={overview} limit={6} />
+        </>
+      ) : (
+        <p class="loading">
+          <span class="spinner" aria-hidden="true" />
+          {t('ui.loading')}
+        </p>
+      )}
       <p class="hint">{t('cluster.progress.background')}</p>
       <div class="dialog-actions">
-        <OperationButton look="soft risky" operation={{ kind: 'cancel' }}>{t('cluster.action.cancel')}</OperationButton>
-        <a class="button" href="/cluster" data-testid="close-operation" onClick={closeDialog}>{t('cluster.progress.watch')}</a>
+        <OperationButton look="soft risky" operation={{ kind: 'cancel' }}>
+          {t('cluster.action.cancel')}
+        </OperationButton>
+        <a class="button" href="/cluster" data-testid="close-operation" onClick={closeDialog}>
+          {t('cluster.progress.watch')}
+        </a>
       </div>
     </div>
   );
@@ -133,8 +232,21 @@ function RunningStep({ overview }: { overview: Overview }): VNode {
 function DoneStep({ operation }: { operation: Operation }): VNode {
   return (
     <div class="stack" data-step="done">
-      <p class="ops-done" role="status"><span><Check /></span>{t(operation.kind === 'decommission' ? 'cluster.done.decommission' : movesReplicas(operation) ? 'cluster.done.moves' : 'cluster.done')}</p>
-      <button type="button" class="button" data-testid="close-operation" onClick={closeDialog}>{t('ui.close')}</button>
+      <p class="ops-done" role="status">
+        <span>
+          <Check />
+        </span>
+        {t(
+          operation.kind === 'decommission'
+            ? 'cluster.done.decommission'
+            : movesReplicas(operation)
+              ? 'cluster.done.moves'
+              : 'cluster.done',
+        )}
+      </p>
+      <button type="button" class="button" data-testid="close-operation" onClick={closeDialog}>
+        {t('ui.close')}
+      </button>
     </div>
   );
 }
@@ -150,12 +262,26 @@ export function OperationDialog({ operation, overview }: { operation: Operation;
   const [force, setForce] = useState('');
   const { state } = flow;
   const props = { operation, flow, force, setForce };
-  const isDone = state.step === 'stored' && overview.version > state.base && (!movesReplicas(operation) || pending.value.length === 0);
+  const isDone =
+    state.step === 'stored' &&
+    overview.version > state.base &&
+    (!movesReplicas(operation) || pending.value.length === 0);
   const step = state.step === 'stored' ? (isDone ? 'done' : 'running') : 'plan';
   return (
     <Dialog title={titleOf(operation)} onClose={closeDialog} class="ops ops-dialog" testId="operation">
-      <ol class="ops-stepper">{STEPS.map((one) => <li key={one} aria-current={one === step ? 'step' : undefined}>{t(`cluster.stage.${one}`)}</li>)}</ol>
-      {state.step === 'planning' && <p class="loading" role="status"><span class="spinner" aria-hidden="true" />{t('cluster.plan.loading')}</p>}
+      <ol class="ops-stepper">
+        {STEPS.map((one) => (
+          <li key={one} aria-current={one === step ? 'step' : undefined}>
+            {t(`cluster.stage.${one}`)}
+          </li>
+        ))}
+      </ol>
+      {state.step === 'planning' && (
+        <p class="loading" role="status">
+          <span class="spinner" aria-hidden="true" />
+          {t('cluster.plan.loading')}
+        </p>
+      )}
       {state.step === 'plan' && <PlanStep {...props} plan={state.plan} isPaused={overview.paused} />}
       {state.step === 'refused' && <RefusedStep {...props} error={state.error} wasSent={state.wasSent} />}
       {step === 'running' && <RunningStep overview={overview} />}

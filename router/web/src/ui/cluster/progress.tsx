@@ -31,7 +31,10 @@ export function routeOf({ from, to }: PlannedMove): string {
 }
 
 function stateOf(shard: Shard, move: Move | undefined, overview: Overview): string {
-  const [wait, step] = [overview.waits.find((one) => one.shard === shard.id), `cluster.step.${move?.step.replace(' ', '_')}`];
+  const [wait, step] = [
+    overview.waits.find((one) => one.shard === shard.id),
+    `cluster.step.${move?.step.replace(' ', '_')}`,
+  ];
   if (move?.back) return t('cluster.step.back');
   if (wait) return waitReason(wait.why);
   return isKey(step) ? t(step) : t(overview.paused ? 'cluster.paused' : 'cluster.step.queued');
@@ -39,14 +42,25 @@ function stateOf(shard: Shard, move: Move | undefined, overview: Overview): stri
 
 function nextMove(shard: Shard): PlannedMove {
   const goal = shard.goal ?? shard.replicas;
-  return { shard: shard.id, from: shard.replicas.find((id) => !goal.includes(id)) ?? null, to: goal.find((id) => !shard.replicas.includes(id)) ?? null };
+  return {
+    shard: shard.id,
+    from: shard.replicas.find((id) => !goal.includes(id)) ?? null,
+    to: goal.find((id) => !shard.replicas.includes(id)) ?? null,
+  };
 }
 
 export function ProgressBar(): VNode {
   const total = Math.max(1, pendingPeak.value);
   const done = total - pending.value.length;
   return (
-    <div class="ops-progress" role="progressbar" aria-label={t('cluster.progress')} aria-valuemin={0} aria-valuemax={total} aria-valuenow={done}>
+    <div
+      class="ops-progress"
+      role="progressbar"
+      aria-label={t('cluster.progress')}
+      aria-valuemin={0}
+      aria-valuemax={total}
+      aria-valuenow={done}
+    >
       <Meter share={done / total} />
       <span class="money">{t('cluster.progress.count', { done, total })}</span>
     </div>
@@ -54,19 +68,38 @@ export function ProgressBar(): VNode {
 }
 
 /** The pending shards, those being moved first. */
-export function PendingMoves({ overview, limit, canCancel = false }: { overview: Overview; limit: number; canCancel?: boolean }): VNode {
+export function PendingMoves({
+  overview,
+  limit,
+  canCancel = false,
+}: {
+  overview: Overview;
+  limit: number;
+  canCancel?: boolean;
+}): VNode {
   const rows = pending.value.map((shard) => ({ shard, move: overview.moves.find((one) => one.shard === shard.id) }));
   return (
     <ul class="ops-moves">
-      {rows.toSorted((a, b) => Number(!a.move) - Number(!b.move)).slice(0, limit).map(({ shard, move }) => (
-        <li key={shard.id}>
-          <strong>{shardName(shard.id)}</strong>
-          <span>{routeOf(move ?? nextMove(shard))}</span>
-          <span class="ops-steps" aria-hidden="true">{MOVE_STEPS.map((step, index) => <i key={step} class={move && index <= MOVE_STEPS.indexOf(move.step) ? 'done' : ''} />)}</span>
-          <span class="hint">{stateOf(shard, move, overview)}</span>
-          {canCancel && <OperationButton look="ghost small" operation={{ kind: 'cancel', shard: shard.id }}>{t('ui.cancel')}</OperationButton>}
-        </li>
-      ))}
+      {rows
+        .toSorted((a, b) => Number(!a.move) - Number(!b.move))
+        .slice(0, limit)
+        .map(({ shard, move }) => (
+          <li key={shard.id}>
+            <strong>{shardName(shard.id)}</strong>
+            <span>{routeOf(move ?? nextMove(shard))}</span>
+            <span class="ops-steps" aria-hidden="true">
+              {MOVE_STEPS.map((step, index) => (
+                <i key={step} class={move && index <= MOVE_STEPS.indexOf(move.step) ? 'done' : ''} />
+              ))}
+            </span>
+            <span class="hint">{stateOf(shard, move, overview)}</span>
+            {canCancel && (
+              <OperationButton look="ghost small" operation={{ kind: 'cancel', shard: shard.id }}>
+                {t('ui.cancel')}
+              </OperationButton>
+            )}
+          </li>
+        ))}
       {rows.length > limit && <li class="hint">{t('cluster.progress.more', { n: rows.length - limit })}</li>}
     </ul>
   );
@@ -78,11 +111,22 @@ export function ProgressStrip({ overview }: { overview: Overview }): VNode | nul
   if (pending.value.length === 0) return null;
   return (
     <div class="ops-strip" data-testid="progress">
-      <strong>{!overview.paused && <span class="spinner" aria-hidden="true" />}{t(overview.paused ? 'cluster.paused' : 'cluster.progress')}</strong>
+      <strong>
+        {!overview.paused && <span class="spinner" aria-hidden="true" />}
+        {t(overview.paused ? 'cluster.paused' : 'cluster.progress')}
+      </strong>
       <ProgressBar />
-      {first && <span class="small">{shardName(first.shard)}: {waitReason(first.why)}</span>}
-      <a class="link" href="/cluster?tab=moves">{t('cluster.progress.details')}</a>
-      <OperationButton look="outline small" operation={{ kind: 'cancel' }}>{t('cluster.action.cancel')}</OperationButton>
+      {first && (
+        <span class="small">
+          {shardName(first.shard)}: {waitReason(first.why)}
+        </span>
+      )}
+      <a class="link" href="/cluster?tab=moves">
+        {t('cluster.progress.details')}
+      </a>
+      <OperationButton look="outline small" operation={{ kind: 'cancel' }}>
+        {t('cluster.action.cancel')}
+      </OperationButton>
     </div>
   );
 }
@@ -91,31 +135,61 @@ export function MovesTab({ overview }: { overview: Overview }): VNode {
   return (
     <>
       <Section title={t('cluster.moves.pending')}>
-        {pending.value.length === 0 ? <p class="empty">{t('cluster.moves.settled')}</p> : <PendingMoves overview={overview} limit={Infinity} canCancel />}
+        {pending.value.length === 0 ? (
+          <p class="empty">{t('cluster.moves.settled')}</p>
+        ) : (
+          <PendingMoves overview={overview} limit={Infinity} canCancel />
+        )}
       </Section>
       {overview.overrides.length > 0 && (
         <Section title={t('cluster.overrides')} hint={t('cluster.overrides.hint')}>
-          <Table label={t('cluster.overrides')} heads={[t('cluster.col.shard'), t('cluster.col.rule'), t('cluster.col.who'), t('cluster.col.expires'), '']}>
+          <Table
+            label={t('cluster.overrides')}
+            heads={[t('cluster.col.shard'), t('cluster.col.rule'), t('cluster.col.who'), t('cluster.col.expires'), '']}
+          >
             {overview.overrides.map(({ shard, node, wish, owner, until_ms }) => (
               <tr key={`${shard}/${node}/${wish}`}>
-                <th scope="row"><ShardLink id={shard} /></th>
+                <th scope="row">
+                  <ShardLink id={shard} />
+                </th>
                 <td>{t(`cluster.override.${wish}`, { id: node })}</td>
                 <td>{owner}</td>
                 <td>{formatDate(until_ms)}</td>
-                <td class="num"><OperationButton look="ghost small" operation={{ kind: 'clear_override', shard, node }}>{t('cluster.action.clear_override')}</OperationButton></td>
+                <td class="num">
+                  <OperationButton look="ghost small" operation={{ kind: 'clear_override', shard, node }}>
+                    {t('cluster.action.clear_override')}
+                  </OperationButton>
+                </td>
               </tr>
             ))}
           </Table>
         </Section>
       )}
       <Section title={t('cluster.moves.finished')}>
-        {overview.history.length === 0 ? <p class="empty">{t('cluster.moves.none')}</p> : (
-          <Table label={t('cluster.moves.finished')} heads={[t('cluster.col.shard'), t('cluster.col.move'), t('cluster.col.reason'), t('cluster.col.time'), `#${t('cluster.col.duration')}`]}>
+        {overview.history.length === 0 ? (
+          <p class="empty">{t('cluster.moves.none')}</p>
+        ) : (
+          <Table
+            label={t('cluster.moves.finished')}
+            heads={[
+              t('cluster.col.shard'),
+              t('cluster.col.move'),
+              t('cluster.col.reason'),
+              t('cluster.col.time'),
+              `#${t('cluster.col.duration')}`,
+            ]}
+          >
             {overview.history.toReversed().map((move) => (
               <tr key={move.id}>
-                <th scope="row"><ShardLink id={move.shard} /></th>
-                <td>{routeOf(move)} {move.back && <span class="badge warn">{t('cluster.moves.rolledBack')}</span>}</td>
-                <td><NodeText text={move.reason} /></td>
+                <th scope="row">
+                  <ShardLink id={move.shard} />
+                </th>
+                <td>
+                  {routeOf(move)} {move.back && <span class="badge warn">{t('cluster.moves.rolledBack')}</span>}
+                </td>
+                <td>
+                  <NodeText text={move.reason} />
+                </td>
                 <td>{formatDate(move.began_ms)}</td>
                 <td class="num">{seconds((move.ended_ms ?? move.began_ms) - move.began_ms)} s</td>
               </tr>

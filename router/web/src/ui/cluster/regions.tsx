@@ -2,7 +2,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Overview, RegionPolicy, Survival } from '../../core/cluster';
-import { homeRegions, type RegionSummary, ROUND_TRIP_MAX_MS, roundTripMatrix, summarizeRegions } from '../../core/regions';
+import {
+  homeRegions,
+  type RegionSummary,
+  ROUND_TRIP_MAX_MS,
+  roundTripMatrix,
+  summarizeRegions,
+} from '../../core/regions';
 import { t } from '../../i18n';
 import { canChange, nodes, openOperation } from '../../state/cluster';
 import { formatNumber, nodeName, OperationButton, Section, Table } from './parts';
@@ -11,16 +17,31 @@ const KINDS = ['leader_region', 'markets'] as const;
 const SURVIVALS: Survival[] = ['zone', 'region'];
 const GROUPINGS = ['region', 'node'] as const;
 
-interface ChoicesProps<T> { legend: string; name: string; options: readonly T[]; value: T; onChange: (value: T) => void }
+interface ChoicesProps<T> {
+  legend: string;
+  name: string;
+  options: readonly T[];
+  value: T;
+  onChange: (value: T) => void;
+}
 
-function Choices<T extends Survival | (typeof KINDS)[number]>({ legend, name, options, value, onChange }: ChoicesProps<T>): VNode {
+function Choices<T extends Survival | (typeof KINDS)[number]>({
+  legend,
+  name,
+  options,
+  value,
+  onChange,
+}: ChoicesProps<T>): VNode {
   return (
     <fieldset class="ops-choices">
       <legend>{legend}</legend>
       {options.map((one) => (
         <label key={one} class="choice">
           <input type="radio" name={name} value={one} checked={one === value} onChange={() => onChange(one)} />
-          <span>{t(`cluster.policy.${one}`)}<span class="hint">{t(`cluster.policy.${one}Hint`)}</span></span>
+          <span>
+            {t(`cluster.policy.${one}`)}
+            <span class="hint">{t(`cluster.policy.${one}Hint`)}</span>
+          </span>
         </label>
       ))}
     </fieldset>
@@ -28,12 +49,15 @@ function Choices<T extends Survival | (typeof KINDS)[number]>({ legend, name, op
 }
 
 function PolicyForm({ policy, regions }: { policy: RegionPolicy | undefined; regions: string[] }): VNode {
-  const [kind, setKind] = useState<(typeof KINDS)[number]>(policy?.leader_region === null ? 'markets' : 'leader_region');
+  const [kind, setKind] = useState<(typeof KINDS)[number]>(
+    policy?.leader_region === null ? 'markets' : 'leader_region',
+  );
   const [survive, setSurvive] = useState(policy?.survive ?? 'zone');
   const [picked, setPicked] = useState(policy ? homeRegions(policy) : []);
   const isSingle = kind === 'leader_region';
   const chosen = regions.filter((region) => picked.includes(region)).slice(0, isSingle ? 1 : undefined);
-  const toggle = (region: string): void => setPicked(chosen.includes(region) ? chosen.filter((one) => one !== region) : [...chosen, region]);
+  const toggle = (region: string): void =>
+    setPicked(chosen.includes(region) ? chosen.filter((one) => one !== region) : [...chosen, region]);
   const submit = (event: Event): void => {
     event.preventDefault();
     const [region] = chosen;
@@ -46,33 +70,73 @@ function PolicyForm({ policy, regions }: { policy: RegionPolicy | undefined; reg
         <legend>{t(isSingle ? 'cluster.homeRegion' : 'cluster.homeRegions')}</legend>
         {regions.map((region) => (
           <label key={region} class="check">
-            {isSingle
-              ? <input type="radio" name="region" value={region} required checked={chosen.includes(region)} onChange={() => setPicked([region])} />
-              : <input type="checkbox" name="regions" value={region} required={chosen.length === 0} checked={chosen.includes(region)} onChange={() => toggle(region)} />}
+            {isSingle ? (
+              <input
+                type="radio"
+                name="region"
+                value={region}
+                required
+                checked={chosen.includes(region)}
+                onChange={() => setPicked([region])}
+              />
+            ) : (
+              <input
+                type="checkbox"
+                name="regions"
+                value={region}
+                required={chosen.length === 0}
+                checked={chosen.includes(region)}
+                onChange={() => toggle(region)}
+              />
+            )}
             {region}
           </label>
         ))}
       </fieldset>
-      <Choices legend={t('cluster.policy.survive')} name="survive" options={SURVIVALS} value={survive} onChange={setSurvive} />
+      <Choices
+        legend={t('cluster.policy.survive')}
+        name="survive"
+        options={SURVIVALS}
+        value={survive}
+        onChange={setSurvive}
+      />
       <div class="lever-row">
-        <button type="submit" class="button" data-action="set_regions">{t('cluster.move.review')}</button>
-        {policy && <OperationButton look="soft" operation={{ kind: 'clear_regions' }}>{t('cluster.action.clear_regions')}</OperationButton>}
+        <button type="submit" class="button" data-action="set_regions">
+          {t('cluster.move.review')}
+        </button>
+        {policy && (
+          <OperationButton look="soft" operation={{ kind: 'clear_regions' }}>
+            {t('cluster.action.clear_regions')}
+          </OperationButton>
+        )}
       </div>
     </form>
   );
 }
 
 function Policy({ policy, regions }: { policy: RegionPolicy | undefined; regions: RegionSummary[] }): VNode {
-  const heads = [t('cluster.col.region'), `#${t('cluster.col.shardNodes')}`, `#${t('cluster.col.zones')}`, `#${t('cluster.leaders')}`];
+  const heads = [
+    t('cluster.col.region'),
+    `#${t('cluster.col.shardNodes')}`,
+    `#${t('cluster.col.zones')}`,
+    `#${t('cluster.leaders')}`,
+  ];
   return (
     <Section title={t('cluster.policy')}>
       {policy ? (
         <dl class="facts ops-facts" data-testid="policy">
-          <dt>{t('cluster.leaders')}</dt><dd>{t(policy.leader_region === null ? 'cluster.policy.markets' : 'cluster.policy.leader_region')}</dd>
-          <dt>{t(policy.leader_region === null ? 'cluster.homeRegions' : 'cluster.homeRegion')}</dt><dd>{homeRegions(policy).join(', ')}</dd>
-          <dt>{t('cluster.policy.survive')}</dt><dd>{t(`cluster.policy.${policy.survive}`)}</dd>
+          <dt>{t('cluster.leaders')}</dt>
+          <dd>{t(policy.leader_region === null ? 'cluster.policy.markets' : 'cluster.policy.leader_region')}</dd>
+          <dt>{t(policy.leader_region === null ? 'cluster.homeRegions' : 'cluster.homeRegion')}</dt>
+          <dd>{homeRegions(policy).join(', ')}</dd>
+          <dt>{t('cluster.policy.survive')}</dt>
+          <dd>{t(`cluster.policy.${policy.survive}`)}</dd>
         </dl>
-      ) : <p class="muted" data-testid="policy">{t('cluster.policy.none')}</p>}
+      ) : (
+        <p class="muted" data-testid="policy">
+          {t('cluster.policy.none')}
+        </p>
+      )}
       <Table label={t('cluster.tab.regions')} heads={policy ? [...heads, `#${t('cluster.col.ledFromHome')}`] : heads}>
         {regions.map(({ region, shardNodes, zones, leaders, homeShards, ledFromHome }) => (
           <tr key={region} data-region={region}>
@@ -80,7 +144,11 @@ function Policy({ policy, regions }: { policy: RegionPolicy | undefined; regions
             <td class="num">{shardNodes}</td>
             <td class="num">{zones}</td>
             <td class="num">{leaders}</td>
-            {policy && <td class={`num ${ledFromHome < homeShards ? 'tone-warn' : ''}`}>{homeShards > 0 ? t('cluster.progress.count', { done: ledFromHome, total: homeShards }) : '–'}</td>}
+            {policy && (
+              <td class={`num ${ledFromHome < homeShards ? 'tone-warn' : ''}`}>
+                {homeShards > 0 ? t('cluster.progress.count', { done: ledFromHome, total: homeShards }) : '–'}
+              </td>
+            )}
           </tr>
         ))}
       </Table>
@@ -91,21 +159,57 @@ function Policy({ policy, regions }: { policy: RegionPolicy | undefined; regions
 function RoundTripCell({ ms }: { ms: number | undefined }): VNode {
   if (ms === undefined) return <td class="num faint">–</td>;
   if (ms === 0) return <td class="num faint">LAN</td>;
-  return <td class="num">{ms > ROUND_TRIP_MAX_MS && <><span class="badge warn">{t('cluster.roundTrips.tooFar')}</span> </>}{formatNumber(ms)} ms</td>;
+  return (
+    <td class="num">
+      {ms > ROUND_TRIP_MAX_MS && (
+        <>
+          <span class="badge warn">{t('cluster.roundTrips.tooFar')}</span>{' '}
+        </>
+      )}
+      {formatNumber(ms)} ms
+    </td>
+  );
 }
 
 function RoundTrips(): VNode {
   const [grouping, setGrouping] = useState<(typeof GROUPINGS)[number]>('region');
-  const { columns, rows } = roundTripMatrix(nodes.value, (node) => (grouping === 'region' ? node.region : `${nodeName(node.id)} · ${node.region}`));
+  const { columns, rows } = roundTripMatrix(nodes.value, (node) =>
+    grouping === 'region' ? node.region : `${nodeName(node.id)} · ${node.region}`,
+  );
   const chips = (
     <div class="chips" role="group" aria-label={t('cluster.roundTrips.grouping')}>
-      {GROUPINGS.map((one) => <button key={one} type="button" class="chip" data-grouping={one} aria-pressed={one === grouping} onClick={() => setGrouping(one)}>{t(`cluster.roundTrips.${one}`)}</button>)}
+      {GROUPINGS.map((one) => (
+        <button
+          key={one}
+          type="button"
+          class="chip"
+          data-grouping={one}
+          aria-pressed={one === grouping}
+          onClick={() => setGrouping(one)}
+        >
+          {t(`cluster.roundTrips.${one}`)}
+        </button>
+      ))}
     </div>
   );
   return (
-    <Section title={t('cluster.roundTrips')} hint={t('cluster.roundTrips.hint', { ms: ROUND_TRIP_MAX_MS })} tools={chips}>
-      <Table label={t('cluster.roundTrips.table')} heads={[t('cluster.roundTrips.from'), ...columns.map((name) => `#${name}`)]}>
-        {rows.map(({ name, ms }) => <tr key={name}><th scope="row">{name}</th>{columns.map((column, index) => <RoundTripCell key={column} ms={ms[index]} />)}</tr>)}
+    <Section
+      title={t('cluster.roundTrips')}
+      hint={t('cluster.roundTrips.hint', { ms: ROUND_TRIP_MAX_MS })}
+      tools={chips}
+    >
+      <Table
+        label={t('cluster.roundTrips.table')}
+        heads={[t('cluster.roundTrips.from'), ...columns.map((name) => `#${name}`)]}
+      >
+        {rows.map(({ name, ms }) => (
+          <tr key={name}>
+            <th scope="row">{name}</th>
+            {columns.map((column, index) => (
+              <RoundTripCell key={column} ms={ms[index]} />
+            ))}
+          </tr>
+        ))}
       </Table>
     </Section>
   );
@@ -114,7 +218,12 @@ function RoundTrips(): VNode {
 export function RegionsTab({ overview }: { overview: Overview }): VNode {
   const policy = overview.region_policy ?? undefined;
   const regions = summarizeRegions(nodes.value, overview.shards);
-  const status = <div class="stack"><Policy policy={policy} regions={regions} /><RoundTrips /></div>;
+  const status = (
+    <div class="stack">
+      <Policy policy={policy} regions={regions} />
+      <RoundTrips />
+    </div>
+  );
   if (!canChange.value) return status;
   return (
     <div class="ops-pair ops-top">

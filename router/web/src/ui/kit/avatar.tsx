@@ -6,7 +6,11 @@ import { hue, isMember } from '../../core/names';
 /** A query string that bypasses the browser's cache once this page has changed an image. */
 export const imageRevision = signal('');
 
-interface SellerImageProps { id: string; kind: 'photo' | 'banner'; onLoad?: () => void }
+interface SellerImageProps {
+  id: string;
+  kind: 'photo' | 'banner';
+  onLoad?: () => void;
+}
 
 /** Covers its parent, and stays invisible if the user has no such image. */
 export function SellerImage({ id, kind, onLoad }: SellerImageProps): VNode | null {

@@ -30,14 +30,22 @@ export function Dialog({ title, onClose, children, class: extra = '', role, test
     return () => dialog?.close();
   }, []);
   return (
-    <dialog ref={element} class={`dialog ${extra}`} role={role} aria-labelledby={titleId} data-testid={testId}
+    <dialog
+      ref={element}
+      class={`dialog ${extra}`}
+      role={role}
+      aria-labelledby={titleId}
+      data-testid={testId}
       data-theme={dialogTheme.value}
       onClose={(event) => event.currentTarget.isConnected && onClose()}
       onPointerDown={(event) => (pressedBackdrop.current = event.target === event.currentTarget)}
-      onClick={(event) => pressedBackdrop.current && event.target === event.currentTarget && onClose()}>
+      onClick={(event) => pressedBackdrop.current && event.target === event.currentTarget && onClose()}
+    >
       <div class="dialog-head">
         <h2 id={titleId}>{title}</h2>
-        <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={onClose}><Close /></button>
+        <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={onClose}>
+          <Close />
+        </button>
       </div>
       <div class="dialog-body">{children}</div>
     </dialog>
@@ -65,8 +73,17 @@ export function Confirm({ title, text, yes, no, danger = false, onYes, onNo, chi
       {text && <p class="muted">{text}</p>}
       {children}
       <div class="dialog-actions">
-        <button type="button" class="button soft" data-testid="no" autofocus onClick={onNo}>{no ?? t('ui.cancel')}</button>
-        <GuardedButton meaning={`${title} ${yes}`} class={danger ? 'button danger' : 'button'} data-testid="yes" onClick={onYes}>{yes}</GuardedButton>
+        <button type="button" class="button soft" data-testid="no" autofocus onClick={onNo}>
+          {no ?? t('ui.cancel')}
+        </button>
+        <GuardedButton
+          meaning={`${title} ${yes}`}
+          class={danger ? 'button danger' : 'button'}
+          data-testid="yes"
+          onClick={onYes}
+        >
+          {yes}
+        </GuardedButton>
       </div>
     </Dialog>
   );

@@ -16,7 +16,13 @@ interface GuardedButtonProps extends Omit<ButtonHTMLAttributes, 'type' | 'role'>
  * Ignores activation for `settleMs` after it appears and after each change of `meaning`. Meanwhile it is `aria-disabled`,
  * because a disabled button would lose the keyboard focus.
  */
-export function GuardedButton({ meaning, settleMs = SETTLE_MS, type = 'button', onClick, ...props }: GuardedButtonProps): VNode {
+export function GuardedButton({
+  meaning,
+  settleMs = SETTLE_MS,
+  type = 'button',
+  onClick,
+  ...props
+}: GuardedButtonProps): VNode {
   // A new object for each change, so that returning to an earlier meaning counts too.
   const current = useMemo(() => ({}), [meaning]);
   const [settled, settle] = useState<object | undefined>(undefined);

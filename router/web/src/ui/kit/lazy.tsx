@@ -10,10 +10,13 @@ export function lazy<P extends object>(load: () => Promise<ComponentType<P>>): (
   const loaded = signal<ComponentType<P> | undefined>(undefined);
   return function Lazy(props: P): VNode | null {
     useEffect(() => {
-      load().then((component) => (loaded.value = component), () => {
-        toast(t('reason.unavailable'));
-        (props as { onClose?: () => void }).onClose?.();
-      });
+      load().then(
+        (component) => (loaded.value = component),
+        () => {
+          toast(t('reason.unavailable'));
+          (props as { onClose?: () => void }).onClose?.();
+        },
+      );
     }, []);
     const Component = loaded.value;
     return Component ? <Component {...props} /> : null;

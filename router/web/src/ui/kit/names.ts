@@ -4,10 +4,12 @@ import { t } from '../../i18n';
 import { shownName } from '../../state/names';
 
 /** Prefers the name that came with the response, then a name learned earlier. The server sends a guest's id if it knows no name. */
-export const userName = (id: string, given?: string | null): string => (given !== id && given) || (shownName(id) ?? t(isMember(id) ? 'user.member' : 'user.guest'));
+export const userName = (id: string, given?: string | null): string =>
+  (given !== id && given) || (shownName(id) ?? t(isMember(id) ? 'user.member' : 'user.guest'));
 
 /** A guest can type any name, so the label goes first, where truncation keeps it. */
-export const withGuestLabel = (id: string, name: string): string => (isGuest(id) && name !== t('user.guest') ? t('person.namedGuest', { name }) : name);
+export const withGuestLabel = (id: string, name: string): string =>
+  isGuest(id) && name !== t('user.guest') ? t('person.namedGuest', { name }) : name;
 
 /** The name of a party to an order. */
 export const partyName = (id: string, given?: string | null): string => withGuestLabel(id, userName(id, given));

@@ -27,6 +27,24 @@ export async function share(title: string, path: string = location.pathname): Pr
   toast(t((await copyText(url)) ? 'share.copied' : 'share.failed'));
 }
 
-export function ShareButton({ title, path, class: style = 'icon-button' }: { title: string; path?: string; class?: string }): VNode {
-  return <button type="button" class={style} aria-label={t('share.action')} data-testid="share" onClick={() => void share(title, path)}><Share /></button>;
+export function ShareButton({
+  title,
+  path,
+  class: style = 'icon-button',
+}: {
+  title: string;
+  path?: string;
+  class?: string;
+}): VNode {
+  return (
+    <button
+      type="button"
+      class={style}
+      aria-label={t('share.action')}
+      data-testid="share"
+      onClick={() => void share(title, path)}
+    >
+      <Share />
+    </button>
+  );
 }

@@ -4,7 +4,17 @@ import type { Problem } from '../../core/types';
 import { reason, t } from '../../i18n';
 import type { Paged } from '../../state/paged';
 
-export function EmptyState({ icon, title, text, children }: { icon: VNode; title: string; text?: string; children?: ComponentChildren }): VNode {
+export function EmptyState({
+  icon,
+  title,
+  text,
+  children,
+}: {
+  icon: VNode;
+  title: string;
+  text?: string;
+  children?: ComponentChildren;
+}): VNode {
   return (
     <div class="empty-state">
       <span class="empty-icon">{icon}</span>
@@ -18,12 +28,19 @@ export function EmptyState({ icon, title, text, children }: { icon: VNode; title
 export function SkeletonRows({ count = 3 }: { count?: number }): VNode {
   return (
     <div class="stack" role="status" aria-label={t('ui.loading')}>
-      {Array.from({ length: count }, (_, index) => <div key={index} class="skeleton skeleton-row" />)}
+      {Array.from({ length: count }, (_, index) => (
+        <div key={index} class="skeleton skeleton-row" />
+      ))}
     </div>
   );
 }
 
-export const ErrorLine = ({ problem }: { problem: Problem | undefined }): VNode | null => (problem ? <p class="field-error" role="alert">{reason(problem.code, problem)}</p> : null);
+export const ErrorLine = ({ problem }: { problem: Problem | undefined }): VNode | null =>
+  problem ? (
+    <p class="field-error" role="alert">
+      {reason(problem.code, problem)}
+    </p>
+  ) : null;
 
 /** What follows a paginated list: its loading state, its error, or the button for the next page. */
 export function PageEnd<T>({ list }: { list: Paged<T> }): VNode | null {
@@ -32,7 +49,9 @@ export function PageEnd<T>({ list }: { list: Paged<T> }): VNode | null {
   return (
     <div class="page-end">
       <ErrorLine problem={list.problem} />
-      <button type="button" class="button soft" data-testid="more" aria-disabled={list.isLoading} onClick={list.more}>{t(list.problem ? 'ui.retry' : 'ui.more')}</button>
+      <button type="button" class="button soft" data-testid="more" aria-disabled={list.isLoading} onClick={list.more}>
+        {t(list.problem ? 'ui.retry' : 'ui.more')}
+      </button>
     </div>
   );
 }

@@ -7,12 +7,28 @@ export function currentTab<T extends string>(tabs: readonly [T, ...T[]]): T {
   return tabs.find((tab) => tab === named) ?? tabs[0];
 }
 
-export function Tabs<T extends string>({ tabs, label, name }: { tabs: readonly [T, ...T[]]; label: string; name: (tab: T) => string }): VNode {
+export function Tabs<T extends string>({
+  tabs,
+  label,
+  name,
+}: {
+  tabs: readonly [T, ...T[]];
+  label: string;
+  name: (tab: T) => string;
+}): VNode {
   const current = currentTab(tabs);
   return (
     <div class="tabs" role="group" aria-label={label}>
       {tabs.map((tab) => (
-        <button key={tab} type="button" aria-pressed={tab === current} data-list={tab} onClick={() => navigate(tab === tabs[0] ? path.value : `${path.value}?tab=${tab}`, { replace: true })}>{name(tab)}</button>
+        <button
+          key={tab}
+          type="button"
+          aria-pressed={tab === current}
+          data-list={tab}
+          onClick={() => navigate(tab === tabs[0] ? path.value : `${path.value}?tab=${tab}`, { replace: true })}
+        >
+          {name(tab)}
+        </button>
       ))}
     </div>
   );

@@ -12,4 +12,12 @@ export function toast(text: string): void {
   timer = window.setTimeout(() => (message.value = ''), VISIBLE_MS);
 }
 
-export const Toasts = (): VNode => <div class="toasts" aria-live="polite">{message.value && <p class="toast" data-testid="toast">{message.value}</p>}</div>;
+export const Toasts = (): VNode => (
+  <div class="toasts" aria-live="polite">
+    {message.value && (
+      <p class="toast" data-testid="toast">
+        {message.value}
+      </p>
+    )}
+  </div>
+);

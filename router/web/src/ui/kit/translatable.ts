@@ -11,7 +11,10 @@ import { Signal } from '@preact/signals';
 import { type ComponentChildren, options, type VNode } from 'preact';
 
 /** Preact represents a text node as a vnode without a type, whose props are the text. */
-interface MutableVNode { type: unknown; props: unknown }
+interface MutableVNode {
+  type: unknown;
+  props: unknown;
+}
 
 /** Renders a signal that is passed as a child. The library's own component would write to a text node directly. */
 const SignalText = ({ data }: { data: { value: ComponentChildren } }): ComponentChildren => data.value;

@@ -25,59 +25,109 @@ import { ProblemButton } from './aftersale/problem';
 import { stepWarning } from './wording';
 
 /** A step with the order as it was on screen, which later polls do not change. `staleAmount`: the amount that the server refused. */
-interface Attempt<S = Step> { step: S; seen: OrderPage; note?: string; staleAmount?: number }
+interface Attempt<S = Step> {
+  step: S;
+  seen: OrderPage;
+  note?: string;
+  staleAmount?: number;
+}
 /** Rejecting a payment is never confirmed, because the buyer can report it again. */
 type Question = Attempt<Exclude<Step, 'reject_payment'>>;
 type Send = (request: OrderActionRequest) => void;
 
 export function CopyButton({ text, label }: { text: string; label: string }): VNode {
   const copy = async () => toast(t((await copyText(text)) ? 'ui.copied' : 'ui.copyFailed'));
-  return <button type="button" class="button soft small" aria-label={`${t('ui.copy')}: ${label}`} onClick={() => void copy()}><Copy />{t('ui.copy')}</button>;
+  return (
+    <button
+      type="button"
+      class="button soft small"
+      aria-label={`${t('ui.copy')}: ${label}`}
+      onClick={() => void copy()}
+    >
+      <Copy />
+      {t('ui.copy')}
+    </button>
+  );
 }
 
 function sendAttempt({ step, seen, note }: Attempt, hat: Hat): Promise<OrderPage> {
   const { auction, offer, amount_due: amount } = seen;
-  return step === 'mark_paid' ? markPaid(auction, { amount, offer }) : actOnOrder(seen, hat, stepRequest(step, amount, note));
+  return step === 'mark_paid'
+    ? markPaid(auction, { amount, offer })
+    : actOnOrder(seen, hat, stepRequest(step, amount, note));
 }
 
-export function OrderActions({ order, hat, onChange, reload }: { order: OrderPage; hat: Hat; onChange: (order: OrderPage) => void; reload: () => void }): VNode {
+export function OrderActions({
+  order,
+  hat,
+  onChange,
+  reload,
+}: {
+  order: OrderPage;
+  hat: Hat;
+  onChange: (order: OrderPage) => void;
+  reload: () => void;
+}): VNode {
   const takesCards = usePaymentSetup()?.takes_cards;
   const [isRefunding, setRefunding] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
   const [asking, ask] = useState<Question | undefined>(undefined);
   const steps = availableSteps(order);
   // The server checks a payment's amount. Any other step may mean something else in another state.
-  const isAsking = asking !== undefined && steps.includes(asking.step) && (isPaymentStep(asking.step) || asking.seen.state === order.state);
+  const isAsking =
+    asking !== undefined &&
+    steps.includes(asking.step) &&
+    (isPaymentStep(asking.step) || asking.seen.state === order.state);
   useEffect(() => (asking && !isAsking ? ask(undefined) : undefined), [asking, isAsking]);
-  const take = (attempt: Attempt) => run(async () => {
-    ask(undefined);
-    try {
-      onChange(await sendAttempt(attempt, hat));
-    } catch (caught) {
-      const { step, seen } = attempt;
-      if (problemOf(caught).code !== 'stale' || !isPaymentStep(step)) throw caught;
-      const now = await getOrderPage(order.auction, hat, { offer: order.offer });
-      onChange(now);
-      if (now.offer !== seen.offer || !availableSteps(now).includes(step)) throw caught;
-      ask({ ...attempt, step, seen: now, staleAmount: seen.amount_due });
-    }
-  });
+  const take = (attempt: Attempt) =>
+    run(async () => {
+      ask(undefined);
+      try {
+        onChange(await sendAttempt(attempt, hat));
+      } catch (caught) {
+        const { step, seen } = attempt;
+        if (problemOf(caught).code !== 'stale' || !isPaymentStep(step)) throw caught;
+        const now = await getOrderPage(order.auction, hat, { offer: order.offer });
+        onChange(now);
+        if (now.offer !== seen.offer || !availableSteps(now).includes(step)) throw caught;
+        ask({ ...attempt, step, seen: now, staleAmount: seen.amount_due });
+      }
+    });
   const send: Send = (request) => run(async () => onChange(await actOnOrder(order, hat, request)));
   const amount = money(order.amount_due, order.currency);
-  const button = (step: Step, style: string) => steps.includes(step) && (
-    <GuardedButton meaning={`${order.state} ${amount}`} class={`button ${style}`} data-action={step} aria-disabled={isBusy} onClick={() => (step === 'pay' || step === 'reject_payment' ? take({ step, seen: order }) : ask({ step, seen: order }))}>
-      {t(`order.action.${step}`, { amount })}
-    </GuardedButton>
-  );
+  const button = (step: Step, style: string) =>
+    steps.includes(step) && (
+      <GuardedButton
+        meaning={`${order.state} ${amount}`}
+        class={`button ${style}`}
+        data-action={step}
+        aria-disabled={isBusy}
+        onClick={() =>
+          step === 'pay' || step === 'reject_payment' ? take({ step, seen: order }) : ask({ step, seen: order })
+        }
+      >
+        {t(`order.action.${step}`, { amount })}
+      </GuardedButton>
+    );
   const canShip = order.available_actions.includes('ship');
   return (
     <>
-      {order.role === 'buyer' && order.seller_active && (steps.includes('report_payment') || order.payment_instructions) && <Instructions order={order} />}
-      {steps.includes('report_payment') && <PaymentForm amount={amount} onReport={(note) => take({ step: 'report_payment', seen: order, note })} />}
-      {takesCards && order.role === 'buyer' && order.state === 'awaiting_payment' && order.seller_active && <CardPayment order={order} onChange={onChange} reload={reload} />}
+      {order.role === 'buyer' &&
+        order.seller_active &&
+        (steps.includes('report_payment') || order.payment_instructions) && <Instructions order={order} />}
+      {steps.includes('report_payment') && (
+        <PaymentForm amount={amount} onReport={(note) => take({ step: 'report_payment', seen: order, note })} />
+      )}
+      {takesCards && order.role === 'buyer' && order.state === 'awaiting_payment' && order.seller_active && (
+        <CardPayment order={order} onChange={onChange} reload={reload} />
+      )}
       {canShip && order.state === 'paid' && <ShipForm order={order} send={send} />}
       <div class="order-buttons">
-        {order.available_actions.includes('checkout') && order.state === 'awaiting_checkout' && <a class="button" data-action="checkout" href={href({ page: 'checkout', id: order.auction })}>{t('order.action.checkout')}</a>}
+        {order.available_actions.includes('checkout') && order.state === 'awaiting_checkout' && (
+          <a class="button" data-action="checkout" href={href({ page: 'checkout', id: order.auction })}>
+            {t('order.action.checkout')}
+          </a>
+        )}
         {takesCards === false && button('pay', '')}
         {button('confirm_payment', order.state === 'payment_reported' ? '' : 'soft')}
         {button('mark_paid', 'soft')}
@@ -88,12 +138,23 @@ export function OrderActions({ order, hat, onChange, reload }: { order: OrderPag
         {button('refund_dispute', '')}
         {button('dismiss_dispute', 'soft')}
         {button('withdraw_dispute', 'soft')}
-        {order.available_actions.includes('refund_part') && <button type="button" class="button soft" data-action="refund_part" onClick={() => setRefunding(true)}>{t('order.action.refund_part')}</button>}
-        {order.available_actions.includes('open_dispute') && <ProblemButton order={order} hat={hat} onReported={reload} />}
+        {order.available_actions.includes('refund_part') && (
+          <button type="button" class="button soft" data-action="refund_part" onClick={() => setRefunding(true)}>
+            {t('order.action.refund_part')}
+          </button>
+        )}
+        {order.available_actions.includes('open_dispute') && (
+          <ProblemButton order={order} hat={hat} onReported={reload} />
+        )}
         {button('cancel', 'ghost-danger')}
         {button('refund', 'ghost-danger')}
       </div>
-      {canShip && order.state === 'shipped' && <details class="disclosure"><summary>{t('order.editTracking')}</summary><ShipForm order={order} send={send} /></details>}
+      {canShip && order.state === 'shipped' && (
+        <details class="disclosure">
+          <summary>{t('order.editTracking')}</summary>
+          <ShipForm order={order} send={send} />
+        </details>
+      )}
       <ErrorLine problem={problem} />
       {isRefunding && <PartialRefund order={order} hat={hat} onChange={onChange} onClose={() => setRefunding(false)} />}
       {isAsking && <Confirmation attempt={asking} onYes={() => take(asking)} onNo={() => ask(undefined)} />}
@@ -103,10 +164,25 @@ export function OrderActions({ order, hat, onChange, reload }: { order: OrderPag
 
 function Confirmation({ attempt, onYes, onNo }: { attempt: Question; onYes: () => void; onNo: () => void }): VNode {
   const { step, seen, staleAmount } = attempt;
-  const values = { amount: money(isPaymentStep(step) ? seen.amount_due : refundable(seen), seen.currency), title: seen.title };
+  const values = {
+    amount: money(isPaymentStep(step) ? seen.amount_due : refundable(seen), seen.currency),
+    title: seen.title,
+  };
   return (
-    <Confirm title={t(`order.ask.${step}`, values)} text={t(stepWarning(step, seen), values)} yes={t(`order.action.${step}`, values)} no={t('order.back')} danger={step === 'cancel' || step === 'refund'} onYes={onYes} onNo={onNo}>
-      {staleAmount !== undefined && <p class="banner warn" role="alert" data-testid="amount-changed">{t('order.amountChanged', { before: money(staleAmount, seen.currency), amount: values.amount })}</p>}
+    <Confirm
+      title={t(`order.ask.${step}`, values)}
+      text={t(stepWarning(step, seen), values)}
+      yes={t(`order.action.${step}`, values)}
+      no={t('order.back')}
+      danger={step === 'cancel' || step === 'refund'}
+      onYes={onYes}
+      onNo={onNo}
+    >
+      {staleAmount !== undefined && (
+        <p class="banner warn" role="alert" data-testid="amount-changed">
+          {t('order.amountChanged', { before: money(staleAmount, seen.currency), amount: values.amount })}
+        </p>
+      )}
     </Confirm>
   );
 }
@@ -126,8 +202,13 @@ function Instructions({ order }: { order: OrderPage }): VNode {
 function PaymentForm({ amount, onReport }: { amount: string; onReport: (note: string) => void }): VNode {
   return (
     <form class="stack" onSubmit={(event) => onReport(submitted(event)('note'))}>
-      <label class="field">{t('order.noteLabel')}<input name="note" maxLength={200} autocomplete="name" /></label>
-      <GuardedButton meaning={amount} type="submit" class="button big" data-action="report_payment">{t('order.action.report_payment', { amount })}</GuardedButton>
+      <label class="field">
+        {t('order.noteLabel')}
+        <input name="note" maxLength={200} autocomplete="name" />
+      </label>
+      <GuardedButton meaning={amount} type="submit" class="button big" data-action="report_payment">
+        {t('order.action.report_payment', { amount })}
+      </GuardedButton>
     </form>
   );
 }
@@ -138,7 +219,12 @@ function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
   const submit = (event: Event) => {
     const value = submitted(event);
     const lots = paid.map(({ auction }) => auction).filter((id) => !heldBack.includes(id));
-    send({ action: 'ship', carrier: value('carrier'), ...(value('tracking') && { tracking_number: value('tracking') }), ...(lots.length < paid.length && { lots }) });
+    send({
+      action: 'ship',
+      carrier: value('carrier'),
+      ...(value('tracking') && { tracking_number: value('tracking') }),
+      ...(lots.length < paid.length && { lots }),
+    });
   };
   return (
     <form class="stack" onSubmit={submit}>
@@ -147,19 +233,48 @@ function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
           <legend>{t('order.inParcel')}</legend>
           {paid.map(({ auction, title }) => (
             <label key={auction} class="check">
-              <input type="checkbox" name="lot" value={auction} checked={!heldBack.includes(auction)} disabled={auction === order.auction}
-                onChange={(event) => holdBack(event.currentTarget.checked ? heldBack.filter((id) => id !== auction) : [...heldBack, auction])} />
+              <input
+                type="checkbox"
+                name="lot"
+                value={auction}
+                checked={!heldBack.includes(auction)}
+                disabled={auction === order.auction}
+                onChange={(event) =>
+                  holdBack(
+                    event.currentTarget.checked ? heldBack.filter((id) => id !== auction) : [...heldBack, auction],
+                  )
+                }
+              />
               <span class="truncate">{title}</span>
             </label>
           ))}
         </fieldset>
       )}
       <div class="field-pair">
-        <label class="field">{t('order.carrier')}<input name="carrier" list="carriers" required maxLength={60} autocomplete="off" defaultValue={order.carrier ?? ''} /></label>
-        <label class="field">{t('order.tracking')}<input name="tracking" maxLength={60} autocomplete="off" defaultValue={order.tracking_number ?? ''} /></label>
+        <label class="field">
+          {t('order.carrier')}
+          <input
+            name="carrier"
+            list="carriers"
+            required
+            maxLength={60}
+            autocomplete="off"
+            defaultValue={order.carrier ?? ''}
+          />
+        </label>
+        <label class="field">
+          {t('order.tracking')}
+          <input name="tracking" maxLength={60} autocomplete="off" defaultValue={order.tracking_number ?? ''} />
+        </label>
       </div>
-      <datalist id="carriers">{suggestedCarriers(order.address?.country).map((name) => <option key={name} value={name} />)}</datalist>
-      <GuardedButton type="submit" class={order.state === 'paid' ? 'button big' : 'button soft'} data-action="ship">{t(order.state === 'paid' ? 'order.action.ship' : 'ui.save')}</GuardedButton>
+      <datalist id="carriers">
+        {suggestedCarriers(order.address?.country).map((name) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+      <GuardedButton type="submit" class={order.state === 'paid' ? 'button big' : 'button soft'} data-action="ship">
+        {t(order.state === 'paid' ? 'order.action.ship' : 'ui.save')}
+      </GuardedButton>
     </form>
   );
 }

@@ -1,7 +1,15 @@
 /** The shipping address form, and an address as text. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { type AddressField, addressFields, addressLines, cleanAddress, COUNTRIES, missingFields, refusedField } from '../../core/address';
+import {
+  type AddressField,
+  addressFields,
+  addressLines,
+  cleanAddress,
+  COUNTRIES,
+  missingFields,
+  refusedField,
+} from '../../core/address';
 import type { ShippingAddress } from '../../core/order';
 import { locale, t } from '../../i18n';
 import { problemOf } from '../../net/api';
@@ -23,43 +31,93 @@ const INPUTS = {
 
 const countryName = (code: string): string => new Intl.DisplayNames(locale.value, { type: 'region' }).of(code) ?? code;
 
-export const addressText = (address: ShippingAddress): string => [address.name, address.phone, ...addressLines(address), countryName(address.country)].join('\n');
+export const addressText = (address: ShippingAddress): string =>
+  [address.name, address.phone, ...addressLines(address), countryName(address.country)].join('\n');
 
 export function AddressView({ address }: { address: ShippingAddress }): VNode {
   return (
     <div class="address" data-testid="address">
-      <p><strong>{address.name}</strong> <span class="muted">{address.phone}</span></p>
-      {[...addressLines(address), countryName(address.country)].map((line, index) => <p key={index} class="muted">{line}</p>)}
+      <p>
+        <strong>{address.name}</strong> <span class="muted">{address.phone}</span>
+      </p>
+      {[...addressLines(address), countryName(address.country)].map((line, index) => (
+        <p key={index} class="muted">
+          {line}
+        </p>
+      ))}
       {address.note && <p class="address-note">{address.note}</p>}
     </div>
   );
 }
 
-export function CountrySelect({ id, value, onChange }: { id: string; value: string; onChange: (country: string) => void }): VNode {
+export function CountrySelect({
+  id,
+  value,
+  onChange,
+}: {
+  id: string;
+  value: string;
+  onChange: (country: string) => void;
+}): VNode {
   const countries = useMemo(() => {
     const names = new Intl.DisplayNames(locale.value, { type: 'region' });
     const all = COUNTRIES.map((code) => ({ code, name: names.of(code) ?? code }));
     all.sort((a, b) => a.name.localeCompare(b.name, locale.value));
-    return all.map(({ code, name }) => <option key={code} value={code}>{name}</option>);
+    return all.map(({ code, name }) => (
+      <option key={code} value={code}>
+        {name}
+      </option>
+    ));
   }, [locale.value]);
-  return <select id={id} autocomplete="shipping country" value={value} onChange={(e) => onChange(e.currentTarget.value)}>{countries}</select>;
+  return (
+    <select id={id} autocomplete="shipping country" value={value} onChange={(e) => onChange(e.currentTarget.value)}>
+      {countries}
+    </select>
+  );
 }
 
-export function AddressForm({ address, invalid, onChange }: { address: ShippingAddress; invalid: AddressField[]; onChange: (address: ShippingAddress) => void }): VNode {
+export function AddressForm({
+  address,
+  invalid,
+  onChange,
+}: {
+  address: ShippingAddress;
+  invalid: AddressField[];
+  onChange: (address: ShippingAddress) => void;
+}): VNode {
   return (
     <div class="address-form">
-      <label class="field">{t('address.country')}
-        <CountrySelect id="address-country" value={address.country} onChange={(country) => onChange({ ...address, country })} />
+      <label class="field">
+        {t('address.country')}
+        <CountrySelect
+          id="address-country"
+          value={address.country}
+          onChange={(country) => onChange({ ...address, country })}
+        />
       </label>
       {addressFields(address.country).map((field) => {
         const [id, isInvalid] = [`address-${field}`, invalid.includes(field)];
-        const error = address[field]?.trim() ? (field === 'phone' || field === 'postal_code' ? (`address.invalid.${field}` as const) : 'address.invalid') : 'address.required';
+        const error = address[field]?.trim()
+          ? field === 'phone' || field === 'postal_code'
+            ? (`address.invalid.${field}` as const)
+            : 'address.invalid'
+          : 'address.required';
         return (
           <div key={field} class={`field field-${field}`}>
             <label for={id}>{t(`address.${field}`)}</label>
-            <input id={id} {...INPUTS[field]} value={address[field] ?? ''} aria-invalid={isInvalid} aria-describedby={isInvalid ? `${id}-error` : undefined}
-              onInput={(e) => onChange({ ...address, [field]: e.currentTarget.value })} />
-            {isInvalid && <p class="field-error" id={`${id}-error`}>{t(error)}</p>}
+            <input
+              id={id}
+              {...INPUTS[field]}
+              value={address[field] ?? ''}
+              aria-invalid={isInvalid}
+              aria-describedby={isInvalid ? `${id}-error` : undefined}
+              onInput={(e) => onChange({ ...address, [field]: e.currentTarget.value })}
+            />
+            {isInvalid && (
+              <p class="field-error" id={`${id}-error`}>
+                {t(error)}
+              </p>
+            )}
           </div>
         );
       })}
@@ -67,7 +125,12 @@ export function AddressForm({ address, invalid, onChange }: { address: ShippingA
   );
 }
 
-interface AddressEditorProps { initial: ShippingAddress; submitLabel: string; onSave: (address: ShippingAddress) => Promise<void>; children?: ComponentChildren }
+interface AddressEditorProps {
+  initial: ShippingAddress;
+  submitLabel: string;
+  onSave: (address: ShippingAddress) => Promise<void>;
+  children?: ComponentChildren;
+}
 
 /** A form that saves an address, and marks the field that the server refuses. */
 export function AddressEditor({ initial, submitLabel, onSave, children }: AddressEditorProps): VNode {
@@ -102,7 +165,9 @@ export function AddressEditor({ initial, submitLabel, onSave, children }: Addres
       {children}
       <AddressForm address={address} invalid={invalid} onChange={edit} />
       <ErrorLine problem={problem} />
-      <button type="submit" class="button big" aria-disabled={isBusy}>{submitLabel}</button>
+      <button type="submit" class="button big" aria-disabled={isBusy}>
+        {submitLabel}
+      </button>
     </form>
   );
 }

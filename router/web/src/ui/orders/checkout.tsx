@@ -16,7 +16,10 @@ import { SimulatedNotice } from '../payments/parts';
 import { AddressForm, AddressView } from './address';
 import { GuestWarning, LotList, OrderNotFound, Totals } from './parts';
 
-interface Start { quote: Quote; address: ShippingAddress }
+interface Start {
+  quote: Quote;
+  address: ShippingAddress;
+}
 
 interface CheckoutProps {
   id: string;
@@ -31,7 +34,8 @@ interface CheckoutProps {
 /** Prefills the address from this order, the buyer's wallet or their latest order. */
 async function startingAddress(quote: Quote): Promise<ShippingAddress> {
   const saved = quote.address ?? (hasAccount.peek() ? (await getWallet().catch(() => undefined))?.address : undefined);
-  const earlier = saved ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
+  const earlier =
+    saved ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
   return earlier ?? blankAddress(navigator.language, quote.currency);
 }
 
@@ -39,17 +43,27 @@ export function CheckoutFlow(props: CheckoutProps): VNode {
   const { id, isEditing = false, onDone } = props;
   const [start, setStart] = useState<Start | { done: OrderPage } | undefined>(undefined);
   const { problem, run } = useSingleAction();
-  const load = () => run(async () => {
-    const order = await getOrderPage(id, 'bidder');
-    const isOpen = order.available_actions.includes('checkout') && (order.status === 'awaiting_checkout' || isEditing);
-    if (!isOpen) return setStart({ done: order });
-    const quote = await getQuote(id, true);
-    setStart({ quote, address: await startingAddress(quote) });
-  });
+  const load = () =>
+    run(async () => {
+      const order = await getOrderPage(id, 'bidder');
+      const isOpen =
+        order.available_actions.includes('checkout') && (order.status === 'awaiting_checkout' || isEditing);
+      if (!isOpen) return setStart({ done: order });
+      const quote = await getQuote(id, true);
+      setStart({ quote, address: await startingAddress(quote) });
+    });
   useEffect(load, []);
   useEffect(() => (start && 'done' in start ? onDone(start.done) : undefined), [start]);
   if (problem?.status === 404) return <OrderNotFound />;
-  if (problem) return <div class="page-end"><ErrorLine problem={problem} /><button type="button" class="button soft" onClick={load}>{t('ui.retry')}</button></div>;
+  if (problem)
+    return (
+      <div class="page-end">
+        <ErrorLine problem={problem} />
+        <button type="button" class="button soft" onClick={load}>
+          {t('ui.retry')}
+        </button>
+      </div>
+    );
   return start && 'quote' in start ? <CheckoutForm {...props} start={start} /> : <SkeletonRows />;
 }
 
@@ -73,7 +87,11 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
   };
   const place = async () => {
     try {
-      const order = await checkOut(id, { address: locked ?? cleanAddress(address), lots: quote.lots.map((lot) => lot.auction), total: quote.total });
+      const order = await checkOut(id, {
+        address: locked ?? cleanAddress(address),
+        lots: quote.lots.map((lot) => lot.auction),
+        total: quote.total,
+      });
       if (quote.payment_mode !== 'provider') return onDone(order);
       const paying = await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total });
       onDone(paying, paying.charge?.url);
@@ -97,8 +115,18 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
   };
   const payControls = (
     <>
-      {problem?.code === 'stale' ? <p class="field-error" role="alert">{t('checkout.stale')}</p> : <ErrorLine problem={problem} />}
-      <GuardedButton meaning={quote.total} type="submit" class="button big" aria-disabled={isBusy}>{quote.payment_mode === 'direct' ? t('checkout.place') : t('order.action.pay', { amount: money(quote.total, quote.currency) })}</GuardedButton>
+      {problem?.code === 'stale' ? (
+        <p class="field-error" role="alert">
+          {t('checkout.stale')}
+        </p>
+      ) : (
+        <ErrorLine problem={problem} />
+      )}
+      <GuardedButton meaning={quote.total} type="submit" class="button big" aria-disabled={isBusy}>
+        {quote.payment_mode === 'direct'
+          ? t('checkout.place')
+          : t('order.action.pay', { amount: money(quote.total, quote.currency) })}
+      </GuardedButton>
     </>
   );
   return (
@@ -124,8 +152,11 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
               </button>
             )}
           </div>
-          {hasForm && !locked ? <AddressForm address={address} invalid={invalid} onChange={edit} />
-            : <AddressView address={locked ?? address} />}
+          {hasForm && !locked ? (
+            <AddressForm address={address} invalid={invalid} onChange={edit} />
+          ) : (
+            <AddressView address={locked ?? address} />
+          )}
           {locked && <p class="hint">{t('checkout.locked')}</p>}
         </section>
         <section class="panel stack checkout-total">
@@ -134,11 +165,18 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
           <SimulatedNotice />
           {!isSheet && payControls}
           {quote.payment_mode === 'direct' && <p class="hint">{t('checkout.direct')}</p>}
-          {!isSheet && <a class="link" href={href({ page: 'order', id })}>{t('checkout.details')}</a>}
+          {!isSheet && (
+            <a class="link" href={href({ page: 'order', id })}>
+              {t('checkout.details')}
+            </a>
+          )}
         </section>
         {isSheet && (
           <div class="checkout-pay">
-            <p class="money"><span>{t('order.total')}</span><span>{money(quote.total, quote.currency)}</span></p>
+            <p class="money">
+              <span>{t('order.total')}</span>
+              <span>{money(quote.total, quote.currency)}</span>
+            </p>
             {payControls}
           </div>
         )}

@@ -7,7 +7,13 @@ import type { Hat } from '../../net/session';
 import { Dialog } from '../kit/dialog';
 import { AddressEditor } from './address';
 
-interface CorrectionProps { order: OrderPage; hat: Hat; current: ShippingAddress; onChange: (order: OrderPage) => void; onClose: () => void }
+interface CorrectionProps {
+  order: OrderPage;
+  hat: Hat;
+  current: ShippingAddress;
+  onChange: (order: OrderPage) => void;
+  onClose: () => void;
+}
 
 export function AddressCorrection({ order, hat, current, onChange, onClose }: CorrectionProps): VNode {
   const save = async (address: ShippingAddress) => {
@@ -16,7 +22,9 @@ export function AddressCorrection({ order, hat, current, onChange, onClose }: Co
   };
   return (
     <Dialog title={t('address.correct')} testId="correct-address" onClose={onClose}>
-      <AddressEditor initial={current} submitLabel={t('ui.save')} onSave={save}><p class="muted">{t('address.correctText')}</p></AddressEditor>
+      <AddressEditor initial={current} submitLabel={t('ui.save')} onSave={save}>
+        <p class="muted">{t('address.correctText')}</p>
+      </AddressEditor>
     </Dialog>
   );
 }

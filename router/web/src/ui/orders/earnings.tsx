@@ -15,7 +15,10 @@ import { eventName } from './history';
 
 const TITLES_POLL_MS = 60_000;
 /** With a card processor, the seller neither receives a buyer's money nor pays the commission. */
-const CARD_LABELS: Partial<Record<Figure['account'], Key>> = { seller_cash: 'ledger.paidOut', commission_owed: 'ledger.commissionDeducted' };
+const CARD_LABELS: Partial<Record<Figure['account'], Key>> = {
+  seller_cash: 'ledger.paidOut',
+  commission_owed: 'ledger.commissionDeducted',
+};
 
 export function Earnings(): VNode {
   const isDirect = usePaymentSetup()?.provider === 'direct';
@@ -29,9 +32,16 @@ export function Earnings(): VNode {
   // An entry names its lots only by id.
   const [sales = []] = useLooks(TITLES_POLL_MS, listRecentSales, []);
   const titleOf = (lot: string) => sales.find(({ auction }) => auction === lot)?.title ?? t('ledger.viewLot');
-  if (list.items?.length === 0) return <EmptyState icon={<Box />} title={t('sales.empty')} text={t('ledger.emptyText')} />;
+  if (list.items?.length === 0)
+    return <EmptyState icon={<Box />} title={t('sales.empty')} text={t('ledger.emptyText')} />;
   if (!list.items && list.problem?.status === 503) {
-    return <EmptyState icon={<Box />} title={t('ledger.unavailable')}><button type="button" class="button soft" onClick={list.more}>{t('ui.retry')}</button></EmptyState>;
+    return (
+      <EmptyState icon={<Box />} title={t('ledger.unavailable')}>
+        <button type="button" class="button soft" onClick={list.more}>
+          {t('ui.retry')}
+        </button>
+      </EmptyState>
+    );
   }
   return (
     <div class="stack" data-testid="earnings">
@@ -40,33 +50,86 @@ export function Earnings(): VNode {
           <h2>{t('ledger.totals', { currency })}</h2>
           <dl class="totals money">
             <Figures rows={figures(accounts, 'income')} currency={currency} />
-            <div class="total"><dt>{t('ledger.net')}</dt><dd data-testid="net-sales">{money(netSales(accounts), currency)}</dd></div>
+            <div class="total">
+              <dt>{t('ledger.net')}</dt>
+              <dd data-testid="net-sales">{money(netSales(accounts), currency)}</dd>
+            </div>
           </dl>
           <p class="hint">{t('ledger.netHint')}</p>
-          {figures(accounts, 'funds').length > 0 && <dl class="totals money pay-box"><Figures rows={figures(accounts, 'funds')} currency={currency} /></dl>}
-          {figures(accounts, 'funds').map(({ account, amount }) => account === 'commission_owed' && isDirect && <p key={account} class="banner warn" data-testid="commission-owed">{t('ledger.commissionOwed', { amount: money(amount, currency) })}</p>)}
+          {figures(accounts, 'funds').length > 0 && (
+            <dl class="totals money pay-box">
+              <Figures rows={figures(accounts, 'funds')} currency={currency} />
+            </dl>
+          )}
+          {figures(accounts, 'funds').map(
+            ({ account, amount }) =>
+              account === 'commission_owed' &&
+              isDirect && (
+                <p key={account} class="banner warn" data-testid="commission-owed">
+                  {t('ledger.commissionOwed', { amount: money(amount, currency) })}
+                </p>
+              ),
+          )}
         </section>
       ))}
       {list.items && <h2>{t('ledger.activity')}</h2>}
-      <ol class="ledger-entries">{list.items?.map((entry, index) => <Entry key={index} entry={entry} titleOf={titleOf} />)}</ol>
+      <ol class="ledger-entries">
+        {list.items?.map((entry, index) => (
+          <Entry key={index} entry={entry} titleOf={titleOf} />
+        ))}
+      </ol>
       <PageEnd list={list} />
     </div>
   );
 }
 
 /** `isChange` gives increases a plus sign. */
-function Figures({ rows, currency, isChange = false }: { rows: Figure[]; currency: string; isChange?: boolean }): VNode {
+function Figures({
+  rows,
+  currency,
+  isChange = false,
+}: {
+  rows: Figure[];
+  currency: string;
+  isChange?: boolean;
+}): VNode {
   const takesCards = usePaymentSetup()?.takes_cards;
   const signOf = (amount: number) => (amount < 0 ? '−' : isChange ? '+' : '');
-  return <>{rows.map(({ account, amount }) => <div key={account} data-account={account}><dt>{t((takesCards ? CARD_LABELS[account] : undefined) ?? `ledger.account.${account}`)}</dt><dd>{signOf(amount) + money(Math.abs(amount), currency)}</dd></div>)}</>;
+  return (
+    <>
+      {rows.map(({ account, amount }) => (
+        <div key={account} data-account={account}>
+          <dt>{t((takesCards ? CARD_LABELS[account] : undefined) ?? `ledger.account.${account}`)}</dt>
+          <dd>{signOf(amount) + money(Math.abs(amount), currency)}</dd>
+        </div>
+      ))}
+    </>
+  );
 }
 
-function Entry({ entry: { event, lots, currency, at_ms: atMs, postings }, titleOf }: { entry: LedgerEntry; titleOf: (lot: string) => string }): VNode {
+function Entry({
+  entry: { event, lots, currency, at_ms: atMs, postings },
+  titleOf,
+}: {
+  entry: LedgerEntry;
+  titleOf: (lot: string) => string;
+}): VNode {
   return (
     <li data-event={event}>
-      <p class="event-head"><strong>{eventName(event)}</strong><span class="hint">{when(atMs)}</span></p>
-      <p class="ledger-lots">{lots.map((lot) => <a key={lot} class="link truncate" href={href({ page: 'room', id: lot })}>{titleOf(lot)}</a>)}</p>
-      <dl class="totals money small"><Figures rows={[...figures(postings, 'income'), ...figures(postings, 'funds')]} currency={currency} isChange /></dl>
+      <p class="event-head">
+        <strong>{eventName(event)}</strong>
+        <span class="hint">{when(atMs)}</span>
+      </p>
+      <p class="ledger-lots">
+        {lots.map((lot) => (
+          <a key={lot} class="link truncate" href={href({ page: 'room', id: lot })}>
+            {titleOf(lot)}
+          </a>
+        ))}
+      </p>
+      <dl class="totals money small">
+        <Figures rows={[...figures(postings, 'income'), ...figures(postings, 'funds')]} currency={currency} isChange />
+      </dl>
     </li>
   );
 }

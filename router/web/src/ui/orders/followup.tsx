@@ -21,7 +21,17 @@ const DUE_HOURS = 48;
 const SHOW_POLL_MS = 60_000;
 
 /** `sale` is the lot's latest offer. */
-export function SellerFollowUp({ order, sale, hat, onChange }: { order: OrderPage; sale: Order; hat: Hat; onChange: () => void }): VNode {
+export function SellerFollowUp({
+  order,
+  sale,
+  hat,
+  onChange,
+}: {
+  order: OrderPage;
+  sale: Order;
+  hat: Hat;
+  onChange: () => void;
+}): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [asking, ask] = useState<NextOffer | 'unpriced' | undefined>(undefined);
   const { auction } = order;
@@ -32,17 +42,52 @@ export function SellerFollowUp({ order, sale, hat, onChange }: { order: OrderPag
     close();
     run(async () => navigate(offerHref((await request()).offer)));
   };
-  const button = (step: string, label: string, style: string, onClick: () => void) => <GuardedButton meaning={order.state} class={`button ${style}`} aria-disabled={isBusy} data-step={step} onClick={onClick}>{label}</GuardedButton>;
+  const button = (step: string, label: string, style: string, onClick: () => void) => (
+    <GuardedButton
+      meaning={order.state}
+      class={`button ${style}`}
+      aria-disabled={isBusy}
+      data-step={step}
+      onClick={onClick}
+    >
+      {label}
+    </GuardedButton>
+  );
   return (
     <div class="order-buttons">
-      {steps.includes('latest') && <a class="button soft" data-step="latest" href={offerHref(sale.offer)}>{t('order.latestOffer')}</a>}
-      {steps.includes('deadline') && button('due', t('order.setDue', { n: DUE_HOURS }), 'soft', () => run(() => takeOrder(auction, { step: 'due', hours: DUE_HOURS }, hat).then(onChange)))}
-      {steps.includes('offer') && button('offer', t('order.offer'), '', () => run(async () => ask(await getNextOffer(auction, hat))))}
+      {steps.includes('latest') && (
+        <a class="button soft" data-step="latest" href={offerHref(sale.offer)}>
+          {t('order.latestOffer')}
+        </a>
+      )}
+      {steps.includes('deadline') &&
+        button('due', t('order.setDue', { n: DUE_HOURS }), 'soft', () =>
+          run(() => takeOrder(auction, { step: 'due', hours: DUE_HOURS }, hat).then(onChange)),
+        )}
+      {steps.includes('offer') &&
+        button('offer', t('order.offer'), '', () => run(async () => ask(await getNextOffer(auction, hat))))}
       {steps.includes('unpriced_offer') && button('offer', t('order.offer'), '', () => ask('unpriced'))}
       {steps.includes('relist') && <Relist lot={auction} />}
       <ErrorLine problem={problem} />
-      {typeof asking === 'object' && <OfferDialog next={asking} onClose={close} onOffer={() => offer(() => makeOffer(auction, hat, { offer: asking.offer, below_reserve: asking.below_reserve }))} />}
-      {asking === 'unpriced' && <Confirm title={t('order.ask.unpricedOffer')} text={t('order.warn.unpricedOffer')} yes={t('order.sendOffer')} no={t('order.back')} onNo={close} onYes={() => offer(() => takeOrder(auction, { step: 'offer' }, hat))} />}
+      {typeof asking === 'object' && (
+        <OfferDialog
+          next={asking}
+          onClose={close}
+          onOffer={() =>
+            offer(() => makeOffer(auction, hat, { offer: asking.offer, below_reserve: asking.below_reserve }))
+          }
+        />
+      )}
+      {asking === 'unpriced' && (
+        <Confirm
+          title={t('order.ask.unpricedOffer')}
+          text={t('order.warn.unpricedOffer')}
+          yes={t('order.sendOffer')}
+          no={t('order.back')}
+          onNo={close}
+          onYes={() => offer(() => takeOrder(auction, { step: 'offer' }, hat))}
+        />
+      )}
     </div>
   );
 }
@@ -57,10 +102,19 @@ function OfferDialog({ next, onOffer, onClose }: { next: NextOffer; onOffer: () 
     <Dialog title={t('order.ask.offer', { amount })} role="alertdialog" onClose={onClose}>
       <form class="stack" onSubmit={submit}>
         <p class="muted">{t('order.warn.offer')}</p>
-        {next.below_reserve && <label class="check banner warn"><input type="checkbox" name="below_reserve" required />{t('order.belowReserve', { amount })}</label>}
+        {next.below_reserve && (
+          <label class="check banner warn">
+            <input type="checkbox" name="below_reserve" required />
+            {t('order.belowReserve', { amount })}
+          </label>
+        )}
         <div class="dialog-actions">
-          <button type="button" class="button soft" data-testid="no" autofocus onClick={onClose}>{t('order.back')}</button>
-          <GuardedButton type="submit" class="button" data-testid="yes">{t('order.sendOffer')}</GuardedButton>
+          <button type="button" class="button soft" data-testid="no" autofocus onClick={onClose}>
+            {t('order.back')}
+          </button>
+          <GuardedButton type="submit" class="button" data-testid="yes">
+            {t('order.sendOffer')}
+          </GuardedButton>
         </div>
       </form>
     </Dialog>
@@ -70,7 +124,11 @@ function OfferDialog({ next, onOffer, onClose }: { next: NextOffer; onOffer: () 
 /** A lot goes back into its show's queue until that show ends. Otherwise it becomes a new listing. */
 function Relist({ lot }: { lot: string }): VNode | null {
   const { isBusy, problem, run } = useSingleAction();
-  const [show, , hasFailed] = useLooks(SHOW_POLL_MS, async (signal) => (await showOfLot(lot, signal).catch(ignoreNotFound)) ?? null, [lot]);
+  const [show, , hasFailed] = useLooks(
+    SHOW_POLL_MS,
+    async (signal) => (await showOfLot(lot, signal).catch(ignoreNotFound)) ?? null,
+    [lot],
+  );
   if (show === undefined && !hasFailed) return null;
   if (!show || show.phase === 'ended') return <Again id={lot} />;
   const relist = async () => {
@@ -79,7 +137,9 @@ function Relist({ lot }: { lot: string }): VNode | null {
   };
   return (
     <>
-      <GuardedButton class="button soft" data-step="relist" aria-disabled={isBusy} onClick={() => run(relist)}>{t('order.runAgain')}</GuardedButton>
+      <GuardedButton class="button soft" data-step="relist" aria-disabled={isBusy} onClick={() => run(relist)}>
+        {t('order.runAgain')}
+      </GuardedButton>
       <ErrorLine problem={problem} />
     </>
   );

@@ -9,7 +9,15 @@ import { useLooks } from '../../state/looks';
 
 /** For the few events that leave the order page as it is. */
 const POLL_MS = 60_000;
-const EVENTS_WITH_AMOUNT = new Set(['created', 'checked_out', 'payment_reported', 'paid', 'refunded', 'partly_refunded', 'payout_reversed']);
+const EVENTS_WITH_AMOUNT = new Set([
+  'created',
+  'checked_out',
+  'payment_reported',
+  'paid',
+  'refunded',
+  'partly_refunded',
+  'payout_reversed',
+]);
 
 /** A later release may add events. */
 export function eventName(event: string | null | undefined): string {
@@ -29,10 +37,18 @@ export function OrderHistory({ order, hat }: { order: OrderPage; hat: Hat }): VN
   if (!events?.length) return null;
   const rows = events.map(({ event, by, amount, at_ms: atMs }, index) => (
     <li key={index} data-event={event}>
-      <p class="event-head"><strong>{eventName(event)}</strong>{EVENTS_WITH_AMOUNT.has(event) && <span class="money">{money(amount, order.currency)}</span>}</p>
+      <p class="event-head">
+        <strong>{eventName(event)}</strong>
+        {EVENTS_WITH_AMOUNT.has(event) && <span class="money">{money(amount, order.currency)}</span>}
+      </p>
       <p class="hint">{[when(atMs), actorName(by)].filter(Boolean).join(' · ')}</p>
     </li>
   ));
   rows.reverse();
-  return <section class="panel stack" data-testid="order-history"><h2>{t('order.history')}</h2><ol class="order-events">{rows}</ol></section>;
+  return (
+    <section class="panel stack" data-testid="order-history">
+      <h2>{t('order.history')}</h2>
+      <ol class="order-events">{rows}</ol>
+    </section>
+  );
 }

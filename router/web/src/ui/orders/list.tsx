@@ -50,11 +50,14 @@ export function OrderList({ side }: { side: Side }): VNode {
   const list = usePaged((cursor, signal) => listOrders(side, cursor, signal));
   useRefresh(side, list);
   const [filter, setFilter] = useState<Filter>('all');
-  const matching = (one: Filter) => (list.items ?? []).filter((order) => one === 'all' || (STATUS_GROUPS[one] as OrderState[]).includes(order.state));
+  const matching = (one: Filter) =>
+    (list.items ?? []).filter((order) => one === 'all' || (STATUS_GROUPS[one] as OrderState[]).includes(order.state));
   if (list.items?.length === 0 && list.next === undefined) {
     return (
       <EmptyState icon={side === 'sales' ? <Box /> : <Bag />} title={t(`${side}.empty`)} text={t(`${side}.emptyText`)}>
-        <a class="button" href={side === 'sales' ? '/studio' : '/'}>{t(side === 'sales' ? 'home.sell' : 'purchases.browse')}</a>
+        <a class="button" href={side === 'sales' ? '/studio' : '/'}>
+          {t(side === 'sales' ? 'home.sell' : 'purchases.browse')}
+        </a>
       </EmptyState>
     );
   }
@@ -63,13 +66,27 @@ export function OrderList({ side }: { side: Side }): VNode {
       {list.items && (
         <div class="chips" role="group" aria-label={t('order.filter')}>
           {FILTERS.map((one) => (
-            <button key={one} type="button" class="chip" aria-pressed={one === filter} data-filter={one} onClick={() => setFilter(one)}>
-              {t(`order.filter.${one}`)}{list.next === undefined && matching(one).length > 0 && <span class="digits">{matching(one).length}</span>}
+            <button
+              key={one}
+              type="button"
+              class="chip"
+              aria-pressed={one === filter}
+              data-filter={one}
+              onClick={() => setFilter(one)}
+            >
+              {t(`order.filter.${one}`)}
+              {list.next === undefined && matching(one).length > 0 && (
+                <span class="digits">{matching(one).length}</span>
+              )}
             </button>
           ))}
         </div>
       )}
-      <ul class="rows">{matching(filter).map((order) => <OrderRow key={orderKey(order)} order={order} side={side} />)}</ul>
+      <ul class="rows">
+        {matching(filter).map((order) => (
+          <OrderRow key={orderKey(order)} order={order} side={side} />
+        ))}
+      </ul>
       {list.items && matching(filter).length === 0 && <p class="empty">{t('order.filter.none')}</p>}
       <PageEnd list={list} />
     </div>
@@ -80,16 +97,40 @@ function OrderRow({ order, side }: { order: OrderDetails; side: Side }): VNode {
   const other = side === 'sales' ? order.buyer : order.seller;
   const isOffer = isOpenOffer(order);
   const next = isOffer ? undefined : NEXT_STEP[side][order.state];
-  const target = next && order.state === 'awaiting_checkout' ? href({ page: 'checkout', id: order.auction }) : orderHref(order, side === 'sales');
+  const target =
+    next && order.state === 'awaiting_checkout'
+      ? href({ page: 'checkout', id: order.auction })
+      : orderHref(order, side === 'sales');
   const dueMs = order.state === 'payment_reported' ? undefined : order.due_ms;
-  const notes = [order.offer > 1 && !isOffer && t('order.secondChance'), order.cancel_reason && t(`order.reason.${order.cancel_reason}`), dueMs != null && t(isOffer && side === 'purchases' ? 'order.offerEnds' : 'order.due', { when: when(dueMs) })].filter(Boolean);
+  const notes = [
+    order.offer > 1 && !isOffer && t('order.secondChance'),
+    order.cancel_reason && t(`order.reason.${order.cancel_reason}`),
+    dueMs != null && t(isOffer && side === 'purchases' ? 'order.offerEnds' : 'order.due', { when: when(dueMs) }),
+  ].filter(Boolean);
   return (
-    <li class="item-row" data-order={order.auction} data-offer={order.offer} data-status={order.status} data-state={order.state}>
-      <span class="thumb"><Cover id={order.auction} /></span>
+    <li
+      class="item-row"
+      data-order={order.auction}
+      data-offer={order.offer}
+      data-status={order.status}
+      data-state={order.state}
+    >
+      <span class="thumb">
+        <Cover id={order.auction} />
+      </span>
       <div class="item-text">
-        <p class="item-meta"><OrderBadge order={order} /><span>{when(order.created_ms)}</span></p>
-        <a class="item-link truncate" href={target}>{order.title}</a>
-        <p class="item-meta"><strong class="money">{money(order.total, order.currency)}</strong><span class="truncate">{partyName(other.id, other.name)}</span><span class="digits item-number">{order.number}</span></p>
+        <p class="item-meta">
+          <OrderBadge order={order} />
+          <span>{when(order.created_ms)}</span>
+        </p>
+        <a class="item-link truncate" href={target}>
+          {order.title}
+        </a>
+        <p class="item-meta">
+          <strong class="money">{money(order.total, order.currency)}</strong>
+          <span class="truncate">{partyName(other.id, other.name)}</span>
+          <span class="digits item-number">{order.number}</span>
+        </p>
         {notes.length > 0 && <p class="hint">{notes.join(' · ')}</p>}
       </div>
       {next ? <span class="button small item-next">{t(next)}</span> : <Forward />}

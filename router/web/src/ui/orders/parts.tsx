@@ -12,30 +12,54 @@ import { useWays } from '../signin';
 import '../../styles/orders.css';
 
 const TONES: Record<OrderState, string> = {
-  awaiting_checkout: 'warn', awaiting_payment: 'warn', payment_reported: 'warn', paid: 'accent', shipped: 'accent', delivered: 'good', canceled: '', refund_due: 'warn', refunded: '', disputed: 'bad',
+  awaiting_checkout: 'warn',
+  awaiting_payment: 'warn',
+  payment_reported: 'warn',
+  paid: 'accent',
+  shipped: 'accent',
+  delivered: 'good',
+  canceled: '',
+  refund_due: 'warn',
+  refunded: '',
+  disputed: 'bad',
 };
 
-export const StatusBadge = ({ status }: { status: OrderState }): VNode => <span class={`badge ${TONES[status]}`}>{t(`order.status.${status}`)}</span>;
+export const StatusBadge = ({ status }: { status: OrderState }): VNode => (
+  <span class={`badge ${TONES[status]}`}>{t(`order.status.${status}`)}</span>
+);
 
 /** A second-chance offer is optional until its recipient checks out, so it must not read like a debt. */
 export const isOpenOffer = ({ offer, state }: { offer: number; state: OrderState }): boolean =>
   offer > 1 && state === 'awaiting_checkout';
 
 export const OrderBadge = ({ order }: { order: { offer: number; state: OrderState } }): VNode =>
-  (isOpenOffer(order) ? <span class="badge">{t('order.secondChance')}</span> : <StatusBadge status={order.state} />);
+  isOpenOffer(order) ? <span class="badge">{t('order.secondChance')}</span> : <StatusBadge status={order.state} />;
 
-interface LotListProps { lots: OrderLot[]; currency: string; hasLinks?: boolean }
+interface LotListProps {
+  lots: OrderLot[];
+  currency: string;
+  hasLinks?: boolean;
+}
 
 export function LotList({ lots, currency, hasLinks = true }: LotListProps): VNode {
   return (
     <ul class="order-lots" data-testid="lots">
       {lots.map((lot) => (
         <li key={lot.auction} data-lot={lot.auction}>
-          <span class="thumb"><Cover id={lot.auction} /></span>
+          <span class="thumb">
+            <Cover id={lot.auction} />
+          </span>
           <div>
-            {hasLinks ? <a class="clamp" href={href({ page: 'room', id: lot.auction })}>{lot.title}</a>
-              : <p class="clamp small">{lot.title}</p>}
-            {lots.some(({ status }) => (status === 'paid') !== (lot.status === 'paid')) && <StatusBadge status={lot.status} />}
+            {hasLinks ? (
+              <a class="clamp" href={href({ page: 'room', id: lot.auction })}>
+                {lot.title}
+              </a>
+            ) : (
+              <p class="clamp small">{lot.title}</p>
+            )}
+            {lots.some(({ status }) => (status === 'paid') !== (lot.status === 'paid')) && (
+              <StatusBadge status={lot.status} />
+            )}
           </div>
           <span class="money">{money(lot.amount, currency)}</span>
         </li>
@@ -45,13 +69,38 @@ export function LotList({ lots, currency, hasLinks = true }: LotListProps): VNod
 }
 
 /** `shipping` is `undefined` before checkout. */
-export function Totals({ subtotal, shipping, currency }: { subtotal: number; shipping: number | undefined; currency: string }): VNode {
+export function Totals({
+  subtotal,
+  shipping,
+  currency,
+}: {
+  subtotal: number;
+  shipping: number | undefined;
+  currency: string;
+}): VNode {
   const total = subtotal + (shipping ?? 0);
   return (
     <dl class="totals money">
-      <div><dt>{t('order.subtotal')}</dt><dd>{money(subtotal, currency)}</dd></div>
-      <div><dt>{t('order.shipping')}</dt><dd data-testid="shipping-fee">{shipping === undefined ? t('order.shippingLater') : shipping === 0 ? t('order.free') : money(shipping, currency)}</dd></div>
-      <div class="total"><dt>{t('order.total')}</dt><dd data-testid="total" data-minor={total}>{money(total, currency)}</dd></div>
+      <div>
+        <dt>{t('order.subtotal')}</dt>
+        <dd>{money(subtotal, currency)}</dd>
+      </div>
+      <div>
+        <dt>{t('order.shipping')}</dt>
+        <dd data-testid="shipping-fee">
+          {shipping === undefined
+            ? t('order.shippingLater')
+            : shipping === 0
+              ? t('order.free')
+              : money(shipping, currency)}
+        </dd>
+      </div>
+      <div class="total">
+        <dt>{t('order.total')}</dt>
+        <dd data-testid="total" data-minor={total}>
+          {money(total, currency)}
+        </dd>
+      </div>
     </dl>
   );
 }
@@ -63,7 +112,15 @@ export function GuestWarning(): VNode | null {
   return (
     <p class="banner banner-action" data-testid="guest-warning">
       <span>{t(ways?.length ? 'guest.keepOrders' : 'guest.browserOnly')}</span>
-      {Boolean(ways?.length) && <button type="button" class="button small" onClick={() => openSignIn({ accountOnly: true, text: t('guest.moves') })}>{t('signin.title')}</button>}
+      {Boolean(ways?.length) && (
+        <button
+          type="button"
+          class="button small"
+          onClick={() => openSignIn({ accountOnly: true, text: t('guest.moves') })}
+        >
+          {t('signin.title')}
+        </button>
+      )}
     </p>
   );
 }
@@ -71,11 +128,19 @@ export function GuestWarning(): VNode | null {
 export function SignInFirst({ hat, text }: { hat: Hat; text: string }): VNode {
   return (
     <EmptyState icon={<Bag />} title={t('signin.needed')} text={text}>
-      <button type="button" class="button" onClick={() => openSignIn({ hat })}>{t('signin.title')}</button>
+      <button type="button" class="button" onClick={() => openSignIn({ hat })}>
+        {t('signin.title')}
+      </button>
     </EmptyState>
   );
 }
 
 export function OrderNotFound(): VNode {
-  return <EmptyState icon={<Bag />} title={t('order.notFound')} text={t('order.notFoundText')}><a class="button soft" href="/purchases">{t('nav.purchases')}</a></EmptyState>;
+  return (
+    <EmptyState icon={<Bag />} title={t('order.notFound')} text={t('order.notFoundText')}>
+      <a class="button soft" href="/purchases">
+        {t('nav.purchases')}
+      </a>
+    </EmptyState>
+  );
 }

@@ -18,7 +18,11 @@ import '../../styles/orders.css';
 const FEES = ['fee', 'additional_fee'] as const;
 
 /** A shipping rate as it is typed. */
-interface RateDraft { currency: string; fee: string; additional_fee: string }
+interface RateDraft {
+  currency: string;
+  fee: string;
+  additional_fee: string;
+}
 
 /** A blank fee is free. `undefined`: the text is not an amount. */
 function parseFee(text: string, currency: string): number | undefined {
@@ -28,13 +32,28 @@ function parseFee(text: string, currency: string): number | undefined {
 
 /** The saved rates, and a blank one for each currency that the seller uses without a rate. */
 function toDrafts(settings: SellerSettings, inUse: readonly string[]): RateDraft[] {
-  const saved = settings.shipping.map(({ currency, fee, additional_fee }) => ({ currency, fee: plainMoney(fee, currency), additional_fee: plainMoney(additional_fee, currency) }));
-  const missing = saved.length + inUse.length === 0 ? [site.value.currencies[0] ?? (lang.value === 'ko' ? 'KRW' : 'USD')] : unratedCurrencies(settings, inUse);
+  const saved = settings.shipping.map(({ currency, fee, additional_fee }) => ({
+    currency,
+    fee: plainMoney(fee, currency),
+    additional_fee: plainMoney(additional_fee, currency),
+  }));
+  const missing =
+    saved.length + inUse.length === 0
+      ? [site.value.currencies[0] ?? (lang.value === 'ko' ? 'KRW' : 'USD')]
+      : unratedCurrencies(settings, inUse);
   return [...saved, ...missing.map((currency) => ({ currency, fee: '', additional_fee: '' }))];
 }
 
 /** `currencies` are those of the seller's lots. */
-export function SellerSettingsForm({ settings, currencies, onSaved }: { settings: SellerSettings; currencies: readonly string[]; onSaved: (settings: SellerSettings) => void }): VNode {
+export function SellerSettingsForm({
+  settings,
+  currencies,
+  onSaved,
+}: {
+  settings: SellerSettings;
+  currencies: readonly string[];
+  onSaved: (settings: SellerSettings) => void;
+}): VNode {
   const takesCards = usePaymentSetup()?.takes_cards;
   const unrated = unratedCurrencies(settings, currencies);
   const [rates, setRates] = useState(() => toDrafts(settings, currencies));
@@ -47,7 +66,11 @@ export function SellerSettingsForm({ settings, currencies, onSaved }: { settings
     event.preventDefault();
     setSubmitted(true);
     if (!isValid) return;
-    const shipping = rates.map(({ currency, fee, additional_fee }) => ({ currency, fee: parseFee(fee, currency) ?? 0, additional_fee: parseFee(additional_fee, currency) ?? 0 }));
+    const shipping = rates.map(({ currency, fee, additional_fee }) => ({
+      currency,
+      fee: parseFee(fee, currency) ?? 0,
+      additional_fee: parseFee(additional_fee, currency) ?? 0,
+    }));
     run(async () => {
       onSaved(await saveSellerSettings({ shipping, payment_instructions: instructions.trim() }));
       toast(t('ui.saved'));
@@ -56,41 +79,117 @@ export function SellerSettingsForm({ settings, currencies, onSaved }: { settings
   return (
     <form class="stack seller-settings" onSubmit={submit} noValidate>
       <section class="panel stack">
-        <div><h2>{t('settings.shipping')}</h2><p class="muted small">{t('settings.shippingText')}</p></div>
-        {unrated.length > 0 && <p class="banner warn" data-testid="unrated">{t('setup.unrated', { currencies: unrated.join(', ') })}</p>}
+        <div>
+          <h2>{t('settings.shipping')}</h2>
+          <p class="muted small">{t('settings.shippingText')}</p>
+        </div>
+        {unrated.length > 0 && (
+          <p class="banner warn" data-testid="unrated">
+            {t('setup.unrated', { currencies: unrated.join(', ') })}
+          </p>
+        )}
         {rates.map((rate, index) => (
-          <RateRow key={index} rate={rate} currencies={[rate.currency, ...unused]} showErrors={wasSubmitted}
-            onChange={(next) => setRates(rates.flatMap((old) => (old === rate ? (next ?? []) : old)))} />
+          <RateRow
+            key={index}
+            rate={rate}
+            currencies={[rate.currency, ...unused]}
+            showErrors={wasSubmitted}
+            onChange={(next) => setRates(rates.flatMap((old) => (old === rate ? (next ?? []) : old)))}
+          />
         ))}
-        {wasSubmitted && !isValid && <p class="field-error" role="alert">{t('settings.feeInvalid')}</p>}
+        {wasSubmitted && !isValid && (
+          <p class="field-error" role="alert">
+            {t('settings.feeInvalid')}
+          </p>
+        )}
         {unused[0] && (
-          <p><button type="button" class="button soft small" onClick={() => setRates([...rates, { currency: unused[0] ?? '', fee: '', additional_fee: '' }])}><Plus />{t('settings.addCurrency')}</button></p>
+          <p>
+            <button
+              type="button"
+              class="button soft small"
+              onClick={() => setRates([...rates, { currency: unused[0] ?? '', fee: '', additional_fee: '' }])}
+            >
+              <Plus />
+              {t('settings.addCurrency')}
+            </button>
+          </p>
         )}
       </section>
       <section class="panel stack" hidden={takesCards}>
-        <div><h2 id="instructions-title">{t('order.instructions')}</h2><p class="muted small">{t('settings.instructionsText')}</p></div>
-        <textarea id="payment-instructions" aria-labelledby="instructions-title" rows={4} maxLength={1000} placeholder={t('settings.instructionsExample')} value={instructions} onInput={(e) => setInstructions(e.currentTarget.value)} />
+        <div>
+          <h2 id="instructions-title">{t('order.instructions')}</h2>
+          <p class="muted small">{t('settings.instructionsText')}</p>
+        </div>
+        <textarea
+          id="payment-instructions"
+          aria-labelledby="instructions-title"
+          rows={4}
+          maxLength={1000}
+          placeholder={t('settings.instructionsExample')}
+          value={instructions}
+          onInput={(e) => setInstructions(e.currentTarget.value)}
+        />
       </section>
       <ErrorLine problem={problem} />
-      <div class="order-buttons"><button type="submit" class="button" aria-disabled={isBusy}>{t('settings.save')}</button></div>
+      <div class="order-buttons">
+        <button type="submit" class="button" aria-disabled={isBusy}>
+          {t('settings.save')}
+        </button>
+      </div>
     </form>
   );
 }
 
 /** `onChange(undefined)` removes the rate. */
-function RateRow({ rate, currencies, showErrors, onChange }: { rate: RateDraft; currencies: string[]; showErrors: boolean; onChange: (rate: RateDraft | undefined) => void }): VNode {
+function RateRow({
+  rate,
+  currencies,
+  showErrors,
+  onChange,
+}: {
+  rate: RateDraft;
+  currencies: string[];
+  showErrors: boolean;
+  onChange: (rate: RateDraft | undefined) => void;
+}): VNode {
   return (
     <div class="rate-row">
-      <label class="field">{t('search.currency')}
-        <select name="currency" value={rate.currency} onChange={(e) => onChange({ ...rate, currency: e.currentTarget.value })}>{currencies.map((code) => <option key={code} value={code}>{code}</option>)}</select>
+      <label class="field">
+        {t('search.currency')}
+        <select
+          name="currency"
+          value={rate.currency}
+          onChange={(e) => onChange({ ...rate, currency: e.currentTarget.value })}
+        >
+          {currencies.map((code) => (
+            <option key={code} value={code}>
+              {code}
+            </option>
+          ))}
+        </select>
       </label>
       {FEES.map((name) => (
-        <label key={name} class="field">{t(`settings.${name}`)}
-          <input name={name} inputMode="decimal" autocomplete="off" placeholder="0" value={rate[name]} aria-invalid={showErrors && parseFee(rate[name], rate.currency) === undefined}
-            onInput={(e) => onChange({ ...rate, [name]: e.currentTarget.value })} />
+        <label key={name} class="field">
+          {t(`settings.${name}`)}
+          <input
+            name={name}
+            inputMode="decimal"
+            autocomplete="off"
+            placeholder="0"
+            value={rate[name]}
+            aria-invalid={showErrors && parseFee(rate[name], rate.currency) === undefined}
+            onInput={(e) => onChange({ ...rate, [name]: e.currentTarget.value })}
+          />
         </label>
       ))}
-      <button type="button" class="icon-button" aria-label={t('settings.remove', { currency: rate.currency })} onClick={() => onChange(undefined)}><Trash /></button>
+      <button
+        type="button"
+        class="icon-button"
+        aria-label={t('settings.remove', { currency: rate.currency })}
+        onClick={() => onChange(undefined)}
+      >
+        <Trash />
+      </button>
     </div>
   );
 }

@@ -12,10 +12,18 @@ export function headlineAmount(order: Pick<OrderPage, 'state' | 'amount_due' | '
   return order.state === 'refund_due' ? refundable(order) : order.total;
 }
 
-export function statusText({ state, role, payment_mode: mode, available_actions: actions, payout }: Situation & Pick<OrderPage, 'available_actions' | 'payout'>): Key {
+export function statusText({
+  state,
+  role,
+  payment_mode: mode,
+  available_actions: actions,
+  payout,
+}: Situation & Pick<OrderPage, 'available_actions' | 'payout'>): Key {
   if (role === 'buyer') {
     if (state === 'canceled' && mode === 'provider') return 'order.buyer.canceled_provider';
-    return state === 'delivered' && actions.includes('confirm_delivery') ? 'order.buyer.delivery_claimed' : `order.buyer.${state}`;
+    return state === 'delivered' && actions.includes('confirm_delivery')
+      ? 'order.buyer.delivery_claimed'
+      : `order.buyer.${state}`;
   }
   if (state === 'refund_due' && !actions.includes('confirm_refund')) return 'order.seller.refund_pending';
   if (state === 'delivered' && payout?.status === 'scheduled') return 'order.seller.delivery_claimed';
@@ -23,12 +31,16 @@ export function statusText({ state, role, payment_mode: mode, available_actions:
 }
 
 /** The consequence that a step's confirmation names. */
-export function stepWarning(step: Exclude<Step, 'reject_payment'>, { state, role, payment_mode: mode }: Situation): Key {
+export function stepWarning(
+  step: Exclude<Step, 'reject_payment'>,
+  { state, role, payment_mode: mode }: Situation,
+): Key {
   if (step === 'refund' || (step === 'cancel' && role !== 'buyer')) {
     if (state === 'awaiting_checkout' || state === 'awaiting_payment') return 'order.warn.end';
     return mode === 'provider' ? 'order.warn.refund_provider' : 'order.warn.refund';
   }
   if (mode === 'provider' && step === 'refund_dispute') return 'order.warn.refund_provider';
-  if (mode === 'provider' && step === 'confirm_delivery') return role === 'seller' ? 'order.warn.claim_delivery' : 'order.warn.accept_delivery';
+  if (mode === 'provider' && step === 'confirm_delivery')
+    return role === 'seller' ? 'order.warn.claim_delivery' : 'order.warn.accept_delivery';
   return `order.warn.${step}`;
 }

@@ -31,5 +31,9 @@ export function CardReturn(): VNode | null {
     });
   }, []);
   if (outcome === undefined) return null;
-  return <Dialog title={outcome} testId="card-return" onClose={() => setOutcome(undefined)}><p class="muted">{t('wallet.closeTab')}</p></Dialog>;
+  return (
+    <Dialog title={outcome} testId="card-return" onClose={() => setOutcome(undefined)}>
+      <p class="muted">{t('wallet.closeTab')}</p>
+    </Dialog>
+  );
 }

@@ -13,10 +13,18 @@ const SetupDialog = lazy(async () => (await import('./setupdialog')).SetupDialog
 type StepName = SetupStep['name'];
 
 const warningOf = (name: StepName, { unrated }: SellerSetup): string =>
-  (name === 'shipping' && unrated.length > 0 ? t('setup.unrated', { currencies: unrated.join(', ') }) : t(`setup.${name}.text`));
+  name === 'shipping' && unrated.length > 0
+    ? t('setup.unrated', { currencies: unrated.join(', ') })
+    : t(`setup.${name}.text`);
 
 /** Once every step is done it disappears, unless it has a `doneTitle`. It then stays, and its steps can be changed. */
-export function SetupChecklist({ currencies, doneTitle }: { currencies: readonly string[]; doneTitle?: string }): VNode | null {
+export function SetupChecklist({
+  currencies,
+  doneTitle,
+}: {
+  currencies: readonly string[];
+  doneTitle?: string;
+}): VNode | null {
   const setup = useSellerSetup(currencies);
   const [open, setOpen] = useState<StepName | undefined>(undefined);
   const title = setup?.steps.every(({ isDone }) => isDone) ? doneTitle : t('setup.title');
@@ -27,11 +35,32 @@ export function SetupChecklist({ currencies, doneTitle }: { currencies: readonly
       <ol class="checklist">
         {setup.steps.map(({ name, isDone }, index) => (
           <li key={name} data-step={name} data-done={isDone}>
-            <span class="checklist-mark" aria-hidden="true">{isDone ? <Check /> : index + 1}</span>
-            <p><strong id={`setup-${name}`}>{t(`setup.${name}`)}</strong><span class="hint">{isDone ? t('setup.done') : warningOf(name, setup)}</span></p>
-            {!isDone && <button type="button" class="button small" aria-describedby={`setup-${name}`} onClick={() => setOpen(name)}>{t('setup.start')}</button>}
+            <span class="checklist-mark" aria-hidden="true">
+              {isDone ? <Check /> : index + 1}
+            </span>
+            <p>
+              <strong id={`setup-${name}`}>{t(`setup.${name}`)}</strong>
+              <span class="hint">{isDone ? t('setup.done') : warningOf(name, setup)}</span>
+            </p>
+            {!isDone && (
+              <button
+                type="button"
+                class="button small"
+                aria-describedby={`setup-${name}`}
+                onClick={() => setOpen(name)}
+              >
+                {t('setup.start')}
+              </button>
+            )}
             {isDone && doneTitle !== undefined && (
-              <button type="button" class="button small soft" aria-describedby={`setup-${name}`} onClick={() => setOpen(name)}>{t('studio.editShort')}</button>
+              <button
+                type="button"
+                class="button small soft"
+                aria-describedby={`setup-${name}`}
+                onClick={() => setOpen(name)}
+              >
+                {t('studio.editShort')}
+              </button>
             )}
           </li>
         ))}
@@ -49,8 +78,16 @@ export function SetupReminder({ currency }: { currency: string }): VNode | null 
   if (!setup || !step) return null;
   return (
     <>
-      <button type="button" class="banner warn setup-reminder" data-testid="setup-reminder" data-step={step} onClick={() => setOpen(step)}>
-        <Warning /><span>{t(`setup.${step}.short`, { currency })}</span><Forward />
+      <button
+        type="button"
+        class="banner warn setup-reminder"
+        data-testid="setup-reminder"
+        data-step={step}
+        onClick={() => setOpen(step)}
+      >
+        <Warning />
+        <span>{t(`setup.${step}.short`, { currency })}</span>
+        <Forward />
       </button>
       {open && <SetupDialog step={open} setup={setup} keepsPage onClose={() => setOpen(undefined)} />}
     </>

@@ -23,7 +23,10 @@ export function PayoutAccountPanel(): VNode | null {
   if (!status) return null;
   return (
     <section class="panel stack" data-testid="payout-account" data-status={status}>
-      <div class="panel-head"><h2>{t('payouts.title')}</h2><span class={`badge ${TONES[status]}`}>{t(`payouts.status.${status}`)}</span></div>
+      <div class="panel-head">
+        <h2>{t('payouts.title')}</h2>
+        <span class={`badge ${TONES[status]}`}>{t(`payouts.status.${status}`)}</span>
+      </div>
       <Onboarding status={status} />
     </section>
   );
@@ -33,18 +36,33 @@ export function PayoutAccountPanel(): VNode | null {
 export function Onboarding({ status, keepsPage = false }: { status: PayoutStatus; keepsPage?: boolean }): VNode {
   const [country, setCountry] = useState(blankAddress(navigator.language).country);
   const { isBusy, problem, run } = useSingleAction();
-  const createPage = (isNewTab: boolean) => startOnboarding(country, isNewTab ? EARNINGS_PATH : location.pathname + location.search);
+  const createPage = (isNewTab: boolean) =>
+    startOnboarding(country, isNewTab ? EARNINGS_PATH : location.pathname + location.search);
   const start = () => {
     if (!hasAccount.value) return openSignIn({ hat: 'seller', accountOnly: true, text: t('payouts.needsAccount') });
-    return run(async () => (keepsPage ? openHostedPage(createPage, t('ui.loading')) : location.assign(await createPage(false))));
+    return run(async () =>
+      keepsPage ? openHostedPage(createPage, t('ui.loading')) : location.assign(await createPage(false)),
+    );
   };
   return (
     <>
       <p class="muted">{t(`payouts.text.${status}`)}</p>
-      {status === 'none' && <label class="field">{t('payouts.country')}<CountrySelect id="payout-country" value={country} onChange={setCountry} /><span class="hint">{t('payouts.countryHint')}</span></label>}
+      {status === 'none' && (
+        <label class="field">
+          {t('payouts.country')}
+          <CountrySelect id="payout-country" value={country} onChange={setCountry} />
+          <span class="hint">{t('payouts.countryHint')}</span>
+        </label>
+      )}
       <SimulatedNotice />
       <ErrorLine problem={problem} />
-      {status !== 'ready' && <div class="order-buttons"><button type="button" class="button" data-testid="onboard" aria-disabled={isBusy} onClick={start}>{t(status === 'none' ? 'payouts.setUp' : 'payouts.continue')}</button></div>}
+      {status !== 'ready' && (
+        <div class="order-buttons">
+          <button type="button" class="button" data-testid="onboard" aria-disabled={isBusy} onClick={start}>
+            {t(status === 'none' ? 'payouts.setUp' : 'payouts.continue')}
+          </button>
+        </div>
+      )}
     </>
   );
 }

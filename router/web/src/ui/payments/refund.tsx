@@ -13,7 +13,17 @@ import { Confirm, Dialog } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 
-export function PartialRefund({ order, hat, onChange, onClose }: { order: OrderPage; hat: Hat; onChange: (order: OrderPage) => void; onClose: () => void }): VNode {
+export function PartialRefund({
+  order,
+  hat,
+  onChange,
+  onClose,
+}: {
+  order: OrderPage;
+  hat: Hat;
+  onChange: (order: OrderPage) => void;
+  onClose: () => void;
+}): VNode {
   const [text, setText] = useState('');
   const [error, setError] = useState<'invalid' | 'too_large' | undefined>(undefined);
   // Confirming again after a timeout repeats the key, so it cannot refund twice.
@@ -21,13 +31,22 @@ export function PartialRefund({ order, hat, onChange, onClose }: { order: OrderP
   const { problem, run } = useSingleAction();
   if (refund) {
     const amount = money(refund.amount, order.currency);
-    const send = () => run(async () => {
-      onChange(await refundPart(order, hat, refund.amount, refund.key));
-      toast(t('refund.done', { amount }));
-      onClose();
-    });
+    const send = () =>
+      run(async () => {
+        onChange(await refundPart(order, hat, refund.amount, refund.key));
+        toast(t('refund.done', { amount }));
+        onClose();
+      });
     return (
-      <Confirm danger title={t('order.ask.refund', { amount })} text={t(`refund.warn.${order.payment_mode}`)} yes={t('refund.confirm', { amount })} no={t('order.back')} onYes={send} onNo={onClose}>
+      <Confirm
+        danger
+        title={t('order.ask.refund', { amount })}
+        text={t(`refund.warn.${order.payment_mode}`)}
+        yes={t('refund.confirm', { amount })}
+        no={t('order.back')}
+        onYes={send}
+        onNo={onClose}
+      >
         <ErrorLine problem={problem} />
       </Confirm>
     );
@@ -45,13 +64,26 @@ export function PartialRefund({ order, hat, onChange, onClose }: { order: OrderP
         <p class="muted">{t('refund.text', values)}</p>
         <div class="field">
           <label for="refund-amount">{t('refund.amount', { currency: order.currency })}</label>
-          <AmountInput id="refund-amount" currency={order.currency} value={text} aria-invalid={error !== undefined} aria-describedby={error && 'refund-error'} onValue={(next) => {
-            setText(next);
-            setError(undefined);
-          }} />
-          {error && <p class="field-error" id="refund-error" role="alert">{t(`refund.${error}`, values)}</p>}
+          <AmountInput
+            id="refund-amount"
+            currency={order.currency}
+            value={text}
+            aria-invalid={error !== undefined}
+            aria-describedby={error && 'refund-error'}
+            onValue={(next) => {
+              setText(next);
+              setError(undefined);
+            }}
+          />
+          {error && (
+            <p class="field-error" id="refund-error" role="alert">
+              {t(`refund.${error}`, values)}
+            </p>
+          )}
         </div>
-        <button type="submit" class="button big">{t('wallet.continue')}</button>
+        <button type="submit" class="button big">
+          {t('wallet.continue')}
+        </button>
       </form>
     </Dialog>
   );

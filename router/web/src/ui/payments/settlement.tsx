@@ -5,23 +5,49 @@ import { money, t, when } from '../../i18n';
 
 type Payout = NonNullable<OrderPage['payout']>;
 
-const PAYOUT_TONES: Record<Payout['status'], string> = { awaiting_delivery: '', scheduled: 'accent', needs_account: 'warn', held: 'warn', processing: 'accent', paid: 'good' };
+const PAYOUT_TONES: Record<Payout['status'], string> = {
+  awaiting_delivery: '',
+  scheduled: 'accent',
+  needs_account: 'warn',
+  held: 'warn',
+  processing: 'accent',
+  paid: 'good',
+};
 
 export function Settlement({ order }: { order: OrderPage }): VNode {
   const { refunded, chargeback, payout, currency, role, title } = order;
   return (
     <>
-      {refunded > 0 && order.state !== 'refunded' && <p class="banner" data-testid="refunded" data-minor={refunded}>{t('refund.sum', { amount: money(refunded, currency), title })}</p>}
-      {chargeback && <p class={chargeback === 'won' ? 'banner' : 'banner warn'} data-testid="chargeback" data-status={chargeback}>{t(`chargeback.${role === 'buyer' ? 'buyer' : 'seller'}.${chargeback}`)}</p>}
+      {refunded > 0 && order.state !== 'refunded' && (
+        <p class="banner" data-testid="refunded" data-minor={refunded}>
+          {t('refund.sum', { amount: money(refunded, currency), title })}
+        </p>
+      )}
+      {chargeback && (
+        <p class={chargeback === 'won' ? 'banner' : 'banner warn'} data-testid="chargeback" data-status={chargeback}>
+          {t(`chargeback.${role === 'buyer' ? 'buyer' : 'seller'}.${chargeback}`)}
+        </p>
+      )}
       {payout && (
         <div class="pay-box" data-testid="payout" data-status={payout.status} data-minor={payout.amount}>
           <div class="panel-head">
-            <h3>{t('payout.title')} <span class={`badge ${PAYOUT_TONES[payout.status]}`}>{t(`payout.status.${payout.status}`)}</span></h3>
+            <h3>
+              {t('payout.title')}{' '}
+              <span class={`badge ${PAYOUT_TONES[payout.status]}`}>{t(`payout.status.${payout.status}`)}</span>
+            </h3>
             <strong class="money">{money(payout.amount, currency)}</strong>
           </div>
-          <p class="muted small">{t(`payout.text.${payout.status}`, { when: payout.due_ms == null ? '' : when(payout.due_ms) })}</p>
+          <p class="muted small">
+            {t(`payout.text.${payout.status}`, { when: payout.due_ms == null ? '' : when(payout.due_ms) })}
+          </p>
           {order.lots.length > 1 && <p class="muted small">{t('payout.lot', { title })}</p>}
-          {payout.status === 'needs_account' && role === 'seller' && <p><a class="button ink small" href="/sales?tab=earnings">{t('payouts.setUp')}</a></p>}
+          {payout.status === 'needs_account' && role === 'seller' && (
+            <p>
+              <a class="button ink small" href="/sales?tab=earnings">
+                {t('payouts.setUp')}
+              </a>
+            </p>
+          )}
         </div>
       )}
     </>

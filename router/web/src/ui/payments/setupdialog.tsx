@@ -8,14 +8,33 @@ import { Dialog } from '../kit/dialog';
 import { SellerSettingsForm } from '../orders/settings';
 import { Onboarding } from './payoutaccount';
 
-export function SetupDialog({ step, setup, keepsPage = false, onClose }: { step: SetupStep['name']; setup: SellerSetup; keepsPage?: boolean; onClose: () => void }): VNode {
+export function SetupDialog({
+  step,
+  setup,
+  keepsPage = false,
+  onClose,
+}: {
+  step: SetupStep['name'];
+  setup: SellerSetup;
+  keepsPage?: boolean;
+  onClose: () => void;
+}): VNode {
   const saved = (settings: SellerSettings) => {
     onClose();
     setup.setSettings(settings);
   };
   return (
-    <Dialog title={t(step === 'payouts' ? 'payouts.title' : 'sales.tab.settings')} class="setup-dialog" testId="setup-dialog" onClose={onClose}>
-      {step === 'payouts' ? <Onboarding status={setup.payouts} keepsPage={keepsPage} /> : <SellerSettingsForm settings={setup.settings} currencies={setup.currencies} onSaved={saved} />}
+    <Dialog
+      title={t(step === 'payouts' ? 'payouts.title' : 'sales.tab.settings')}
+      class="setup-dialog"
+      testId="setup-dialog"
+      onClose={onClose}
+    >
+      {step === 'payouts' ? (
+        <Onboarding status={setup.payouts} keepsPage={keepsPage} />
+      ) : (
+        <SellerSettingsForm settings={setup.settings} currencies={setup.currencies} onSaved={saved} />
+      )}
     </Dialog>
   );
 }

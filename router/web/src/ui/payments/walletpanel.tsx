@@ -35,7 +35,8 @@ export function WalletPanel(): VNode | null {
     setWallet(changed);
   };
   const save = (next: ShippingAddress) => apply(saveAddress(next)).then(() => setEditing(false));
-  const addCard = () => run(async () => location.assign(await startCardSetup(withParameter('/me', CARD_RETURN, 'page'))));
+  const addCard = () =>
+    run(async () => location.assign(await startCardSetup(withParameter('/me', CARD_RETURN, 'page'))));
   const remove = (item: WalletItem) => {
     setRemoving(undefined);
     run(() => apply(REMOVE[item]()));
@@ -43,22 +44,66 @@ export function WalletPanel(): VNode | null {
   const row = (item: WalletItem, icon: VNode, value: string | undefined, onEdit: () => void) => (
     <div class="setting" data-testid={`wallet-${item}`} data-saved={value !== undefined}>
       {icon}
-      <p class="setting-text">{t(`wallet.${item}`)}<span class="hint">{value ?? t('wallet.notSaved')}</span></p>
-      <button type="button" class="button soft small" data-action="edit" aria-label={`${t(value ? 'address.change' : 'wallet.add')}: ${t(`wallet.${item}`)}`} aria-disabled={isBusy} onClick={onEdit}>{t(value ? 'address.change' : 'wallet.add')}</button>
-      {value && <button type="button" class="icon-button" data-action="remove" aria-label={`${t('wallet.remove')}: ${t(`wallet.${item}`)}`} onClick={() => setRemoving(item)}><Trash /></button>}
+      <p class="setting-text">
+        {t(`wallet.${item}`)}
+        <span class="hint">{value ?? t('wallet.notSaved')}</span>
+      </p>
+      <button
+        type="button"
+        class="button soft small"
+        data-action="edit"
+        aria-label={`${t(value ? 'address.change' : 'wallet.add')}: ${t(`wallet.${item}`)}`}
+        aria-disabled={isBusy}
+        onClick={onEdit}
+      >
+        {t(value ? 'address.change' : 'wallet.add')}
+      </button>
+      {value && (
+        <button
+          type="button"
+          class="icon-button"
+          data-action="remove"
+          aria-label={`${t('wallet.remove')}: ${t(`wallet.${item}`)}`}
+          onClick={() => setRemoving(item)}
+        >
+          <Trash />
+        </button>
+      )}
     </div>
   );
   return (
     <section class="panel stack" data-testid="wallet">
-      <div><h2>{t(takesCards ? 'wallet.panel' : 'wallet.panel.address')}</h2><p class="muted small">{t(takesCards ? 'wallet.consent' : 'wallet.addressText')}</p></div>
+      <div>
+        <h2>{t(takesCards ? 'wallet.panel' : 'wallet.panel.address')}</h2>
+        <p class="muted small">{t(takesCards ? 'wallet.consent' : 'wallet.addressText')}</p>
+      </div>
       <div class="wallet-rows">
-        {row('address', <Truck />, address ? [address.name, ...addressLines(address)].join(', ') : undefined, () => setEditing(true))}
+        {row('address', <Truck />, address ? [address.name, ...addressLines(address)].join(', ') : undefined, () =>
+          setEditing(true),
+        )}
         {(takesCards || card) && row('card', <CreditCard />, card ? cardLabel(card) : undefined, addCard)}
       </div>
       {takesCards && <SimulatedNotice />}
       <ErrorLine problem={problem} />
-      {isEditing && <Dialog title={t('wallet.address')} onClose={() => setEditing(false)}><AddressEditor initial={address ?? blankAddress(navigator.language)} submitLabel={t('wallet.saveAddress')} onSave={save} /></Dialog>}
-      {removing && <Confirm danger title={t(`wallet.ask.${removing}`)} text={t('wallet.removeText')} yes={t('wallet.remove')} onYes={() => remove(removing)} onNo={() => setRemoving(undefined)} />}
+      {isEditing && (
+        <Dialog title={t('wallet.address')} onClose={() => setEditing(false)}>
+          <AddressEditor
+            initial={address ?? blankAddress(navigator.language)}
+            submitLabel={t('wallet.saveAddress')}
+            onSave={save}
+          />
+        </Dialog>
+      )}
+      {removing && (
+        <Confirm
+          danger
+          title={t(`wallet.ask.${removing}`)}
+          text={t('wallet.removeText')}
+          yes={t('wallet.remove')}
+          onYes={() => remove(removing)}
+          onNo={() => setRemoving(undefined)}
+        />
+      )}
     </section>
   );
 }

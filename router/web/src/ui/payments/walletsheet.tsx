@@ -51,10 +51,25 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
   const step = missing && isEditing ? 'address' : missing;
   return (
     <Dialog title={t('wallet.title')} testId="wallet-sheet" onClose={onClose}>
-      {!step && (hasFailed ? <p class="banner warn" role="status">{t('wallet.loadFailed')}</p> : <SkeletonRows count={2} />)}
-      {step && needs === 'card' && <h3 class="wallet-step" aria-live="polite">{t(`wallet.step.${step}`)}</h3>}
+      {!step &&
+        (hasFailed ? (
+          <p class="banner warn" role="status">
+            {t('wallet.loadFailed')}
+          </p>
+        ) : (
+          <SkeletonRows count={2} />
+        ))}
+      {step && needs === 'card' && (
+        <h3 class="wallet-step" aria-live="polite">
+          {t(`wallet.step.${step}`)}
+        </h3>
+      )}
       {step === 'address' && (
-        <AddressEditor initial={wallet?.address ?? blankAddress(navigator.language)} submitLabel={t(needs === 'card' ? 'wallet.continue' : 'wallet.saveAddress')} onSave={save}>
+        <AddressEditor
+          initial={wallet?.address ?? blankAddress(navigator.language)}
+          submitLabel={t(needs === 'card' ? 'wallet.continue' : 'wallet.saveAddress')}
+          onSave={save}
+        >
           <p class="muted">{t('wallet.addressText')}</p>
         </AddressEditor>
       )}
@@ -63,24 +78,52 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
   );
 }
 
-const returnPath = (isNewTab: boolean): string => (isNewTab ? withParameter('/me', CARD_RETURN, 'tab')
-  : withParameter(pathWithLot(location.pathname, location.search), CARD_RETURN, 'page'));
+const returnPath = (isNewTab: boolean): string =>
+  isNewTab
+    ? withParameter('/me', CARD_RETURN, 'tab')
+    : withParameter(pathWithLot(location.pathname, location.search), CARD_RETURN, 'page');
 
 function CardStep({ wallet: { address }, onEditAddress }: { wallet: Wallet; onEditAddress: () => void }): VNode {
   const [isOpen, setOpen] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
-  const open = () => run(async () => setOpen((await openHostedPage((isNewTab) => startCardSetup(returnPath(isNewTab)), t('ui.loading'))) !== undefined));
+  const open = () =>
+    run(async () =>
+      setOpen(
+        (await openHostedPage((isNewTab) => startCardSetup(returnPath(isNewTab)), t('ui.loading'))) !== undefined,
+      ),
+    );
   return (
     <>
       <ul class="wallet-facts">
-        <li><CreditCard /><p data-testid="consent">{t('wallet.consent')}</p></li>
-        <li><Shield /><p>{t('wallet.secure')}</p></li>
-        {address && <li><Truck /><p class="clamp">{[address.name, ...addressLines(address)].join(', ')}</p><button type="button" class="link" onClick={onEditAddress}>{t('address.change')}</button></li>}
+        <li>
+          <CreditCard />
+          <p data-testid="consent">{t('wallet.consent')}</p>
+        </li>
+        <li>
+          <Shield />
+          <p>{t('wallet.secure')}</p>
+        </li>
+        {address && (
+          <li>
+            <Truck />
+            <p class="clamp">{[address.name, ...addressLines(address)].join(', ')}</p>
+            <button type="button" class="link" onClick={onEditAddress}>
+              {t('address.change')}
+            </button>
+          </li>
+        )}
       </ul>
       <SimulatedNotice />
       {isOpen && <Waiting text={t('wallet.waiting')} />}
       <ErrorLine problem={problem} />
-      <GuardedButton class={isOpen ? 'button big soft' : 'button big'} data-testid="add-card" aria-disabled={isBusy} onClick={open}>{t(isOpen ? 'wallet.reopen' : 'wallet.addCard')}</GuardedButton>
+      <GuardedButton
+        class={isOpen ? 'button big soft' : 'button big'}
+        data-testid="add-card"
+        aria-disabled={isBusy}
+        onClick={open}
+      >
+        {t(isOpen ? 'wallet.reopen' : 'wallet.addCard')}
+      </GuardedButton>
     </>
   );
 }

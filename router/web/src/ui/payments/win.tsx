@@ -24,10 +24,21 @@ export function WinStatus({ lot }: { lot: Lot }): VNode {
   // The live region exists before its text does, so that screen readers announce it.
   return (
     <p class="win-status" role="status" data-testid="win-status" data-progress={progress}>
-      {progress === 'charging' ? <span class="spinner" aria-hidden="true" /> : progress === 'paid' ? <Check /> : progress === 'failed' && <Warning />}
+      {progress === 'charging' ? (
+        <span class="spinner" aria-hidden="true" />
+      ) : progress === 'paid' ? (
+        <Check />
+      ) : (
+        progress === 'failed' && <Warning />
+      )}
       {isShown && (
         <span>
-          {t(progress === 'failed' && order.charge?.reason === 'authentication_required' ? 'win.authentication' : `win.${progress}`, { amount: money(progress === 'paid' ? order.total : order.amount_due, order.currency) })}
+          {t(
+            progress === 'failed' && order.charge?.reason === 'authentication_required'
+              ? 'win.authentication'
+              : `win.${progress}`,
+            { amount: money(progress === 'paid' ? order.total : order.amount_due, order.currency) },
+          )}
           {isOwed && order.due_ms != null && ` ${t('order.due', { when: when(order.due_ms) })}`}
           {isSimulated && ` (${t('pay.simulated')})`}
         </span>
@@ -37,14 +48,33 @@ export function WinStatus({ lot }: { lot: Lot }): VNode {
 }
 
 /** The winner's next step. While the show runs it opens a sheet or a second tab, because leaving would drop the video and chat. */
-export function WinLink({ lot, isShowRunning, class: style = 'button' }: { lot: Lot; isShowRunning: boolean; class?: string }): VNode | null {
+export function WinLink({
+  lot,
+  isShowRunning,
+  class: style = 'button',
+}: {
+  lot: Lot;
+  isShowRunning: boolean;
+  class?: string;
+}): VNode | null {
   const progress = progressOf(lot);
   if (!progress) return null;
-  const [page, label] = progress === 'checkout' ? (['checkout', 'room.checkout'] as const) : (['order', progress === 'failed' || progress === 'unpaid' ? 'order.next.pay' : 'order.view'] as const);
+  const [page, label] =
+    progress === 'checkout'
+      ? (['checkout', 'room.checkout'] as const)
+      : (['order', progress === 'failed' || progress === 'unpaid' ? 'order.next.pay' : 'order.view'] as const);
   const shared = { class: style, 'data-testid': page === 'checkout' ? 'checkout' : 'win-order' };
   const isPaidDirectly = progress === 'unpaid' && winOrders.value[lot.auction]?.payment_mode === 'direct';
   if (isShowRunning && (page === 'checkout' || isPaidDirectly)) {
-    return <button type="button" {...shared} onClick={() => openSheet('checkout', lot.auction)}>{t(label)}</button>;
+    return (
+      <button type="button" {...shared} onClick={() => openSheet('checkout', lot.auction)}>
+        {t(label)}
+      </button>
+    );
   }
-  return <a {...shared} href={href({ page, id: lot.auction })} {...(isShowRunning && { target: '_blank', rel: 'noopener' })}>{t(label)}</a>;
+  return (
+    <a {...shared} href={href({ page, id: lot.auction })} {...(isShowRunning && { target: '_blank', rel: 'noopener' })}>
+      {t(label)}
+    </a>
+  );
 }

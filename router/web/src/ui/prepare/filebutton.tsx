@@ -16,12 +16,18 @@ export function FileButton({ accept, multiple = false, testId, onFiles, children
   return (
     <label class="button soft file-button">
       {children}
-      <input type="file" accept={accept} multiple={multiple} data-testid={testId} onChange={({ currentTarget }) => {
-        const files = [...(currentTarget.files ?? [])];
-        // Otherwise choosing the same file again, after correcting it, would fire no event.
-        currentTarget.value = '';
-        if (files.length > 0) onFiles(files);
-      }} />
+      <input
+        type="file"
+        accept={accept}
+        multiple={multiple}
+        data-testid={testId}
+        onChange={({ currentTarget }) => {
+          const files = [...(currentTarget.files ?? [])];
+          // Otherwise choosing the same file again, after correcting it, would fire no event.
+          currentTarget.value = '';
+          if (files.length > 0) onFiles(files);
+        }}
+      />
     </label>
   );
 }

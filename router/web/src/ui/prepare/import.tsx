@@ -6,7 +6,15 @@ import { blankForm, defaultAmounts, type Form, type Preset, presets } from '../.
 import { checkRow, detectCurrency } from '../../core/import/check';
 import { type Item, SHOW_LOTS_MAX } from '../../core/import/plan';
 import {
-  type Cells, type Column, COLUMNS, headerOf, likeliestSheet, type LotRow, photoMatcher, remarksOf, rowsOf,
+  type Cells,
+  type Column,
+  COLUMNS,
+  headerOf,
+  likeliestSheet,
+  type LotRow,
+  photoMatcher,
+  remarksOf,
+  rowsOf,
   rowsOfPhotos,
 } from '../../core/import/rows';
 import type { Show } from '../../core/show';
@@ -26,7 +34,11 @@ import { useOfferedLevels } from '../studio/level';
 import { FileButton, PHOTO_ACCEPT } from './filebutton';
 import { COLUMN_LABELS, type PreviewEntry, PreviewRows } from './previewrows';
 
-interface ImportProps { room: ShowRoom; show: Show; onClose: () => void }
+interface ImportProps {
+  room: ShowRoom;
+  show: Show;
+  onClose: () => void;
+}
 
 const NO_REMARKS: Cells = {};
 
@@ -47,19 +59,30 @@ export function SheetImport({ sheets, ...props }: ImportProps & { sheets: readon
     <Field name="sheet" label="import.sheet">
       {(control) => (
         <select {...control} value={index} onChange={(event) => setIndex(Number(event.currentTarget.value))}>
-          {sheets.map(({ name }, at) => <option key={name} value={at}>{name}</option>)}
+          {sheets.map(({ name }, at) => (
+            <option key={name} value={at}>
+              {name}
+            </option>
+          ))}
         </select>
       )}
     </Field>
   );
   return (
     <Dialog title={t('prepare.importFile')} class="import-dialog" testId="import" onClose={props.onClose}>
-      {sheet && <SheetPreview key={index} {...props} sheet={sheet}>{picker}</SheetPreview>}
+      {sheet && (
+        <SheetPreview key={index} {...props} sheet={sheet}>
+          {picker}
+        </SheetPreview>
+      )}
     </Dialog>
   );
 }
 
-interface SheetPreviewProps extends ImportProps { sheet: Sheet; children: ComponentChildren }
+interface SheetPreviewProps extends ImportProps {
+  sheet: Sheet;
+  children: ComponentChildren;
+}
 
 function SheetPreview({ sheet, children, ...props }: SheetPreviewProps): VNode {
   const [header, setHeader] = useState(() => headerOf(sheet));
@@ -72,11 +95,16 @@ function SheetPreview({ sheet, children, ...props }: SheetPreviewProps): VNode {
   return (
     <Preview {...props} rows={rows} remarks={remarks} photosOf={({ cells }) => match(cells)}>
       {children}
-      {!hasTitles && <p class="banner warn" role="status">{t('import.chooseColumns')}</p>}
+      {!hasTitles && (
+        <p class="banner warn" role="status">
+          {t('import.chooseColumns')}
+        </p>
+      )}
       <ColumnChoice sheet={sheet} header={header} onChange={setHeader} />
       <div class="lever-row">
         <FileButton accept={PHOTO_ACCEPT} multiple testId="import-photos" onFiles={setPhotos}>
-          <Photo />{t('import.attach')}
+          <Photo />
+          {t('import.attach')}
         </FileButton>
         <p class="hint" role="status">
           {photos.length > 0 ? t('import.matched', { matched, count: photos.length }) : t('import.attachHint')}
@@ -86,7 +114,11 @@ function SheetPreview({ sheet, children, ...props }: SheetPreviewProps): VNode {
   );
 }
 
-interface ColumnChoiceProps { sheet: Sheet; header: Header<Column>; onChange: (header: Header<Column>) => void }
+interface ColumnChoiceProps {
+  sheet: Sheet;
+  header: Header<Column>;
+  onChange: (header: Header<Column>) => void;
+}
 
 function ColumnChoice({ sheet: { rows }, header, onChange }: ColumnChoiceProps): VNode {
   const [startsOpen] = useState(header.columns.title === undefined || header.columns.start === undefined);
@@ -107,10 +139,15 @@ function ColumnChoice({ sheet: { rows }, header, onChange }: ColumnChoiceProps):
           {COLUMNS.map((column) => (
             <Field key={column} name={`column-${column}`} label={COLUMN_LABELS[column]}>
               {(control) => (
-                <select {...control} value={header.columns[column] ?? ''}
-                  onChange={(event) => choose(column, event.currentTarget.value)}>
+                <select
+                  {...control}
+                  value={header.columns[column] ?? ''}
+                  onChange={(event) => choose(column, event.currentTarget.value)}
+                >
                   <option value="">{t('import.noColumn')}</option>
-                  {names.map((name, index) => <option key={index} value={index}>{`${index + 1}. ${name}`}</option>)}
+                  {names.map((name, index) => (
+                    <option key={index} value={index}>{`${index + 1}. ${name}`}</option>
+                  ))}
                 </select>
               )}
             </Field>
@@ -138,7 +175,12 @@ function Preview({ room, show, rows, remarks, photosOf, children, onClose }: Pre
   const [{ usual, space }] = useState({ usual: defaultCurrency(show), space: SHOW_LOTS_MAX - show.lots.length });
   const { added, add } = useLotAdder(room);
   const action = useSingleAction();
-  const currency = detectCurrency(remarks, rows.map(({ cells }) => cells), currencies) ?? usual;
+  const currency =
+    detectCurrency(
+      remarks,
+      rows.map(({ cells }) => cells),
+      currencies,
+    ) ?? usual;
   const defaults = { ...blankForm(chosen.currency ?? currency, LOT_DURATION_MS), ...chosen, level };
   const entries = rows.slice(0, SHOW_LOTS_MAX).map((row): PreviewEntry => {
     const edited = edits[row.line];
@@ -148,23 +190,29 @@ function Preview({ room, show, rows, remarks, photosOf, children, onClose }: Pre
     return { line, cells, edited, checked, wasShifted, isShifted: wasShifted && !edited, files: photosOf(row) };
   });
   const items = entries.flatMap(({ checked, isShifted, files }): Item<File>[] =>
-    (checked.ok && !isShifted ? [{ body: checked.body, quantity: checked.quantity, files }] : []));
+    checked.ok && !isShifted ? [{ body: checked.body, quantity: checked.quantity, files }] : [],
+  );
   // Rows past the limit are not previewed, so such a file is refused even if its valid rows would fit.
   const count = rows.length > entries.length ? rows.length : items.reduce((sum, { quantity }) => sum + quantity, 0);
   const invalid = entries.length - items.length;
   const hasStarted = action.isBusy || added > 0;
-  const submit = (): void => action.run(async () => {
-    toast(tn('import.done', await add(items)));
-    onClose();
-  });
+  const submit = (): void =>
+    action.run(async () => {
+      toast(tn('import.done', await add(items)));
+      onClose();
+    });
   const edit = (line: number, column: Column, text: string): void =>
     setEdits((all) => ({ ...all, [line]: { ...all[line], [column]: text } }));
   return (
     <>
       <fieldset class="stack" disabled={hasStarted}>
         {children}
-        <Defaults form={defaults} currencies={currencies} needsStart={rows[0]?.cells.start === undefined}
-          onChange={(change) => setChosen({ ...chosen, ...change })} />
+        <Defaults
+          form={defaults}
+          currencies={currencies}
+          needsStart={rows[0]?.cells.start === undefined}
+          onChange={(change) => setChosen({ ...chosen, ...change })}
+        />
         <PreviewRows entries={entries} invalid={invalid} defaultStart={defaults.start} onEdit={edit} />
       </fieldset>
       <div class="form-footer">
@@ -174,8 +222,14 @@ function Preview({ room, show, rows, remarks, photosOf, children, onClose }: Pre
           {hasStarted ? t('import.progress', { added, count }) : invalid > 0 && tn('import.skipped', invalid)}
         </p>
         {hasStarted && <progress value={added} max={count} aria-label={t('import.progress', { added, count })} />}
-        <button type="submit" class="button" data-testid="import-submit" aria-disabled={action.isBusy}
-          disabled={count === 0 || count > space || level === undefined} onClick={submit}>
+        <button
+          type="submit"
+          class="button"
+          data-testid="import-submit"
+          aria-disabled={action.isBusy}
+          disabled={count === 0 || count > space || level === undefined}
+          onClick={submit}
+        >
           {action.error ? t('ui.retry') : tn('import.submit', count)}
         </button>
       </div>
@@ -197,26 +251,51 @@ function Defaults({ form, currencies, needsStart, onChange }: DefaultsProps): VN
       <legend>{t('import.defaults')}</legend>
       <Field name="import-currency" label="studio.field.currency">
         {(control) => (
-          <select {...control} value={currency}
-            onChange={(event) => onChange(defaultAmounts(event.currentTarget.value))}>
-            {[...new Set([...currencies, currency])].map((code) => <option key={code} value={code}>{code}</option>)}
+          <select
+            {...control}
+            value={currency}
+            onChange={(event) => onChange(defaultAmounts(event.currentTarget.value))}
+          >
+            {[...new Set([...currencies, currency])].map((code) => (
+              <option key={code} value={code}>
+                {code}
+              </option>
+            ))}
           </select>
         )}
       </Field>
       {needsStart && (
-        <AmountField name="import-start" label="studio.field.start" currency={currency} value={form.start}
-          onInput={(start) => onChange({ currency, start })} />
+        <AmountField
+          name="import-start"
+          label="studio.field.start"
+          currency={currency}
+          value={form.start}
+          onInput={(start) => onChange({ currency, start })}
+        />
       )}
-      <AmountField name="import-step" label="studio.field.step" currency={currency} value={form.step}
-        onInput={(step) => onChange({ currency, step })} />
-      <DurationField name="import-duration" value={form.durationMs}
-        onChange={(durationMs) => onChange({ durationMs })} />
+      <AmountField
+        name="import-step"
+        label="studio.field.step"
+        currency={currency}
+        value={form.step}
+        onInput={(step) => onChange({ currency, step })}
+      />
+      <DurationField
+        name="import-duration"
+        value={form.durationMs}
+        onChange={(durationMs) => onChange({ durationMs })}
+      />
       <Field name="import-preset" label="studio.field.preset">
         {(control) => (
-          <select {...control} value={form.preset}
-            onChange={(event) => onChange({ preset: event.currentTarget.value as Preset })}>
+          <select
+            {...control}
+            value={form.preset}
+            onChange={(event) => onChange({ preset: event.currentTarget.value as Preset })}
+          >
             {(Object.keys(presets) as Preset[]).map((name) => (
-              <option key={name} value={name}>{t(`studio.preset.${name}`)}</option>
+              <option key={name} value={name}>
+                {t(`studio.preset.${name}`)}
+              </option>
             ))}
           </select>
         )}

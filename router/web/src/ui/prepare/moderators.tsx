@@ -12,7 +12,10 @@ import { personName } from '../log';
 
 /** Resolves `@name`, a profile's link or a user id. */
 async function findUser(text: string): Promise<string | undefined> {
-  const name = text.trim().replace(/^.*\/u\/([^/?#]+).*$/, '$1').replace(/^@/, '');
+  const name = text
+    .trim()
+    .replace(/^.*\/u\/([^/?#]+).*$/, '$1')
+    .replace(/^@/, '');
   if (isMember(name) || isGuest(name)) return name;
   const found = await findHandle(name.toLowerCase()).catch(ignoreNotFound);
   if (found) hearNames({ [found.id]: found.name });
@@ -28,7 +31,11 @@ export function Moderators({ room, previous }: { room: Channel; previous?: strin
   const current = room.feed.value.house?.hosts ?? [];
   const suggested = earlier.filter((id) => !current.includes(id));
   useEffect(() => {
-    if (previous) chatRules(previous, room.hat).then(({ hosts }) => setEarlier(hosts), () => undefined);
+    if (previous)
+      chatRules(previous, room.hat).then(
+        ({ hosts }) => setEarlier(hosts),
+        () => undefined,
+      );
   }, [previous, room]);
   useEffect(() => void findNames([...current, ...earlier], listNames), [current.join(), earlier]);
   const set = (who: string, is: boolean): Promise<unknown> => orderChat(room.id, { kind: 'host', who, is }, room.hat);
@@ -46,9 +53,15 @@ export function Moderators({ room, previous }: { room: Channel; previous?: strin
   const chip = (id: string, appoints: boolean): VNode => {
     const name = personName(id, undefined);
     return (
-      <button key={id} type="button" class="chip" onClick={() => action.run(() => set(id, appoints))}
-        aria-label={t(appoints ? 'moderators.appoint' : 'moderators.remove', { name })}>
-        {name}{appoints ? <Plus /> : <Close />}
+      <button
+        key={id}
+        type="button"
+        class="chip"
+        onClick={() => action.run(() => set(id, appoints))}
+        aria-label={t(appoints ? 'moderators.appoint' : 'moderators.remove', { name })}
+      >
+        {name}
+        {appoints ? <Plus /> : <Close />}
       </button>
     );
   };
@@ -57,12 +70,27 @@ export function Moderators({ room, previous }: { room: Channel; previous?: strin
     <form class="field" data-testid="moderators" onSubmit={submit}>
       <label for="moderator-name">{t('moderators.name')}</label>
       <div class="row">
-        <input id="moderator-name" autocomplete="off" autocapitalize="none" aria-describedby="moderator-hint"
-          aria-invalid={isUnknown} value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        <button type="submit" class="button soft" aria-disabled={action.isBusy}>{t('moderators.add')}</button>
+        <input
+          id="moderator-name"
+          autocomplete="off"
+          autocapitalize="none"
+          aria-describedby="moderator-hint"
+          aria-invalid={isUnknown}
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+        <button type="submit" class="button soft" aria-disabled={action.isBusy}>
+          {t('moderators.add')}
+        </button>
       </div>
-      <p class="hint" id="moderator-hint">{t('moderators.hint')}</p>
-      {error && <p class="field-error" role="alert">{error}</p>}
+      <p class="hint" id="moderator-hint">
+        {t('moderators.hint')}
+      </p>
+      {error && (
+        <p class="field-error" role="alert">
+          {error}
+        </p>
+      )}
       {current.length > 0 && <div class="lever-row">{current.map((id) => chip(id, false))}</div>}
       {suggested.length > 0 && (
         <div class="lever-row">

@@ -57,17 +57,26 @@ export function PreviewRows({ entries, invalid, ...options }: RowsProps): VNode 
           {tn('import.rows', entries.length)}
         </button>
         {(invalid > 0 || filtered) && (
-          <button type="button" class="chip" aria-pressed={!!filtered} data-testid="import-errors"
-            onClick={showInvalid}>
+          <button
+            type="button"
+            class="chip"
+            aria-pressed={!!filtered}
+            data-testid="import-errors"
+            onClick={showInvalid}
+          >
             {tn('import.invalid', invalid)}
           </button>
         )}
       </div>
       <ol class="import-rows">
-        {shown.slice(0, limit).map((entry) => <PreviewRow key={entry.line} entry={entry} {...options} />)}
+        {shown.slice(0, limit).map((entry) => (
+          <PreviewRow key={entry.line} entry={entry} {...options} />
+        ))}
       </ol>
       {shown.length > limit && (
-        <button type="button" class="button soft" onClick={() => setLimit(limit + PAGE_ROWS)}>{t('ui.more')}</button>
+        <button type="button" class="button soft" onClick={() => setLimit(limit + PAGE_ROWS)}>
+          {t('ui.more')}
+        </button>
       )}
     </>
   );
@@ -83,15 +92,27 @@ function summary(body: Body, quantity: number): string {
     amount('studio.field.reserve', body.reserve),
     amount('studio.field.buyNow', body.buy_now),
     body.description,
-  ].filter(Boolean).join(' · ');
+  ]
+    .filter(Boolean)
+    .join(' · ');
 }
 
 function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: PreviewEntry }): VNode {
-  const { line, cells, edited, checked, isShifted, files: [photo] } = entry;
+  const {
+    line,
+    cells,
+    edited,
+    checked,
+    isShifted,
+    files: [photo],
+  } = entry;
   const errors = checked.ok ? {} : checked.errors;
   const isShown = (column: Column): boolean =>
-    column === 'title' || column === 'start' || column in errors || column in { ...edited }
-    || (entry.wasShifted && column in cells);
+    column === 'title' ||
+    column === 'start' ||
+    column in errors ||
+    column in { ...edited } ||
+    (entry.wasShifted && column in cells);
   const messages = COLUMNS.flatMap((column) => {
     const error = errors[column];
     return error ? [`${t(COLUMN_LABELS[column])}: ${t(`import.error.${error}`)}`] : [];
@@ -99,18 +120,34 @@ function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: Previ
   if (isShifted) messages.unshift(t('import.error.shifted'));
   return (
     <li data-line={line} data-valid={messages.length === 0}>
-      <span class="import-line digits" aria-hidden="true">{line}</span>
-      {photo && <span class="tile"><FilePreview file={photo} /></span>}
+      <span class="import-line digits" aria-hidden="true">
+        {line}
+      </span>
+      {photo && (
+        <span class="tile">
+          <FilePreview file={photo} />
+        </span>
+      )}
       <div class="import-cells">
         {COLUMNS.filter(isShown).map((column) => (
-          <input key={column} name={column} autocomplete="off" value={cells[column] ?? ''}
+          <input
+            key={column}
+            name={column}
+            autocomplete="off"
+            value={cells[column] ?? ''}
             placeholder={column === 'start' && cells.start === undefined ? defaultStart : t(COLUMN_LABELS[column])}
-            aria-label={t('import.cell', { line, column: t(COLUMN_LABELS[column]) })} aria-invalid={column in errors}
+            aria-label={t('import.cell', { line, column: t(COLUMN_LABELS[column]) })}
+            aria-invalid={column in errors}
             aria-describedby={`import-note-${line}`}
-            onInput={(event) => onEdit(line, column, event.currentTarget.value)} />
+            onInput={(event) => onEdit(line, column, event.currentTarget.value)}
+          />
         ))}
         <div id={`import-note-${line}`} class="import-note">
-          {messages.map((message) => <p key={message} class="field-error">{message}</p>)}
+          {messages.map((message) => (
+            <p key={message} class="field-error">
+              {message}
+            </p>
+          ))}
           {checked.ok && !isShifted && <p class="hint money truncate">{summary(checked.body, checked.quantity)}</p>}
         </div>
       </div>

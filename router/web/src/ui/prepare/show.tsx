@@ -34,7 +34,10 @@ const SheetImport = lazy(async () => (await import('./import')).SheetImport);
 
 const SHOWS_POLL_MS = 300_000;
 
-interface ShowProps { room: ShowRoom; show: Show }
+interface ShowProps {
+  room: ShowRoom;
+  show: Show;
+}
 
 export function PrepareShow({ id }: { id: string }): VNode {
   const room = useMemo(() => new ShowRoom(id, 'seller'), [id]);
@@ -45,7 +48,12 @@ export function PrepareShow({ id }: { id: string }): VNode {
     if (isOver) navigate(href({ page: 'studioShow', id }), { replace: true });
   }, [id, isOver]);
   if (!show || isOver) return room.missing.value ? <Missing /> : <SkeletonRows />;
-  if (room.me.value?.id !== show.seller) return <p class="banner warn" role="status">{t('studio.notYours')}</p>;
+  if (room.me.value?.id !== show.seller)
+    return (
+      <p class="banner warn" role="status">
+        {t('studio.notYours')}
+      </p>
+    );
   return <Preparation room={room} show={show} />;
 }
 
@@ -59,7 +67,10 @@ function Preparation({ room, show }: ShowProps): VNode {
     <div class="prepare" data-testid="prepare" data-lots={show.lots.length}>
       <Heading room={room} show={show} />
       <section class="panel stack prepare-cover" aria-labelledby="cover-title" data-testid="show-cover">
-        <div><h2 id="cover-title">{t('goods.cover')}</h2><p class="muted small">{t('prepare.coverText')}</p></div>
+        <div>
+          <h2 id="cover-title">{t('goods.cover')}</h2>
+          <p class="muted small">{t('prepare.coverText')}</p>
+        </div>
         <MediaEditor owner={show.id} />
       </section>
       <Lots room={room} show={show} />
@@ -82,17 +93,22 @@ function Heading({ room, show }: ShowProps): VNode {
   return (
     <div class="prepare-head">
       <div>
-        <a class="back" href="/studio"><Back />{t('studio.title')}</a>
+        <a class="back" href="/studio">
+          <Back />
+          {t('studio.title')}
+        </a>
         <h1 tabIndex={-1}>{show.title}</h1>
         <p class="muted">{[category && categoryName(category), start].filter(Boolean).join(' · ')}</p>
       </div>
       <div class="lever-row">
         <ShareButton title={show.title} path={href({ page: 'show', id: show.id })} />
         <button type="button" class="button soft" data-testid="edit-show" onClick={() => setIsEditing(true)}>
-          <Edit />{t('studio.show.edit')}
+          <Edit />
+          {t('studio.show.edit')}
         </button>
         <a class="button" href={href({ page: 'studioShow', id: show.id })} data-testid="open-studio">
-          <Camera />{t('prepare.openStudio')}
+          <Camera />
+          {t('prepare.openStudio')}
         </a>
       </div>
       {isEditing && (
@@ -111,25 +127,37 @@ function Lots({ room, show }: ShowProps): VNode {
   const [error, setError] = useState<string | undefined>(undefined);
   const read = ([file]: File[]): void => {
     setError(undefined);
-    if (file) readTable(file).then((sheets) => setOpen({ sheets }), (caught) => setError(tableErrorText(caught)));
+    if (file)
+      readTable(file).then(
+        (sheets) => setOpen({ sheets }),
+        (caught) => setError(tableErrorText(caught)),
+      );
   };
   const dialog = { room, show, onClose: () => setOpen(undefined) };
   const uploading = uploads.value.filter(({ problem }) => !problem).length;
   return (
     <section class="panel stack prepare-lots" aria-labelledby="lots-title">
       <div class="panel-head">
-        <h2 id="lots-title">{t('studio.lots')} <span class="faint digits">{show.lots.length}</span></h2>
-        <button type="button" class="link" onClick={saveTemplate}><Download />{t('prepare.template')}</button>
+        <h2 id="lots-title">
+          {t('studio.lots')} <span class="faint digits">{show.lots.length}</span>
+        </h2>
+        <button type="button" class="link" onClick={saveTemplate}>
+          <Download />
+          {t('prepare.template')}
+        </button>
       </div>
       <div class="prepare-add">
         <button type="button" class="button soft" data-testid="add-lot" onClick={() => setOpen('form')}>
-          <Plus />{t('studio.addLot')}
+          <Plus />
+          {t('studio.addLot')}
         </button>
         <FileButton accept={TABLE_ACCEPT} testId="import-file" onFiles={read}>
-          <List />{t('prepare.importFile')}
+          <List />
+          {t('prepare.importFile')}
         </FileButton>
         <FileButton accept={PHOTO_ACCEPT} multiple testId="lot-photos" onFiles={(photos) => setOpen({ photos })}>
-          <Photo />{t('prepare.fromPhotos')}
+          <Photo />
+          {t('prepare.fromPhotos')}
         </FileButton>
       </div>
       <ErrorBanner text={error} />

@@ -24,8 +24,14 @@ const CUT_SHOWN_MIN_MS = 50;
 /** The suggested bids, in increments above the minimum bid. */
 const SUGGESTIONS = [1, 4, 9];
 
-interface LotProps { room: Room; auction: Auction }
-interface Offer { amount: number; isMax: boolean }
+interface LotProps {
+  room: Room;
+  auction: Auction;
+}
+interface Offer {
+  amount: number;
+  isMax: boolean;
+}
 
 interface CustomBid {
   text: string;
@@ -40,7 +46,8 @@ interface CustomBid {
 }
 
 /** The buy-now price if `amount` reaches it. No more than that is ever bid. */
-const buyNowAt = ({ buy_now: buyNow }: Auction, amount: number): number | undefined => (buyNow != null && amount >= buyNow ? buyNow : undefined);
+const buyNowAt = ({ buy_now: buyNow }: Auction, amount: number): number | undefined =>
+  buyNow != null && amount >= buyNow ? buyNow : undefined;
 
 function useCustomBid(room: Room, auction: Auction): CustomBid {
   const [text, setText] = useState('');
@@ -57,8 +64,11 @@ function useCustomBid(room: Room, auction: Auction): CustomBid {
     setError('');
   };
   const validate = () => {
-    const problem = !parsed.ok ? t(`amount.${parsed.why}`, { amount: groupDigits(plainMoney(auction.least, currency)) })
-      : parsed.minor < (max === undefined ? auction.least : max + 1) ? t(max === undefined ? 'amount.low' : 'amount.lowMax', { amount: money(max ?? auction.least, currency) }) : '';
+    const problem = !parsed.ok
+      ? t(`amount.${parsed.why}`, { amount: groupDigits(plainMoney(auction.least, currency)) })
+      : parsed.minor < (max === undefined ? auction.least : max + 1)
+        ? t(max === undefined ? 'amount.low' : 'amount.lowMax', { amount: money(max ?? auction.least, currency) })
+        : '';
     setError(problem);
     return problem ? undefined : offer;
   };
@@ -76,7 +86,14 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const isTyped = custom.text !== '';
   const isOpen = isCustomOpen || isTyped;
   // A desktop always shows the custom bid panel, so nothing opens it. Safari does not focus a checkbox on a click.
-  const isEngaged = isOpen || hasFocus || !custom.isMax || isLeading || unconfirmed !== undefined || room.latest.value !== undefined || room.ownBids.value.hasBid;
+  const isEngaged =
+    isOpen ||
+    hasFocus ||
+    !custom.isMax ||
+    isLeading ||
+    unconfirmed !== undefined ||
+    room.latest.value !== undefined ||
+    room.ownBids.value.hasBid;
   useEffect(() => (isEngaged ? startBidding() : undefined), [isEngaged]);
   const closeCustom = () => {
     custom.edit('');
@@ -90,41 +107,101 @@ export function BidForm({ room, auction }: LotProps): VNode {
   };
   const submit = (offer: Offer | undefined) => {
     if (!offer || isBusy) return;
-    const needsConfirmation = buyNowAt(auction, offer.amount) !== undefined || isFarAbove(offer.amount, least, increment(auction.increments, auction.price));
+    const needsConfirmation =
+      buyNowAt(auction, offer.amount) !== undefined ||
+      isFarAbove(offer.amount, least, increment(auction.increments, auction.price));
     (needsConfirmation ? setUnconfirmed : place)(offer);
   };
   const submitCustom = () => submit(custom.validate());
   return (
-    <div class="bid-form" data-custom={isOpen} onFocusIn={() => setHasFocus(true)} onFocusOut={() => setHasFocus(false)}>
+    <div
+      class="bid-form"
+      data-custom={isOpen}
+      onFocusIn={() => setHasFocus(true)}
+      onFocusOut={() => setHasFocus(false)}
+    >
       <div class="bid-row">
-        <button type="button" class="button soft custom-toggle" aria-expanded={isOpen} data-testid="custom-bid" onClick={() => (isOpen ? closeCustom() : setCustomOpen(true))}>
-          {isOpen ? <><Close /><span class="quiet">{t('ui.close')}</span></> : t(isLeading ? 'room.maxShort' : 'room.custom')}
+        <button
+          type="button"
+          class="button soft custom-toggle"
+          aria-expanded={isOpen}
+          data-testid="custom-bid"
+          onClick={() => (isOpen ? closeCustom() : setCustomOpen(true))}
+        >
+          {isOpen ? (
+            <>
+              <Close />
+              <span class="quiet">{t('ui.close')}</span>
+            </>
+          ) : (
+            t(isLeading ? 'room.maxShort' : 'room.custom')
+          )}
         </button>
-        <BidButton room={room} auction={auction} state={isBusy ? 'busy' : isLeading && !isTyped ? 'leading' : 'ready'} mode={unconfirmed ? 'confirming' : isTyped ? 'typed' : 'next'}
-          offer={isTyped ? custom.offer : { amount: least, isMax: false }} onBid={isTyped ? submitCustom : submit} />
+        <BidButton
+          room={room}
+          auction={auction}
+          state={isBusy ? 'busy' : isLeading && !isTyped ? 'leading' : 'ready'}
+          mode={unconfirmed ? 'confirming' : isTyped ? 'typed' : 'next'}
+          offer={isTyped ? custom.offer : { amount: least, isMax: false }}
+          onBid={isTyped ? submitCustom : submit}
+        />
       </div>
       <CustomBidPanel room={room} auction={auction} custom={custom} takesFocus={isCustomOpen} onSubmit={submitCustom} />
       {buyNow != null && (
-        <button type="button" class="button outline buy-now" disabled={isBusy} data-testid="buy-now" onClick={() => setUnconfirmed({ amount: buyNow, isMax: false })}>
+        <button
+          type="button"
+          class="button outline buy-now"
+          disabled={isBusy}
+          data-testid="buy-now"
+          onClick={() => setUnconfirmed({ amount: buyNow, isMax: false })}
+        >
           {t('room.buyNow', { amount: money(buyNow, currency) })}
         </button>
       )}
-      {unconfirmed && <ConfirmBid auction={auction} offer={unconfirmed} onYes={() => place(unconfirmed)} onNo={() => setUnconfirmed(undefined)} />}
+      {unconfirmed && (
+        <ConfirmBid
+          auction={auction}
+          offer={unconfirmed}
+          onYes={() => place(unconfirmed)}
+          onNo={() => setUnconfirmed(undefined)}
+        />
+      )}
     </div>
   );
 }
 
-function ConfirmBid({ auction, offer, ...answers }: { auction: Auction; offer: Offer; onYes: () => void; onNo: () => void }): VNode {
+function ConfirmBid({
+  auction,
+  offer,
+  ...answers
+}: {
+  auction: Auction;
+  offer: Offer;
+  onYes: () => void;
+  onNo: () => void;
+}): VNode {
   const { currency, least } = auction;
   const buyNow = buyNowAt(auction, offer.amount);
   if (buyNow !== undefined) {
-    return <Confirm title={t('room.buyTitle', { amount: money(buyNow, currency) })} text={t('room.buyAsk')} yes={t('room.buyYes')} no={t('room.buyNo')} {...answers} />;
+    return (
+      <Confirm
+        title={t('room.buyTitle', { amount: money(buyNow, currency) })}
+        text={t('room.buyAsk')}
+        yes={t('room.buyYes')}
+        no={t('room.buyNo')}
+        {...answers}
+      />
+    );
   }
-  const title = t(offer.isMax ? 'room.confirmMaxTitle' : 'room.confirmTitle', { amount: money(offer.amount, currency) });
+  const title = t(offer.isMax ? 'room.confirmMaxTitle' : 'room.confirmTitle', {
+    amount: money(offer.amount, currency),
+  });
   const times = (offer.amount / least).toLocaleString(locale.value, { maximumFractionDigits: 1 });
   return (
     <Confirm title={title} yes={t('room.confirmYes')} no={t('room.confirmNo')} {...answers}>
-      <p class="muted" data-testid="large-bid">{t('room.confirmText', { times, least: money(least, currency) })}</p>
+      <p class="muted" data-testid="large-bid">
+        {t('room.confirmText', { times, least: money(least, currency) })}
+      </p>
     </Confirm>
   );
 }
@@ -132,7 +209,9 @@ function ConfirmBid({ auction, offer, ...answers }: { auction: Auction; offer: O
 function offerLabel(auction: Auction, offer: Offer | undefined): string {
   if (!offer) return t('room.customGo');
   const buyNow = buyNowAt(auction, offer.amount);
-  return t(buyNow !== undefined ? 'room.buyNow' : offer.isMax ? 'room.maxGo' : 'room.bidNow', { amount: money(buyNow ?? offer.amount, auction.currency) });
+  return t(buyNow !== undefined ? 'room.buyNow' : offer.isMax ? 'room.maxGo' : 'room.bidNow', {
+    amount: money(buyNow ?? offer.amount, auction.currency),
+  });
 }
 
 interface BidButtonProps extends LotProps {
@@ -149,7 +228,8 @@ function BidButton({ room, auction, state, mode, offer, onBid }: BidButtonProps)
   const [seenLeast, setSeenLeast] = useState(least);
   // The timer is not cancelled by the next change, so `seenLeast` trails the price even while it keeps moving.
   useEffect(() => void window.setTimeout(() => setSeenLeast(least), REACTION_MS), [least]);
-  const hasJumped = mode === 'next' && least - seenLeast > JUMP_INCREMENTS * increment(auction.increments, auction.price);
+  const hasJumped =
+    mode === 'next' && least - seenLeast > JUMP_INCREMENTS * increment(auction.increments, auction.price);
   const slide = useSlide();
   const isSlider = slidesToBid.value && state !== 'leading';
   const tap = ({ detail }: MouseEvent) => {
@@ -158,14 +238,36 @@ function BidButton({ room, auction, state, mode, offer, onBid }: BidButtonProps)
     else if (state === 'ready') onBid(offer);
   };
   return (
-    <GuardedButton meaning={mode} settleMs={REACTION_MS} class="button bid-now" aria-disabled={state !== 'ready' || hasJumped} data-testid="bid-now" data-state={state} data-minor={offer?.amount}
-      onMouseDown={mode === 'typed' ? keepFocus : undefined} onClick={tap} data-slider={isSlider} {...(isSlider && slide)}>
-      {isSlider && <span class="bid-knob"><Forward /></span>}
+    <GuardedButton
+      meaning={mode}
+      settleMs={REACTION_MS}
+      class="button bid-now"
+      aria-disabled={state !== 'ready' || hasJumped}
+      data-testid="bid-now"
+      data-state={state}
+      data-minor={offer?.amount}
+      onMouseDown={mode === 'typed' ? keepFocus : undefined}
+      onClick={tap}
+      data-slider={isSlider}
+      {...(isSlider && slide)}
+    >
+      {isSlider && (
+        <span class="bid-knob">
+          <Forward />
+        </span>
+      )}
       {state === 'busy' && <span class="spinner" aria-hidden="true" />}
-      {state === 'leading' ? <><Check /><span class="money">{t('room.yourBid', { amount: money(auction.price, auction.currency) })}</span></> : (
+      {state === 'leading' ? (
+        <>
+          <Check />
+          <span class="money">{t('room.yourBid', { amount: money(auction.price, auction.currency) })}</span>
+        </>
+      ) : (
         <span class="bid-now-text">
           <span class="money">{offerLabel(auction, offer)}</span>
-          {auction.rush && offer?.isMax === false && buyNowAt(auction, offer.amount) === undefined && <CutPreview room={room} auction={auction} amount={offer.amount} />}
+          {auction.rush && offer?.isMax === false && buyNowAt(auction, offer.amount) === undefined && (
+            <CutPreview room={room} auction={auction} amount={offer.amount} />
+          )}
         </span>
       )}
     </GuardedButton>
@@ -179,12 +281,26 @@ function CutPreview({ room, auction, amount }: LotProps & { amount: number }): V
     const timer = window.setInterval(() => refresh((count) => count + 1), CUT_REFRESH_MS);
     return () => window.clearInterval(timer);
   }, []);
-  const cutMs = auction.rush && amount >= auction.least ? rushCut(auction.rush, auction.bids > 0 ? auction.price : auction.start_price, amount, room.left() ?? 0) : 0;
-  return cutMs < CUT_SHOWN_MIN_MS ? null : <span class="bid-now-cut money"><Bolt />{t('room.bidCut', { time: formatSpan(cutMs) })}</span>;
+  const cutMs =
+    auction.rush && amount >= auction.least
+      ? rushCut(auction.rush, auction.bids > 0 ? auction.price : auction.start_price, amount, room.left() ?? 0)
+      : 0;
+  return cutMs < CUT_SHOWN_MIN_MS ? null : (
+    <span class="bid-now-cut money">
+      <Bolt />
+      {t('room.bidCut', { time: formatSpan(cutMs) })}
+    </span>
+  );
 }
 
 /** It has no button of its own: the bid button or Enter submits it. */
-function CustomBidPanel({ room, auction, custom, takesFocus, onSubmit }: LotProps & { custom: CustomBid; takesFocus: boolean; onSubmit: () => void }): VNode {
+function CustomBidPanel({
+  room,
+  auction,
+  custom,
+  takesFocus,
+  onSubmit,
+}: LotProps & { custom: CustomBid; takesFocus: boolean; onSubmit: () => void }): VNode {
   const input = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => void (takesFocus && input.current?.focus()), [takesFocus]);
   const { text, isMax, error, edit, setWantsMax } = custom;
@@ -198,18 +314,43 @@ function CustomBidPanel({ room, auction, custom, takesFocus, onSubmit }: LotProp
   };
   return (
     <form class="custom-bid" onSubmit={submit} noValidate>
-      <BidStepper id="amount" label={t('room.customLabel')} auction={auction} inputRef={input} text={text} onText={edit}
-        least={standing.max === undefined ? base : base + step} error={error} />
+      <BidStepper
+        id="amount"
+        label={t('room.customLabel')}
+        auction={auction}
+        inputRef={input}
+        text={text}
+        onText={edit}
+        least={standing.max === undefined ? base : base + step}
+        error={error}
+      />
       <div class="chips">
         {SUGGESTIONS.map((steps) => base + steps * step).map((amount, index) => (
-          <button key={index} type="button" class="chip money" onMouseDown={keepFocus} onClick={() => edit(groupDigits(plainMoney(amount, currency)))}>{money(amount, currency)}</button>
+          <button
+            key={index}
+            type="button"
+            class="chip money"
+            onMouseDown={keepFocus}
+            onClick={() => edit(groupDigits(plainMoney(amount, currency)))}
+          >
+            {money(amount, currency)}
+          </button>
         ))}
       </div>
       <label class="check" onMouseDown={keepFocus}>
-        <input id="max" type="checkbox" checked={isMax} disabled={standing.is === 'leading'} aria-describedby="max-hint" onChange={(event) => setWantsMax(event.currentTarget.checked)} />
+        <input
+          id="max"
+          type="checkbox"
+          checked={isMax}
+          disabled={standing.is === 'leading'}
+          aria-describedby="max-hint"
+          onChange={(event) => setWantsMax(event.currentTarget.checked)}
+        />
         {t('room.max')}
       </label>
-      <p class="hint" id="max-hint" hidden={!isMax}>{t('room.maxHint')}</p>
+      <p class="hint" id="max-hint" hidden={!isMax}>
+        {t('room.maxHint')}
+      </p>
     </form>
   );
 }

@@ -40,7 +40,10 @@ function Payment({ order }: { order: OrderPage }): VNode {
   return (
     <div ref={element} class="stack" tabIndex={-1} data-testid="room-order" data-state={state}>
       {isUnpaid(state) && !order.seller_active ? (
-        <div class="banner bad" role="alert"><h3>{t('order.doNotPay.title')}</h3><p>{t('order.doNotPay')}</p></div>
+        <div class="banner bad" role="alert">
+          <h3>{t('order.doNotPay.title')}</h3>
+          <p>{t('order.doNotPay')}</p>
+        </div>
       ) : (
         <div class="order-headline" role="status">
           <h3>{t(isCharging ? 'charge.title' : `order.buyer.${state}.title`, { amount })}</h3>
@@ -58,8 +61,12 @@ function Payment({ order }: { order: OrderPage }): VNode {
         </a>
       )}
       <div class="dialog-actions">
-        <a class="button soft" href={orderPath} target="_blank" rel="noopener">{t('order.view')}</a>
-        <button type="button" class="button soft" onClick={closeSheet}>{t('room.keepWatching')}</button>
+        <a class="button soft" href={orderPath} target="_blank" rel="noopener">
+          {t('order.view')}
+        </a>
+        <button type="button" class="button soft" onClick={closeSheet}>
+          {t('room.keepWatching')}
+        </button>
       </div>
     </div>
   );

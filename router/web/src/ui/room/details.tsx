@@ -35,7 +35,11 @@ function useMedia({ room, show, mayBeCopy }: ItemDetailsProps): Good[] | undefin
   const source = mayBeCopy && own?.length === 0 ? show : undefined;
   useEffect(() => {
     const abort = new AbortController();
-    if (source) getLotDetails(source, room.id, abort.signal).then(({ media }) => setShared(media), () => undefined);
+    if (source)
+      getLotDetails(source, room.id, abort.signal).then(
+        ({ media }) => setShared(media),
+        () => undefined,
+      );
     return () => abort.abort();
   }, [source, room]);
   return source ? shared : own;
@@ -50,11 +54,18 @@ export function ItemDetails(props: ItemDetailsProps): VNode {
         <Gallery goods={media} />
         <h2>{auction.title}</h2>
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
-        {auction.again_of != null && <a class="link" href={href({ page: 'room', id: auction.again_of })} data-testid="earlier-auction">{t('room.again')}</a>}
+        {auction.again_of != null && (
+          <a class="link" href={href({ page: 'room', id: auction.again_of })} data-testid="earlier-auction">
+            {t('room.again')}
+          </a>
+        )}
         {children}
       </section>
       <SaleTermsSection terms={terms} isInShow={show !== undefined} isSeller={room.me.value?.id === auction.seller} />
-      <section class="room-section"><h2>{t('room.rules')}</h2><Rules auction={auction} /></section>
+      <section class="room-section">
+        <h2>{t('room.rules')}</h2>
+        <Rules auction={auction} />
+      </section>
       <BidLog auction={auction} events={room.feed.value.events} me={room.me.value?.id} />
       {isModerator.value && <Bidders auction={auction} />}
     </>
@@ -67,7 +78,15 @@ export function Rules({ auction }: { auction: Auction }): VNode {
   return (
     <ul class="room-rules">
       {cut && <li>{t('room.rule.rush', { per: cut.perPercent, most: cut.most, floor: cut.floorS })}</li>}
-      {soft && <li>{t('room.rule.soft', { window: soft.window_ms / 1000, reset: soft.reset_to_ms / 1000, n: soft.extensions_max })}</li>}
+      {soft && (
+        <li>
+          {t('room.rule.soft', {
+            window: soft.window_ms / 1000,
+            reset: soft.reset_to_ms / 1000,
+            n: soft.extensions_max,
+          })}
+        </li>
+      )}
       {!rush && !soft && <li>{t('room.rule.fixed')}</li>}
       <li>{t('room.rule.increment', { amount: money(increment(auction.increments, auction.price), currency) })}</li>
       {buyNow != null && <li>{t('room.rule.buyNow', { amount: money(buyNow, currency) })}</li>}
@@ -87,17 +106,60 @@ export function TechnicalDetails({ channel, lot }: { channel: Channel; lot: Room
       <summary>{t('room.technical')}</summary>
       <div class="room-section">
         <dl class="facts">
-          {node && <><dt>{t('room.server')}</dt><dd>{t('link.via', { region: node.region, node: node.node })}</dd></>}
-          {errorMs !== undefined && <><dt>{t('room.clockErr')}</dt><dd>±{t('delay.ms', { ms: Math.max(1, Math.ceil(errorMs)) })}</dd></>}
-          {lot?.clockKnown.value && auction?.phase === 'live' && <><dt>{t('room.allowance')}</dt><dd>{t('room.allowanceValue', { ms: lot.allowanceMs.value })}</dd></>}
-          {held > 0 && <><dt>{t('room.heldTotal')}</dt><dd data-testid="held-total">{formatSpan(held)}</dd></>}
-          {auction && <><dt>{t('room.hash')}</dt><dd><samp>{auction.h}</samp></dd></>}
+          {node && (
+            <>
+              <dt>{t('room.server')}</dt>
+              <dd>{t('link.via', { region: node.region, node: node.node })}</dd>
+            </>
+          )}
+          {errorMs !== undefined && (
+            <>
+              <dt>{t('room.clockErr')}</dt>
+              <dd>±{t('delay.ms', { ms: Math.max(1, Math.ceil(errorMs)) })}</dd>
+            </>
+          )}
+          {lot?.clockKnown.value && auction?.phase === 'live' && (
+            <>
+              <dt>{t('room.allowance')}</dt>
+              <dd>{t('room.allowanceValue', { ms: lot.allowanceMs.value })}</dd>
+            </>
+          )}
+          {held > 0 && (
+            <>
+              <dt>{t('room.heldTotal')}</dt>
+              <dd data-testid="held-total">{formatSpan(held)}</dd>
+            </>
+          )}
+          {auction && (
+            <>
+              <dt>{t('room.hash')}</dt>
+              <dd>
+                <samp>{auction.h}</samp>
+              </dd>
+            </>
+          )}
         </dl>
-        {meter && <button type="button" class="chip" aria-pressed={meter.isShown.value} aria-keyshortcuts="d" data-testid="delay-show" onClick={() => meter.toggle()}><Gauge />{t('delay.show')}</button>}
+        {meter && (
+          <button
+            type="button"
+            class="chip"
+            aria-pressed={meter.isShown.value}
+            aria-keyshortcuts="d"
+            data-testid="delay-show"
+            onClick={() => meter.toggle()}
+          >
+            <Gauge />
+            {t('delay.show')}
+          </button>
+        )}
         {auction?.phase === 'closed' && (
           <>
-            <a class="link" href={`/api/v1/auctions/${auction.id}/export`} download={`${auction.id}.jsonl`}>{t('room.proof')}</a>
-            <p class="hint">{t('room.proofHow')} <code>rushroom verify {auction.id}.jsonl</code></p>
+            <a class="link" href={`/api/v1/auctions/${auction.id}/export`} download={`${auction.id}.jsonl`}>
+              {t('room.proof')}
+            </a>
+            <p class="hint">
+              {t('room.proofHow')} <code>rushroom verify {auction.id}.jsonl</code>
+            </p>
           </>
         )}
       </div>

@@ -34,11 +34,17 @@ interface DockProps {
 export function LotDock({ room, auction, cover, terms, position, studioPath }: DockProps): VNode {
   useBidFeedback(room);
   const { bids, currency, reserve_met: isReserveMet } = auction;
-  const facts = [position, isReserveMet != null && t(isReserveMet ? 'room.reserve.met' : 'room.reserve.not'), bids > 0 && tn('room.bids', bids)];
+  const facts = [
+    position,
+    isReserveMet != null && t(isReserveMet ? 'room.reserve.met' : 'room.reserve.not'),
+    bids > 0 && tn('room.bids', bids),
+  ];
   return (
     <div class="dock-lot" data-running={auction.phase === 'live'}>
       <button type="button" class="dock-item" onClick={() => openSheet('panel', 'details')}>
-        <span class="thumb"><Cover id={auction.id} known={cover ?? null} /></span>
+        <span class="thumb">
+          <Cover id={auction.id} known={cover ?? null} />
+        </span>
         <span class="dock-item-text">
           <strong class="clamp">{auction.title}</strong>
           <span class="dock-facts truncate">{facts.filter(Boolean).join(' · ')}</span>
@@ -46,13 +52,19 @@ export function LotDock({ room, auction, cover, terms, position, studioPath }: D
       </button>
       <div class="dock-price">
         <p class="dock-label">{t(bids > 0 ? 'room.price' : 'room.startPrice')}</p>
-        <p key={auction.price} class="price money" data-testid="price" data-minor={auction.price}>{money(bids > 0 ? auction.price : auction.start_price, currency)}</p>
+        <p key={auction.price} class="price money" data-testid="price" data-minor={auction.price}>
+          {money(bids > 0 ? auction.price : auction.start_price, currency)}
+        </p>
       </div>
       <CountdownView room={room} />
       <TermsLine terms={terms} />
       <Standing room={room} auction={auction} />
-      <div class="dock-controls"><Controls room={room} auction={auction} studioPath={studioPath} /></div>
-      <p class="bid-status" role="status" data-testid="bid-status"><BidStatus room={room} currency={currency} /></p>
+      <div class="dock-controls">
+        <Controls room={room} auction={auction} studioPath={studioPath} />
+      </div>
+      <p class="bid-status" role="status" data-testid="bid-status">
+        <BidStatus room={room} currency={currency} />
+      </p>
     </div>
   );
 }
@@ -60,10 +72,19 @@ export function LotDock({ room, auction, cover, terms, position, studioPath }: D
 function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'auction' | 'studioPath'>): VNode | null {
   const me = room.me.value;
   if (!me) return <SignInButton />;
-  if (me.id === auction.seller) return <a class="button big soft" href={studioPath}>{t('room.toStudio')}</a>;
+  if (me.id === auction.seller)
+    return (
+      <a class="button big soft" href={studioPath}>
+        {t('room.toStudio')}
+      </a>
+    );
   return (
     <Readiness guests={auction.guests} level={auction.bidder_level}>
-      {auction.phase === 'live' && <Admission room={room} auction={auction}><BidForm room={room} auction={auction} /></Admission>}
+      {auction.phase === 'live' && (
+        <Admission room={room} auction={auction}>
+          <BidForm room={room} auction={auction} />
+        </Admission>
+      )}
       {auction.phase === 'scheduled' && !auction.approval && (
         <button type="button" class="button big" data-testid="open-lot" onClick={() => openSheet('lot', auction.id)}>
           {t('room.preBid')}
@@ -73,7 +94,11 @@ function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'aucti
   );
 }
 
-export const SignInButton = (): VNode => <button type="button" class="button big" data-testid="room-signin" onClick={() => openSignIn()}>{t('room.signinToBid')}</button>;
+export const SignInButton = (): VNode => (
+  <button type="button" class="button big" data-testid="room-signin" onClick={() => openSignIn()}>
+    {t('room.signinToBid')}
+  </button>
+);
 
 function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
   const { is, max } = room.standing.value;
@@ -82,10 +107,28 @@ function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
   return (
     <div class="dock-standing">
       <p key={is} class={`leader ${is === 'leading' ? 'you' : is}`} data-testid="leader" data-standing={is}>
-        {is === 'leading' ? <Check /> : is === 'outbid' ? <Up /> : leader && <Avatar id={leader} name={name} size={20} />}
-        <span class="truncate">{is === 'leading' ? t('room.leader.you') : is === 'outbid' ? t('room.outbid', { name }) : leader ? t('room.leader.other', { name }) : t('room.leader.none')}</span>
+        {is === 'leading' ? (
+          <Check />
+        ) : is === 'outbid' ? (
+          <Up />
+        ) : (
+          leader && <Avatar id={leader} name={name} size={20} />
+        )}
+        <span class="truncate">
+          {is === 'leading'
+            ? t('room.leader.you')
+            : is === 'outbid'
+              ? t('room.outbid', { name })
+              : leader
+                ? t('room.leader.other', { name })
+                : t('room.leader.none')}
+        </span>
       </p>
-      {max !== undefined && <p class="dock-max money" data-testid="maximum">{t('room.maxHeld', { amount: money(max, currency) })}</p>}
+      {max !== undefined && (
+        <p class="dock-max money" data-testid="maximum">
+          {t('room.maxHeld', { amount: money(max, currency) })}
+        </p>
+      )}
     </div>
   );
 }
@@ -95,7 +138,8 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
   const bid = room.latest.value;
   const [expired, expire] = useState<string | undefined>(undefined);
   useEffect(() => {
-    const timer = bid && bid.status !== 'sending' ? window.setTimeout(() => expire(bid.id), VERDICT_VISIBLE_MS) : undefined;
+    const timer =
+      bid && bid.status !== 'sending' ? window.setTimeout(() => expire(bid.id), VERDICT_VISIBLE_MS) : undefined;
     return () => window.clearTimeout(timer);
   }, [bid?.id, bid?.status]);
   const code = bid?.status === 'refused' ? (bid.problem?.code ?? bid.verdict?.code ?? undefined) : undefined;
@@ -103,14 +147,27 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
   // An order that was paid since the token was issued may have lifted the limit.
   useEffect(() => void (limit != null && hasAccount.peek() && renewStanding()), [bid?.id, limit]);
   // A verdict stays for as long as it describes the current price, and at least long enough to be read.
-  if (!bid || (bid.id === expired && bid.verdict !== undefined && bid.verdict.price !== room.auction.value?.price)) return null;
+  if (!bid || (bid.id === expired && bid.verdict !== undefined && bid.verdict.price !== room.auction.value?.price))
+    return null;
   const amount = money(bid.amount, currency);
   if (bid.status === 'sending') {
     const isSlow = bid.tries > 1 || room.connection.link.value !== 'open';
-    return <span class={isSlow ? 'sending' : 'sending quiet'}>{t(isSlow ? 'room.resending' : 'room.sending', { amount })}</span>;
+    return (
+      <span class={isSlow ? 'sending' : 'sending quiet'}>
+        {t(isSlow ? 'room.resending' : 'room.sending', { amount })}
+      </span>
+    );
   }
-  if (limit != null) return <span class="refused">{t(hasAccount.value ? 'ready.limit' : 'ready.guestLimit', { amount: money(limit, currency) })}</span>;
+  if (limit != null)
+    return (
+      <span class="refused">
+        {t(hasAccount.value ? 'ready.limit' : 'ready.guestLimit', { amount: money(limit, currency) })}
+      </span>
+    );
   if (bid.status === 'refused') return <span class="refused">{reason(code, bid.problem)}</span>;
-  if (bid.verdict?.leader && bid.verdict.leader !== room.me.value?.id) return <span class="refused">{t('room.answered')}</span>;
-  return room.standing.value.is === 'leading' ? <span class="accepted quiet">{t(bid.max ? 'room.maxIn' : 'room.accepted', { amount })}</span> : null;
+  if (bid.verdict?.leader && bid.verdict.leader !== room.me.value?.id)
+    return <span class="refused">{t('room.answered')}</span>;
+  return room.standing.value.is === 'leading' ? (
+    <span class="accepted quiet">{t(bid.max ? 'room.maxIn' : 'room.accepted', { amount })}</span>
+  ) : null;
 }

@@ -7,7 +7,8 @@ import { announce } from '../announce';
 const PATTERNS_MS = { cut: [18], outbid: [60, 50, 60], won: [40, 60, 40, 60, 160] };
 
 export function vibrate(kind: keyof typeof PATTERNS_MS): void {
-  if ('vibrate' in navigator && !matchMedia('(prefers-reduced-motion: reduce)').matches) navigator.vibrate(PATTERNS_MS[kind]);
+  if ('vibrate' in navigator && !matchMedia('(prefers-reduced-motion: reduce)').matches)
+    navigator.vibrate(PATTERNS_MS[kind]);
 }
 
 export function useBidFeedback(room: Room): void {

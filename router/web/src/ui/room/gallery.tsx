@@ -23,7 +23,11 @@ export function Gallery({ goods }: { goods: Good[] | undefined }) {
           <li key={good.id}>
             <button type="button" onClick={() => setOpen(n)} data-good={good.id} data-kind={good.kind}>
               <Picture good={good} sizes={n === 0 ? '400px' : '120px'} label={label(good, n)} />
-              {good.kind === 'film' && <span class="badge dark" aria-hidden="true"><Play /></span>}
+              {good.kind === 'film' && (
+                <span class="badge dark" aria-hidden="true">
+                  <Play />
+                </span>
+              )}
             </button>
           </li>
         ))}
@@ -38,14 +42,51 @@ function Large({ good, n, last, go }: { good: Good; n: number; last: number; go:
   useEffect(() => dialog.current?.showModal(), []);
   const turn = (by: number) => go(Math.min(last, Math.max(0, n + by)));
   return (
-    <dialog ref={dialog} data-theme="dark" class={isTall(good) ? 'large tall' : 'large'} aria-label={label(good, n)} onClose={() => go(undefined)}
-      onKeyDown={(e) => (e.key === 'ArrowLeft' ? turn(-1) : e.key === 'ArrowRight' && turn(1))}>
-      {good.kind === 'film' ? <Film key={good.id} good={good} n={n} /> : <Picture key={good.id} good={good} sizes="(max-width: 1240px) 100vw, 1240px" label={label(good, n)} />}
+    <dialog
+      ref={dialog}
+      data-theme="dark"
+      class={isTall(good) ? 'large tall' : 'large'}
+      aria-label={label(good, n)}
+      onClose={() => go(undefined)}
+      onKeyDown={(e) => (e.key === 'ArrowLeft' ? turn(-1) : e.key === 'ArrowRight' && turn(1))}
+    >
+      {good.kind === 'film' ? (
+        <Film key={good.id} good={good} n={n} />
+      ) : (
+        <Picture key={good.id} good={good} sizes="(max-width: 1240px) 100vw, 1240px" label={label(good, n)} />
+      )}
       <div class="row">
-        <button type="button" class="icon-button glass" aria-label={t('gallery.previous')} data-again disabled={n === 0} onClick={() => turn(-1)}><Back /></button>
-        <span class="money">{n + 1} / {last + 1}</span>
-        <button type="button" class="icon-button glass" aria-label={t('gallery.next')} data-again disabled={n === last} onClick={() => turn(1)}><Forward /></button>
-        <button type="button" class="icon-button glass" aria-label={t('ui.close')} onClick={() => dialog.current?.close()}><Close /></button>
+        <button
+          type="button"
+          class="icon-button glass"
+          aria-label={t('gallery.previous')}
+          data-again
+          disabled={n === 0}
+          onClick={() => turn(-1)}
+        >
+          <Back />
+        </button>
+        <span class="money">
+          {n + 1} / {last + 1}
+        </span>
+        <button
+          type="button"
+          class="icon-button glass"
+          aria-label={t('gallery.next')}
+          data-again
+          disabled={n === last}
+          onClick={() => turn(1)}
+        >
+          <Forward />
+        </button>
+        <button
+          type="button"
+          class="icon-button glass"
+          aria-label={t('ui.close')}
+          onClick={() => dialog.current?.close()}
+        >
+          <Close />
+        </button>
       </div>
     </dialog>
   );
@@ -54,7 +95,23 @@ function Large({ good, n, last, go }: { good: Good; n: number; last: number; go:
 function Film({ good, n }: { good: Good; n: number }) {
   const video = useRef<HTMLVideoElement>(null);
   const [failed, setFailed] = useState(false);
-  useEffect(() => (video.current ? playFilm(video.current, `${good.at}/index.m3u8`, () => setFailed(true)) : undefined), [good.at]);
-  return failed ? <p role="status">{t('gallery.unplayable')}</p>
-    : <video ref={video} data-testid="film" poster={largest(good)} controls autoPlay playsInline aria-label={label(good, n)} width={good.shown?.w} height={good.shown?.h} />;
+  useEffect(
+    () => (video.current ? playFilm(video.current, `${good.at}/index.m3u8`, () => setFailed(true)) : undefined),
+    [good.at],
+  );
+  return failed ? (
+    <p role="status">{t('gallery.unplayable')}</p>
+  ) : (
+    <video
+      ref={video}
+      data-testid="film"
+      poster={largest(good)}
+      controls
+      autoPlay
+      playsInline
+      aria-label={label(good, n)}
+      width={good.shown?.w}
+      height={good.shown?.h}
+    />
+  );
 }

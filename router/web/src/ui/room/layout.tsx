@@ -51,7 +51,19 @@ interface LayoutProps {
   children?: ComponentChildren;
 }
 
-export function RoomLayout({ room, title, seller, kind, state, stage, dock, details, lots, sheet, children }: LayoutProps): VNode {
+export function RoomLayout({
+  room,
+  title,
+  seller,
+  kind,
+  state,
+  stage,
+  dock,
+  details,
+  lots,
+  sheet,
+  children,
+}: LayoutProps): VNode {
   const frame = useRef<HTMLDivElement>(null);
   const isPhone = useMediaQuery('(max-width: 720px) and (min-height: 480px), (max-width: 540px)');
   const isWide = useMediaQuery(WIDE_ROOM);
@@ -80,16 +92,35 @@ export function RoomLayout({ room, title, seller, kind, state, stage, dock, deta
     !isWide && { icon: <Info />, label: t('room.details'), testId: 'open-details', onChoose: openDetails },
     { icon: <Share />, label: t('share.action'), testId: 'share', onChoose: () => void share(title) },
     { icon: <Forward />, label: t('room.slide'), testId: 'slide', isOn: slidesToBid.value, onChoose: toggleSlideToBid },
-    isPhone && { icon: <Eye />, label: t('room.clear'), testId: 'clear', isOn: isClear, onChoose: () => setClear(!isClear) },
+    isPhone && {
+      icon: <Eye />,
+      label: t('room.clear'),
+      testId: 'clear',
+      isOn: isClear,
+      onChoose: () => setClear(!isClear),
+    },
     { icon: <Flag />, label: t('report.action'), testId: 'open-report', onChoose: () => setReporting(true) },
   ];
   return (
     <>
-      <div ref={frame} class={`room ${isPhone ? 'room-phone' : 'room-columns'}`} data-theme={isPhone ? 'dark' : undefined} data-testid="room" data-clear={isClear} {...state}>
+      <div
+        ref={frame}
+        class={`room ${isPhone ? 'room-phone' : 'room-columns'}`}
+        data-theme={isPhone ? 'dark' : undefined}
+        data-testid="room"
+        data-clear={isClear}
+        {...state}
+      >
         <Header room={room} title={title} seller={seller} isPhone={isPhone} />
-        <div class="room-stage" data-theme="dark" onClick={tapStage}>{stage}</div>
-        <section class="room-dock" aria-label={t('room.bidding')}>{dock}</section>
-        <div class="room-chat"><Chat room={room} overlay={isPhone} /></div>
+        <div class="room-stage" data-theme="dark" onClick={tapStage}>
+          {stage}
+        </div>
+        <section class="room-dock" aria-label={t('room.bidding')}>
+          {dock}
+        </section>
+        <div class="room-chat">
+          <Chat room={room} overlay={isPhone} />
+        </div>
         <div class="room-rail" role="group" aria-label={t('room.actions')} data-theme="dark">
           <RoomMenu items={menu} />
           {!isWide && lots && <LotsButton count={lots.count} />}
@@ -99,15 +130,25 @@ export function RoomLayout({ room, title, seller, kind, state, stage, dock, deta
           <div class="room-side">
             {lots && (
               <div class="tabs">
-                <button type="button" aria-pressed={showsLots} data-testid="open-lots" onClick={openLots}>{t('show.lots')}</button>
-                <button type="button" aria-pressed={!showsLots} data-testid="open-details" onClick={openDetails}>{t('room.details')}</button>
+                <button type="button" aria-pressed={showsLots} data-testid="open-lots" onClick={openLots}>
+                  {t('show.lots')}
+                </button>
+                <button type="button" aria-pressed={!showsLots} data-testid="open-details" onClick={openDetails}>
+                  {t('room.details')}
+                </button>
               </div>
             )}
-            <section key={String(showsLots)} class="room-panel" aria-label={panelTitle} tabIndex={0}>{content}</section>
+            <section key={String(showsLots)} class="room-panel" aria-label={panelTitle} tabIndex={0}>
+              {content}
+            </section>
           </div>
         )}
         {children}
-        {hasPanelSheet && <RoomSheet key={panel} title={panelTitle} testId="room-sheet">{content}</RoomSheet>}
+        {hasPanelSheet && (
+          <RoomSheet key={panel} title={panelTitle} testId="room-sheet">
+            {content}
+          </RoomSheet>
+        )}
         {sheet}
       </div>
       {isReporting && <ReportDialog target={{ kind, id: room.id }} name={title} onClose={() => setReporting(false)} />}
@@ -119,35 +160,66 @@ export function RoomLoading({ room }: { room: Channel }): VNode {
   useImmersive();
   return (
     <div class="room-loading">
-      <h1 tabIndex={-1}><span class="spinner" aria-hidden="true" />{t('room.loading')}</h1>
+      <h1 tabIndex={-1}>
+        <span class="spinner" aria-hidden="true" />
+        {t('room.loading')}
+      </h1>
       <LinkState room={room} />
-      <a class="link" href="/">{t('room.back')}</a>
+      <a class="link" href="/">
+        {t('room.back')}
+      </a>
     </div>
   );
 }
 
-function Header({ room, title, seller, isPhone }: Pick<LayoutProps, 'room' | 'title' | 'seller'> & { isPhone: boolean }): VNode {
+function Header({
+  room,
+  title,
+  seller,
+  isPhone,
+}: Pick<LayoutProps, 'room' | 'title' | 'seller'> & { isPhone: boolean }): VNode {
   const name = sellerName(seller);
   const me = room.me.value;
   const { viewers } = room.feed.value;
   return (
     <div class="room-head">
-      <a class="icon-button room-home" href="/" aria-label={t('room.back')}>{isPhone ? <Back /> : <Brand />}</a>
+      <a class="icon-button room-home" href="/" aria-label={t('room.back')}>
+        {isPhone ? <Back /> : <Brand />}
+      </a>
       <div class="room-seller">
         <Avatar id={seller} name={name} size={isPhone ? 34 : 38} photo />
         <div>
-          {isMember(seller) ? <a class="truncate" href={href({ page: 'seller', id: seller })}>{name}</a> : <strong class="truncate">{name}</strong>}
+          {isMember(seller) ? (
+            <a class="truncate" href={href({ page: 'seller', id: seller })}>
+              {name}
+            </a>
+          ) : (
+            <strong class="truncate">{name}</strong>
+          )}
           <SellerReputation seller={seller} />
-          <h1 class="truncate" tabIndex={-1}>{title}</h1>
+          <h1 class="truncate" tabIndex={-1}>
+            {title}
+          </h1>
         </div>
         <FollowButton seller={seller} small />
       </div>
       <LinkState room={room} />
       <p class="room-viewers money" data-testid="viewers" data-count={viewers} hidden={room.isOver.value}>
-        <Eye /><span aria-hidden="true">{compact(viewers)}</span><span class="quiet">{tn('room.viewers', viewers)}</span>
+        <Eye />
+        <span aria-hidden="true">{compact(viewers)}</span>
+        <span class="quiet">{tn('room.viewers', viewers)}</span>
       </p>
-      {!isPhone && (me ? <a class="room-account" href="/me" data-testid="whoami" data-user={me.id}><Avatar id={me.id} name={me.name} size={28} photo /><span class="truncate">{me.name}</span></a>
-        : <button type="button" class="button small ink" onClick={() => openSignIn()}>{t('room.signIn')}</button>)}
+      {!isPhone &&
+        (me ? (
+          <a class="room-account" href="/me" data-testid="whoami" data-user={me.id}>
+            <Avatar id={me.id} name={me.name} size={28} photo />
+            <span class="truncate">{me.name}</span>
+          </a>
+        ) : (
+          <button type="button" class="button small ink" onClick={() => openSignIn()}>
+            {t('room.signIn')}
+          </button>
+        ))}
     </div>
   );
 }
@@ -155,7 +227,11 @@ function Header({ room, title, seller, isPhone }: Pick<LayoutProps, 'room' | 'ti
 function LotsButton({ count }: { count: number }): VNode {
   return (
     <button type="button" class="rail-button" data-testid="open-lots" onClick={openLots}>
-      <span class="rail-icon"><Bag /></span>{t('show.lots')}{count > 0 && <span class="rail-count">{count}</span>}
+      <span class="rail-icon">
+        <Bag />
+      </span>
+      {t('show.lots')}
+      {count > 0 && <span class="rail-count">{count}</span>}
     </button>
   );
 }

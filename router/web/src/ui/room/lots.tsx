@@ -23,13 +23,18 @@ export function LotList({ show, me }: { show: Show; me: string | undefined }): V
     <ol class="show-lots" data-testid="lots">
       {ordered.map(({ lot, number }) => (
         <li key={lot.auction} data-lot={lot.auction} data-status={lot.status}>
-          <span class="thumb"><Cover id={lot.auction} known={lot.cover ?? null} /><span class="show-lot-number">{number}</span></span>
+          <span class="thumb">
+            <Cover id={lot.auction} known={lot.cover ?? null} />
+            <span class="show-lot-number">{number}</span>
+          </span>
           <div>
             <LotTitle lot={lot} isRunning={isRunning} />
             <LotState lot={lot} me={me} />
             {me !== undefined && lot.winner === me && <WinStatus lot={lot} />}
           </div>
-          {me !== undefined && lot.winner === me && <WinLink lot={lot} isShowRunning={isRunning} class="button small" />}
+          {me !== undefined && lot.winner === me && (
+            <WinLink lot={lot} isShowRunning={isRunning} class="button small" />
+          )}
           {lot.status === 'queued' && isRunning && <Forward />}
         </li>
       ))}
@@ -39,7 +44,12 @@ export function LotList({ show, me }: { show: Show; me: string | undefined }): V
 
 function LotTitle({ lot, isRunning }: { lot: Lot; isRunning: boolean }): VNode {
   const { auction: id, status, title } = lot;
-  if (status === 'closed' && !isRunning) return <a class="clamp" href={href({ page: 'room', id })}>{title}</a>;
+  if (status === 'closed' && !isRunning)
+    return (
+      <a class="clamp" href={href({ page: 'room', id })}>
+        {title}
+      </a>
+    );
   if (status !== 'queued' || !isRunning) return <strong class="clamp">{title}</strong>;
   return (
     <button type="button" class="show-lot-open" data-testid="open-lot" onClick={() => openSheet('lot', id)}>
@@ -50,17 +60,31 @@ function LotTitle({ lot, isRunning }: { lot: Lot; isRunning: boolean }): VNode {
 
 function LotState({ lot, me }: { lot: Lot; me: string | undefined }): VNode {
   if (lot.status === 'queued') return <p>{t('show.startsAt', { amount: money(lot.start_price, lot.currency) })}</p>;
-  if (lot.status !== 'closed') return <p><span class="badge live"><span class="live-dot" aria-hidden="true" />{t('show.now')}</span></p>;
+  if (lot.status !== 'closed')
+    return (
+      <p>
+        <span class="badge live">
+          <span class="live-dot" aria-hidden="true" />
+          {t('show.now')}
+        </span>
+      </p>
+    );
   if (lot.outcome !== 'sold') return <p>{t(lot.outcome === 'cancelled' ? 'log.cancelled' : 'room.unsold')}</p>;
   const amount = money(lot.price ?? 0, lot.currency);
-  return lot.winner === me ? <p class="won">{t('show.wonFor', { amount })}</p> : <p>{t('log.sold', { name: personName(lot.winner, me), amount })}</p>;
+  return lot.winner === me ? (
+    <p class="won">{t('show.wonFor', { amount })}</p>
+  ) : (
+    <p>{t('log.sold', { name: personName(lot.winner, me), amount })}</p>
+  );
 }
 
 export function UpNext({ lot, isFirst }: { lot: Lot; isFirst: boolean }): VNode {
   const open = () => (lot.status === 'queued' ? openSheet('lot', lot.auction) : openSheet('panel', 'lots'));
   return (
     <button type="button" class="dock-item up-next" data-testid="up-next" data-lot={lot.auction} onClick={open}>
-      <span class="thumb"><Cover id={lot.auction} known={lot.cover ?? null} /></span>
+      <span class="thumb">
+        <Cover id={lot.auction} known={lot.cover ?? null} />
+      </span>
       <span class="dock-item-text">
         <span class="up-next-label">{t(isFirst ? 'show.upFirst' : 'show.upNext')}</span>
         <strong class="clamp">{lot.title}</strong>

@@ -4,7 +4,13 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { t } from '../../i18n';
 import { Check, More } from '../icons';
 
-export interface MenuItem { icon: VNode; label: string; testId: string; isOn?: boolean; onChoose: () => void }
+export interface MenuItem {
+  icon: VNode;
+  label: string;
+  testId: string;
+  isOn?: boolean;
+  onChoose: () => void;
+}
 
 export function RoomMenu({ items }: { items: (MenuItem | false)[] }): VNode {
   const [isOpen, setOpen] = useState(false);
@@ -28,18 +34,37 @@ export function RoomMenu({ items }: { items: (MenuItem | false)[] }): VNode {
   };
   return (
     <div class="room-menu" onKeyDown={({ key }) => key === 'Escape' && close()}>
-      <button ref={toggle} type="button" class="rail-button" aria-expanded={isOpen} data-testid="room-menu"
-        onClick={() => setOpen(!isOpen)}>
-        <span class="rail-icon"><More /></span>{t('room.more')}
+      <button
+        ref={toggle}
+        type="button"
+        class="rail-button"
+        aria-expanded={isOpen}
+        data-testid="room-menu"
+        onClick={() => setOpen(!isOpen)}
+      >
+        <span class="rail-icon">
+          <More />
+        </span>
+        {t('room.more')}
       </button>
       {isOpen && (
         <div class="room-menu-items">
-          {items.map((item) => item && (
-            <button key={item.testId} type="button" aria-pressed={item.isOn} data-testid={item.testId}
-              onClick={() => choose(item)}>
-              {item.icon}<span>{item.label}</span>{item.isOn && <Check />}
-            </button>
-          ))}
+          {items.map(
+            (item) =>
+              item && (
+                <button
+                  key={item.testId}
+                  type="button"
+                  aria-pressed={item.isOn}
+                  data-testid={item.testId}
+                  onClick={() => choose(item)}
+                >
+                  {item.icon}
+                  <span>{item.label}</span>
+                  {item.isOn && <Check />}
+                </button>
+              ),
+          )}
         </div>
       )}
     </div>

@@ -21,7 +21,10 @@ export function HlsVideo({ overflow, webrtc, label, isMuted, onMuted }: HlsVideo
   const attempt = overflow.attempt.value;
   const isShown = overflow.picture.value !== undefined;
   // A layout effect, so that the player ends in the same frame in which its element is hidden.
-  useLayoutEffect(() => (attempt !== undefined && element.current ? overflow.play(element.current) : undefined), [overflow, element, attempt]);
+  useLayoutEffect(
+    () => (attempt !== undefined && element.current ? overflow.play(element.current) : undefined),
+    [overflow, element, attempt],
+  );
   useEffect(() => {
     const video = (isShown ? element : webrtc).current;
     // Browsers pause a video that is unmuted without a tap, and muted video in a hidden tab.
@@ -42,7 +45,18 @@ export function HlsVideo({ overflow, webrtc, label, isMuted, onMuted }: HlsVideo
     if (document.fullscreenElement === webrtc.current) void document.exitFullscreen();
   }, [webrtc, isShown]);
   if (attempt === undefined && !isShown) return null;
-  return <video ref={element} class="video-hls" autoPlay playsInline muted={isMuted || !isShown} aria-label={label} aria-hidden={!isShown} data-testid="hls-video" />;
+  return (
+    <video
+      ref={element}
+      class="video-hls"
+      autoPlay
+      playsInline
+      muted={isMuted || !isShown}
+      aria-label={label}
+      aria-hidden={!isShown}
+      data-testid="hls-video"
+    />
+  );
 }
 
 /** Not a live region: the figure changes too often to be read out. */
@@ -50,7 +64,8 @@ export function DelayBadge({ overflow }: { overflow: Overflow }): VNode {
   const delayS = overflow.delayS.value;
   return (
     <span class="badge dark" title={t('video.delayedHint')} data-testid="video-delay" data-seconds={delayS}>
-      {delayS === undefined ? t('video.delayed') : t('video.delayedBy', { s: delayS })}<span class="quiet">. {t('video.delayedHint')}</span>
+      {delayS === undefined ? t('video.delayed') : t('video.delayedBy', { s: delayS })}
+      <span class="quiet">. {t('video.delayedHint')}</span>
     </span>
   );
 }

@@ -44,7 +44,12 @@ export function PreBidSection(props: PreBidProps): VNode | null {
 
 /** Reads the shipping fee when the sheet opens, because the seller may have changed it since the room loaded. */
 export function ScheduledPreBid({ auction }: { auction: Auction }): VNode {
-  return <><TermsLine terms={useSaleTerms(auction)} /><PreBidSection auction={auction} /></>;
+  return (
+    <>
+      <TermsLine terms={useSaleTerms(auction)} />
+      <PreBidSection auction={auction} />
+    </>
+  );
 }
 
 function refusalText(problem: Problem, { new_bidder_limit: limit, currency }: Auction): string {
@@ -73,22 +78,26 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
   const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);
   const status = useRef<HTMLDivElement>(null);
   const { isBusy, problem, run } = useSingleAction();
-  const send = (request: () => Promise<void>) => run(() => request().catch((caught: unknown) => {
-    // A request that timed out may still have taken effect.
-    reload();
-    onRefused?.();
-    throw caught;
-  }));
+  const send = (request: () => Promise<void>) =>
+    run(() =>
+      request().catch((caught: unknown) => {
+        // A request that timed out may still have taken effect.
+        reload();
+        onRefused?.();
+        throw caught;
+      }),
+    );
   const typed = checkPreBid(text, auction);
   const edit = (next: string) => {
     setText(next);
     setChecked(false);
   };
-  const place = (bid: { amount: number; version: number }) => send(async () => {
-    setUnconfirmed(undefined);
-    setOwn(await placePreBid(id, bid.amount, bid.version));
-    edit('');
-  });
+  const place = (bid: { amount: number; version: number }) =>
+    send(async () => {
+      setUnconfirmed(undefined);
+      setOwn(await placePreBid(id, bid.amount, bid.version));
+      edit('');
+    });
   const submit = (event: Event) => {
     event.preventDefault();
     setChecked(true);
@@ -96,12 +105,13 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
     const isLarge = isFarAbove(typed.minor, least, increment(increments, least));
     (isLarge ? setUnconfirmed : place)({ amount: typed.minor, version });
   };
-  const withdraw = () => send(async () => {
-    await withdrawPreBid(id);
-    // The button that has the focus is about to disappear.
-    status.current?.focus({ preventScroll: true });
-    setOwn({ amount: null });
-  });
+  const withdraw = () =>
+    send(async () => {
+      await withdrawPreBid(id);
+      // The button that has the focus is about to disappear.
+      status.current?.focus({ preventScroll: true });
+      setOwn({ amount: null });
+    });
   const held = own?.amount ?? undefined;
   const action = held === undefined ? 'place' : 'change';
   return (
@@ -112,29 +122,54 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
       </div>
       <Readiness guests={auction.guests} level={auction.bidder_level}>
         <form onSubmit={submit} noValidate>
-          <BidStepper id="pre-bid" label={t('prebid.amount')} auction={auction} least={least} text={text} onText={edit}
-            error={isChecked ? inputError(text, auction) : ''} />
-          <GuardedButton meaning={version} type="submit" class="button big money" data-testid="place-pre-bid"
-            aria-disabled={isBusy}>
+          <BidStepper
+            id="pre-bid"
+            label={t('prebid.amount')}
+            auction={auction}
+            least={least}
+            text={text}
+            onText={edit}
+            error={isChecked ? inputError(text, auction) : ''}
+          />
+          <GuardedButton
+            meaning={version}
+            type="submit"
+            class="button big money"
+            data-testid="place-pre-bid"
+            aria-disabled={isBusy}
+          >
             {typed.ok ? t(`prebid.${action}Amount`, { amount: money(typed.minor, currency) }) : t(`prebid.${action}`)}
           </GuardedButton>
         </form>
       </Readiness>
-      {problem && <p class="field-error" role="alert">{refusalText(problem, auction)}</p>}
+      {problem && (
+        <p class="field-error" role="alert">
+          {refusalText(problem, auction)}
+        </p>
+      )}
       {unconfirmed && (
-        <ConfirmLarge auction={auction} amount={unconfirmed.amount}
-          onYes={() => place(unconfirmed)} onNo={() => setUnconfirmed(undefined)} />
+        <ConfirmLarge
+          auction={auction}
+          amount={unconfirmed.amount}
+          onYes={() => place(unconfirmed)}
+          onNo={() => setUnconfirmed(undefined)}
+        />
       )}
     </>
   );
 }
 
-interface OwnPreBidProps { amount: string; isBusy: boolean; onWithdraw: () => void }
+interface OwnPreBidProps {
+  amount: string;
+  isBusy: boolean;
+  onWithdraw: () => void;
+}
 
 function OwnPreBid({ amount, isBusy, onWithdraw }: OwnPreBidProps): VNode {
   return (
     <p class="pre-bid-own money">
-      <Check /><strong>{t('prebid.own', { amount })}</strong>
+      <Check />
+      <strong>{t('prebid.own', { amount })}</strong>
       <GuardedButton class="link" data-testid="withdraw-pre-bid" aria-disabled={isBusy} onClick={onWithdraw}>
         {t('prebid.withdraw')}
       </GuardedButton>
@@ -142,14 +177,25 @@ function OwnPreBid({ amount, isBusy, onWithdraw }: OwnPreBidProps): VNode {
   );
 }
 
-interface ConfirmLargeProps { auction: Auction; amount: number; onYes: () => void; onNo: () => void }
+interface ConfirmLargeProps {
+  auction: Auction;
+  amount: number;
+  onYes: () => void;
+  onNo: () => void;
+}
 
 function ConfirmLarge({ auction: { least, currency }, amount, ...answers }: ConfirmLargeProps): VNode {
   const times = (amount / least).toLocaleString(locale.value, { maximumFractionDigits: 1 });
   return (
-    <Confirm title={t('prebid.confirmTitle', { amount: money(amount, currency) })}
-      yes={t('prebid.place')} no={t('room.confirmNo')} {...answers}>
-      <p class="muted" data-testid="large-bid">{t('prebid.confirmText', { times, least: money(least, currency) })}</p>
+    <Confirm
+      title={t('prebid.confirmTitle', { amount: money(amount, currency) })}
+      yes={t('prebid.place')}
+      no={t('room.confirmNo')}
+      {...answers}
+    >
+      <p class="muted" data-testid="large-bid">
+        {t('prebid.confirmText', { times, least: money(least, currency) })}
+      </p>
     </Confirm>
   );
 }

@@ -23,8 +23,12 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
   if (!details) {
     return (
       <div class="page-end">
-        <p class="field-error" role="alert">{t('lot.loadFailed')}</p>
-        <button type="button" class="button soft" onClick={reload}>{t('ui.retry')}</button>
+        <p class="field-error" role="alert">
+          {t('lot.loadFailed')}
+        </p>
+        <button type="button" class="button soft" onClick={reload}>
+          {t('ui.retry')}
+        </button>
       </div>
     );
   }
@@ -54,7 +58,10 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
       </section>
       <SaleTermsSection terms={terms} isInShow isSeller={false} />
-      <section class="room-section"><h2>{t('room.rules')}</h2><Rules auction={auction} /></section>
+      <section class="room-section">
+        <h2>{t('room.rules')}</h2>
+        <Rules auction={auction} />
+      </section>
     </>
   );
 }

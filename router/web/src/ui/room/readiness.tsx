@@ -10,7 +10,11 @@ import { useLooks } from '../../state/looks';
 
 const SUSPENSION_POLL_MS = 60_000;
 
-interface ReadinessProps { guests: boolean; level: BidderLevel | null | undefined; children: ComponentChildren }
+interface ReadinessProps {
+  guests: boolean;
+  level: BidderLevel | null | undefined;
+  children: ComponentChildren;
+}
 
 export function Readiness({ guests, level, children }: ReadinessProps): VNode {
   const own = session('bidder').value;
@@ -18,10 +22,30 @@ export function Readiness({ guests, level, children }: ReadinessProps): VNode {
   if (!obstacle) return <>{children}</>;
   if (obstacle === 'suspended') return <Suspension />;
   if (obstacle === 'sign_in') {
-    return <button type="button" class="button big" data-testid="account-needed" data-get-ready={obstacle} onClick={() => openSignIn({ accountOnly: true, text: t('room.noGuests') })}>{t('room.accountToBid')}</button>;
+    return (
+      <button
+        type="button"
+        class="button big"
+        data-testid="account-needed"
+        data-get-ready={obstacle}
+        onClick={() => openSignIn({ accountOnly: true, text: t('room.noGuests') })}
+      >
+        {t('room.accountToBid')}
+      </button>
+    );
   }
   const needs = level === 'card' ? 'card' : 'address';
-  return <button type="button" class="button big" data-testid="wallet-needed" data-get-ready={obstacle} onClick={() => (walletRequest.value = needs)}>{t(`ready.${needs}`)}</button>;
+  return (
+    <button
+      type="button"
+      class="button big"
+      data-testid="wallet-needed"
+      data-get-ready={obstacle}
+      onClick={() => (walletRequest.value = needs)}
+    >
+      {t(`ready.${needs}`)}
+    </button>
+  );
 }
 
 function Suspension(): VNode {
@@ -29,5 +53,9 @@ function Suspension(): VNode {
   const untilMs = record?.suspended_until_ms;
   const isOver = record !== undefined && untilMs == null;
   useEffect(() => void (isOver && renewStanding()), [isOver]);
-  return <p class="banner warn" role="status" data-testid="suspended">{untilMs == null ? t('reason.suspended') : t('ready.suspendedUntil', { when: when(untilMs) })}</p>;
+  return (
+    <p class="banner warn" role="status" data-testid="suspended">
+      {untilMs == null ? t('reason.suspended') : t('ready.suspendedUntil', { when: when(untilMs) })}
+    </p>
+  );
 }

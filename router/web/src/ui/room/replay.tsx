@@ -7,14 +7,21 @@ import { type Found, find, play } from '../../net/replay';
 import { Play } from '../icons';
 import { personName } from '../log';
 
-export interface Watched { tape: Tape; what: 'sale' | 'all' }
+export interface Watched {
+  tape: Tape;
+  what: 'sale' | 'all';
+}
 
 /** The last segments of a recording are stored a few seconds after the close. */
 const POLL_MS = 3_000;
 const POLLS = 8;
 
 /** `seq` is that of an auction's close. A show has none, and no sale record. */
-export function useRecordings(id: string, isOver: boolean, { seq, isSold = false, hadStream }: { seq?: number; isSold?: boolean; hadStream: boolean }): Found | undefined {
+export function useRecordings(
+  id: string,
+  isOver: boolean,
+  { seq, isSold = false, hadStream }: { seq?: number; isSold?: boolean; hadStream: boolean },
+): Found | undefined {
   const [found, setFound] = useState<Found>();
   useEffect(() => {
     if (!isOver) return undefined;
@@ -25,7 +32,8 @@ export function useRecordings(id: string, isOver: boolean, { seq, isSold = false
       if (abort.signal.aborted) return;
       setFound(next);
       const isComplete = isSold ? next.receipt?.clip?.whole === true : next.recordings.length > 0;
-      if (!isComplete && left > 0 && (hadStream || next.recordings.length > 0)) timer = window.setTimeout(() => void poll(left - 1), POLL_MS);
+      if (!isComplete && left > 0 && (hadStream || next.recordings.length > 0))
+        timer = window.setTimeout(() => void poll(left - 1), POLL_MS);
     };
     void poll(POLLS);
     return () => {
@@ -36,36 +44,84 @@ export function useRecordings(id: string, isOver: boolean, { seq, isSold = false
   return found;
 }
 
-export function ReplayButtons({ found, watched, onWatch }: { found: Found | undefined; watched: Watched | undefined; onWatch: (what: Watched) => void }): VNode | null {
+export function ReplayButtons({
+  found,
+  watched,
+  onWatch,
+}: {
+  found: Found | undefined;
+  watched: Watched | undefined;
+  onWatch: (what: Watched) => void;
+}): VNode | null {
   const clip = found?.receipt?.clip;
   const parts = found?.recordings ?? [];
   if (!clip && parts.length === 0) return null;
   const button = (tape: Tape, what: Watched['what'], label: string) => (
-    <button key={tape.playlist} type="button" class="chip" data-testid={`watch-${what}`} aria-pressed={watched?.tape.playlist === tape.playlist} onClick={() => onWatch({ tape, what })}><Play />{label}</button>
+    <button
+      key={tape.playlist}
+      type="button"
+      class="chip"
+      data-testid={`watch-${what}`}
+      aria-pressed={watched?.tape.playlist === tape.playlist}
+      onClick={() => onWatch({ tape, what })}
+    >
+      <Play />
+      {label}
+    </button>
   );
   return (
-    <div class="lever-row replay" role="group" aria-label={t('replay.title')} data-testid="replay" data-clip={clip ? (clip.whole ? 'whole' : 'part') : 'none'}>
+    <div
+      class="lever-row replay"
+      role="group"
+      aria-label={t('replay.title')}
+      data-testid="replay"
+      data-clip={clip ? (clip.whole ? 'whole' : 'part') : 'none'}
+    >
       {clip && button(clip, 'sale', t('replay.sale'))}
-      {parts.map((part, n) => button(part, 'all', parts.length === 1 ? t('replay.all') : t('replay.part', { n: n + 1 })))}
+      {parts.map((part, n) =>
+        button(part, 'all', parts.length === 1 ? t('replay.all') : t('replay.part', { n: n + 1 })),
+      )}
       {parts.some((part) => part.state === 'broken_off') && <p class="hint">{t('replay.broken')}</p>}
     </div>
   );
 }
 
 export function SaleRecord({ id, receipt, me }: { id: string; receipt: Receipt; me: string | undefined }): VNode {
-  const file = useMemo(() => URL.createObjectURL(new Blob([JSON.stringify(receipt, undefined, 2)], { type: 'application/json' })), [receipt]);
+  const file = useMemo(
+    () => URL.createObjectURL(new Blob([JSON.stringify(receipt, undefined, 2)], { type: 'application/json' })),
+    [receipt],
+  );
   useEffect(() => () => URL.revokeObjectURL(file), [file]);
   return (
     <section class="room-section">
       <h2>{t('receipt.title')}</h2>
       <dl class="facts money" data-testid="receipt">
-        <dt>{t('receipt.price')}</dt><dd>{money(receipt.price, receipt.currency)}</dd>
-        <dt>{t('receipt.winner')}</dt><dd>{personName(receipt.winner, me)}</dd>
-        {receipt.clip && <><dt>{t('receipt.when')}</dt><dd>{when(receipt.clip.sold_at_ms)}</dd></>}
-        <dt>{t('receipt.bids')}</dt><dd>{receipt.bids.slice(-3).map((bid) => money(bid.price, receipt.currency)).join(' → ')}</dd>
+        <dt>{t('receipt.price')}</dt>
+        <dd>{money(receipt.price, receipt.currency)}</dd>
+        <dt>{t('receipt.winner')}</dt>
+        <dd>{personName(receipt.winner, me)}</dd>
+        {receipt.clip && (
+          <>
+            <dt>{t('receipt.when')}</dt>
+            <dd>{when(receipt.clip.sold_at_ms)}</dd>
+          </>
+        )}
+        <dt>{t('receipt.bids')}</dt>
+        <dd>
+          {receipt.bids
+            .slice(-3)
+            .map((bid) => money(bid.price, receipt.currency))
+            .join(' → ')}
+        </dd>
       </dl>
-      <a class="link" href={file} download={`receipt-${id}.json`}>{t('receipt.file')}</a>
-      {receipt.clip?.file && <a class="link" href={receipt.clip.file} download={`sale-${id}.mp4`}>{t('replay.file')}</a>}
+      <a class="link" href={file} download={`receipt-${id}.json`}>
+        {t('receipt.file')}
+      </a>
+      {receipt.clip?.file && (
+        <a class="link" href={receipt.clip.file} download={`sale-${id}.mp4`}>
+          {t('replay.file')}
+        </a>
+      )}
     </section>
   );
 }
@@ -80,7 +136,20 @@ export function Player({ watched, title }: { watched: Watched; title: string }) 
     <div class="video player" data-testid="player" data-what={what} data-failed={failed}>
       <video ref={video} controls autoPlay playsInline aria-label={t('replay.label', { title })} />
       {failed && (
-        <div class="veil"><p class="veil-status" role="status">{tape.file ? <>{t('replay.cant')} <a href={tape.file} download>{t('replay.file')}</a></> : t('replay.gone')}</p></div>
+        <div class="veil">
+          <p class="veil-status" role="status">
+            {tape.file ? (
+              <>
+                {t('replay.cant')}{' '}
+                <a href={tape.file} download>
+                  {t('replay.file')}
+                </a>
+              </>
+            ) : (
+              t('replay.gone')
+            )}
+          </p>
+        </div>
       )}
     </div>
   );

@@ -13,16 +13,40 @@ const CONFETTI = 36;
 const CELEBRATION_MS = 8_000;
 
 /** `isForfeited`: the user won, but the order was canceled. */
-export function Outcome({ lot, me, isForfeited = false }: { lot: Lot; me: string | undefined; isForfeited?: boolean }): VNode {
+export function Outcome({
+  lot,
+  me,
+  isForfeited = false,
+}: {
+  lot: Lot;
+  me: string | undefined;
+  isForfeited?: boolean;
+}): VNode {
   const isMine = me !== undefined && lot.winner === me;
-  const headline = isMine ? t(isForfeited ? 'room.lost' : 'room.won')
-    : lot.outcome === 'sold' ? t('room.soldTo', { name: personName(lot.winner, me) }) : t(lot.outcome === 'cancelled' ? 'room.cancelled' : 'room.unsold');
+  const headline = isMine
+    ? t(isForfeited ? 'room.lost' : 'room.won')
+    : lot.outcome === 'sold'
+      ? t('room.soldTo', { name: personName(lot.winner, me) })
+      : t(lot.outcome === 'cancelled' ? 'room.cancelled' : 'room.unsold');
   const isWon = isMine && !isForfeited;
   return (
-    <div class={isWon ? 'outcome won' : 'outcome'} role="status" data-testid="outcome" data-outcome={lot.outcome} data-winner={lot.winner ?? ''}>
+    <div
+      class={isWon ? 'outcome won' : 'outcome'}
+      role="status"
+      data-testid="outcome"
+      data-outcome={lot.outcome}
+      data-winner={lot.winner ?? ''}
+    >
       <span class="outcome-icon">{isWon ? <Trophy /> : <Gavel />}</span>
-      <div><h2 class="truncate">{headline}</h2><p class="truncate">{lot.title}</p></div>
-      {lot.price != null && <p class="price money" data-testid="price" data-minor={lot.price}>{money(lot.price, lot.currency)}</p>}
+      <div>
+        <h2 class="truncate">{headline}</h2>
+        <p class="truncate">{lot.title}</p>
+      </div>
+      {lot.price != null && (
+        <p class="price money" data-testid="price" data-minor={lot.price}>
+          {money(lot.price, lot.currency)}
+        </p>
+      )}
     </div>
   );
 }
@@ -40,10 +64,18 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
   }, [lot?.auction]);
   if (!lot) return null;
   return (
-    <section key={lot.auction} class="celebration" aria-label={t('room.won')} data-theme="dark" data-testid="celebration">
+    <section
+      key={lot.auction}
+      class="celebration"
+      aria-label={t('room.won')}
+      data-theme="dark"
+      data-testid="celebration"
+    >
       <div class="confetti" aria-hidden="true" hidden={progressOf(lot) === 'failed'}>
         {/* Multiples of irrational numbers scatter the pieces evenly without randomness. */}
-        {Array.from({ length: CONFETTI }, (_, n) => <i key={n} style={{ '--x': (n * 0.618) % 1, '--lag': (n * 0.414) % 1, '--hue': n * 47 }} />)}
+        {Array.from({ length: CONFETTI }, (_, n) => (
+          <i key={n} style={{ '--x': (n * 0.618) % 1, '--lag': (n * 0.414) % 1, '--hue': n * 47 }} />
+        ))}
       </div>
       <div class="celebration-card">
         <span class="celebration-art">{lot.cover ? <img src={lot.cover} alt="" /> : <Trophy />}</span>
@@ -52,7 +84,9 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
         <p class="price money">{money(lot.price ?? 0, lot.currency)}</p>
         <WinStatus lot={lot} />
         <WinLink lot={lot} isShowRunning={isShowRunning} class="button big ink" />
-        <button type="button" class="button ghost" onClick={() => dismiss(lot.auction)}>{t(isShowRunning ? 'room.keepWatching' : 'ui.close')}</button>
+        <button type="button" class="button ghost" onClick={() => dismiss(lot.auction)}>
+          {t(isShowRunning ? 'room.keepWatching' : 'ui.close')}
+        </button>
       </div>
     </section>
   );

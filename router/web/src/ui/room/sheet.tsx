@@ -42,13 +42,27 @@ export function RoomSheet({ title, testId, isTall = false, children }: RoomSheet
     };
   }, [opener]);
   return (
-    <section ref={element} class="room-sheet" role="dialog" aria-labelledby={titleId} tabIndex={-1}
-      data-testid={testId} data-tall={isTall} onMouseDown={keepTyping}>
+    <section
+      ref={element}
+      class="room-sheet"
+      role="dialog"
+      aria-labelledby={titleId}
+      tabIndex={-1}
+      data-testid={testId}
+      data-tall={isTall}
+      onMouseDown={keepTyping}
+    >
       <div class="room-sheet-head">
-        <h2 id={titleId} class="truncate">{title}</h2>
-        <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={closeSheet}><Close /></button>
+        <h2 id={titleId} class="truncate">
+          {title}
+        </h2>
+        <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={closeSheet}>
+          <Close />
+        </button>
       </div>
-      <div class="room-panel" tabIndex={0}>{children}</div>
+      <div class="room-panel" tabIndex={0}>
+        {children}
+      </div>
     </section>
   );
 }

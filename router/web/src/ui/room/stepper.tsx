@@ -26,26 +26,54 @@ export function BidStepper({ id, label, auction, least, text, error, onText, inp
   const stepButton = (direction: 1 | -1) => {
     const next = stepAmount(parsed.ok ? parsed.minor : undefined, direction, least, increments);
     return (
-      <button type="button" class="icon-button soft" aria-label={t(direction > 0 ? 'room.stepUp' : 'room.stepDown')}
-        data-again data-step-by={direction} onMouseDown={keepFocus}
-        onClick={() => onText(groupDigits(plainMoney(next, currency)))}>{direction > 0 ? '+' : '−'}</button>
+      <button
+        type="button"
+        class="icon-button soft"
+        aria-label={t(direction > 0 ? 'room.stepUp' : 'room.stepDown')}
+        data-again
+        data-step-by={direction}
+        onMouseDown={keepFocus}
+        onClick={() => onText(groupDigits(plainMoney(next, currency)))}
+      >
+        {direction > 0 ? '+' : '−'}
+      </button>
     );
   };
   return (
     <>
       <div class="bid-stepper">
         {stepButton(-1)}
-        <AmountInput id={id} inputRef={inputRef ?? null} currency={currency} value={text} onValue={onText}
-          enterkeyhint="go" aria-label={label} placeholder={t('room.customHint', { amount: money(least, currency) })}
-          aria-invalid={error !== ''} aria-describedby={error ? `${id}-error` : undefined} />
+        <AmountInput
+          id={id}
+          inputRef={inputRef ?? null}
+          currency={currency}
+          value={text}
+          onValue={onText}
+          enterkeyhint="go"
+          aria-label={label}
+          placeholder={t('room.customHint', { amount: money(least, currency) })}
+          aria-invalid={error !== ''}
+          aria-describedby={error ? `${id}-error` : undefined}
+        />
         {/* A phone's numeric keyboard has no 만. */}
         {locale.value === 'ko-KR' && currency === 'KRW' && (
-          <button type="button" class="icon-button soft" data-testid="ten-thousand" onMouseDown={keepFocus}
-            onClick={() => onText(text.includes('만') ? text : `${text}만`)}>만</button>
+          <button
+            type="button"
+            class="icon-button soft"
+            data-testid="ten-thousand"
+            onMouseDown={keepFocus}
+            onClick={() => onText(text.includes('만') ? text : `${text}만`)}
+          >
+            만
+          </button>
         )}
         {stepButton(1)}
       </div>
-      {error && <p class="field-error" id={`${id}-error`} role="alert">{error}</p>}
+      {error && (
+        <p class="field-error" id={`${id}-error`} role="alert">
+          {error}
+        </p>
+      )}
     </>
   );
 }

@@ -6,17 +6,30 @@ import { usePaymentSetup } from '../../state/payments';
 
 type Terms = Pick<SaleTerms, 'currency' | 'shipping_fee' | 'additional_shipping_fee' | 'commission_bps' | 'frozen'>;
 
-const shippingLabel = ({ shipping_fee: fee, currency }: Terms): string => (fee === 0 ? t('room.shipping.free') : t('room.shipping.fee', { amount: money(fee, currency) }));
+const shippingLabel = ({ shipping_fee: fee, currency }: Terms): string =>
+  fee === 0 ? t('room.shipping.free') : t('room.shipping.fee', { amount: money(fee, currency) });
 
 /** The line under a price. It keeps its height while it loads, so that the bid button does not move. */
 export function TermsLine({ terms }: { terms: Terms | undefined }): VNode {
   const site = usePaymentSetup();
   const method = site?.takes_cards ? t('room.payBy.card') : site?.provider === 'direct' && t('room.payBy.direct');
   const parts = [terms && shippingLabel(terms), method].filter(Boolean);
-  return <p class="dock-terms truncate" data-testid="terms-line">{parts.join(' · ')}</p>;
+  return (
+    <p class="dock-terms truncate" data-testid="terms-line">
+      {parts.join(' · ')}
+    </p>
+  );
 }
 
-export function SaleTermsSection({ terms, isInShow, isSeller }: { terms: Terms | undefined; isInShow: boolean; isSeller: boolean }): VNode | null {
+export function SaleTermsSection({
+  terms,
+  isInShow,
+  isSeller,
+}: {
+  terms: Terms | undefined;
+  isInShow: boolean;
+  isSeller: boolean;
+}): VNode | null {
   const site = usePaymentSetup();
   if (!terms) return null;
   const { shipping_fee: fee, additional_shipping_fee: additional, commission_bps: commission } = terms;
@@ -25,9 +38,16 @@ export function SaleTermsSection({ terms, isInShow, isSeller }: { terms: Terms |
       <h2>{t('room.shipping')}</h2>
       <ul class="room-rules">
         <li>{shippingLabel(terms)}</li>
-        {isInShow && fee + additional > 0 && <li>{t('room.shipping.combined', { amount: money(additional, terms.currency) })}</li>}
+        {isInShow && fee + additional > 0 && (
+          <li>{t('room.shipping.combined', { amount: money(additional, terms.currency) })}</li>
+        )}
         {!terms.frozen && <li>{t('room.shipping.mayChange')}</li>}
-        {site?.takes_cards && <li>{t('room.pay.card')}{site.simulated && ` (${t('pay.simulated')})`}</li>}
+        {site?.takes_cards && (
+          <li>
+            {t('room.pay.card')}
+            {site.simulated && ` (${t('pay.simulated')})`}
+          </li>
+        )}
         {site?.provider === 'direct' && <li>{t('room.pay.direct')}</li>}
         {isSeller && commission > 0 && <li>{t('room.commission', { percent: commission / 100 })}</li>}
       </ul>

@@ -29,7 +29,10 @@ interface VideoProps {
 }
 
 export function Video({ room, title, stream, isBetweenLots = false, cover, children }: VideoProps): VNode {
-  const watcher = useMemo(() => new Watcher(room.id, () => !isBidding() && room.me.peek()?.id !== room.seller.peek()), [room]);
+  const watcher = useMemo(
+    () => new Watcher(room.id, () => !isBidding() && room.me.peek()?.id !== room.seller.peek()),
+    [room],
+  );
   const meter = useMemo(() => new DelayMeter(room.connection, () => watcher.session), [room, watcher]);
   const video = useRef<HTMLVideoElement>(null);
   const [isMuted, setMuted] = useState(true);
@@ -77,26 +80,75 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
   const label = t('video.label', { title });
   const status = isOver ? 'ended' : picture === 'playing' ? undefined : picture === 'waiting' ? 'idle' : picture;
   return (
-    <div class="video" data-picture={picture} data-frames={frames} data-fit={fit} data-portrait={isPortrait} data-transport={hls && 'hls'}
-      data-stopped={isStopped}>
+    <div
+      class="video"
+      data-picture={picture}
+      data-frames={frames}
+      data-fit={fit}
+      data-portrait={isPortrait}
+      data-transport={hls && 'hls'}
+      data-stopped={isStopped}
+    >
       {fit === 'whole' && <Glow video={shown} isOn={isPlaying} />}
       {!hasFrame && cover && <img class="video-backdrop" src={cover} alt="" />}
-      <video ref={video} autoPlay playsInline muted={isMuted || hls !== undefined} aria-label={label} aria-hidden={hls && true} data-testid="video" />
-      {lazy && <lazy.HlsVideo overflow={lazy.overflow} webrtc={video} label={label} isMuted={isMuted} onMuted={() => setMuted(true)} />}
+      <video
+        ref={video}
+        autoPlay
+        playsInline
+        muted={isMuted || hls !== undefined}
+        aria-label={label}
+        aria-hidden={hls && true}
+        data-testid="video"
+      />
+      {lazy && (
+        <lazy.HlsVideo
+          overflow={lazy.overflow}
+          webrtc={video}
+          label={label}
+          isMuted={isMuted}
+          onMuted={() => setMuted(true)}
+        />
+      )}
       {status && (
         <div class="veil">
           {!hasFrame && cover && <img class="video-cover" src={cover} alt="" />}
-          {(!isUp && children) || <p class="veil-status" role="status">{(status === 'connecting' || status === 'stalled') && <span class="spinner" aria-hidden="true" />}{t(`video.${status}`)}</p>}
+          {(!isUp && children) || (
+            <p class="veil-status" role="status">
+              {(status === 'connecting' || status === 'stalled') && <span class="spinner" aria-hidden="true" />}
+              {t(`video.${status}`)}
+            </p>
+          )}
         </div>
       )}
       {!hls && <DelayOverlay meter={meter} />}
       {isUp && (
         <div class="video-tools">
-          {isPlaying && (hls ? <hls.DelayBadge overflow={hls.overflow} /> : <span class="badge live"><span class="live-dot" aria-hidden="true" />{t('video.live')}</span>)}
-          <button type="button" class={isMuted ? 'button small glass' : 'icon-button glass'} data-testid="sound" onClick={toggleSound}>
-            <Sound on={!isMuted} /><span class={isMuted ? '' : 'quiet'}>{t(isMuted ? 'video.unmute' : 'video.mute')}</span>
+          {isPlaying &&
+            (hls ? (
+              <hls.DelayBadge overflow={hls.overflow} />
+            ) : (
+              <span class="badge live">
+                <span class="live-dot" aria-hidden="true" />
+                {t('video.live')}
+              </span>
+            ))}
+          <button
+            type="button"
+            class={isMuted ? 'button small glass' : 'icon-button glass'}
+            data-testid="sound"
+            onClick={toggleSound}
+          >
+            <Sound on={!isMuted} />
+            <span class={isMuted ? '' : 'quiet'}>{t(isMuted ? 'video.unmute' : 'video.mute')}</span>
           </button>
-          <button type="button" class="icon-button glass" aria-label={t('video.full')} onClick={() => shown.current && void enterFullscreen(shown.current)}><Full /></button>
+          <button
+            type="button"
+            class="icon-button glass"
+            aria-label={t('video.full')}
+            onClick={() => shown.current && void enterFullscreen(shown.current)}
+          >
+            <Full />
+          </button>
         </div>
       )}
     </div>
@@ -106,7 +158,12 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
 type LoadedOverflow = typeof import('./overflow') & { overflow: Overflow };
 
 /** Loads the HLS fallback once this viewer may need it. From then on it decides which transport runs. */
-function useOverflow(room: Channel, watcher: Watcher, video: RefObject<HTMLVideoElement | null>, scene: Scene): LoadedOverflow | undefined {
+function useOverflow(
+  room: Channel,
+  watcher: Watcher,
+  video: RefObject<HTMLVideoElement | null>,
+  scene: Scene,
+): LoadedOverflow | undefined {
   const [isWanted, setWanted] = useState(false);
   const [loaded, setLoaded] = useState<LoadedOverflow | undefined>(undefined);
   const latestScene = useRef(scene);
@@ -116,7 +173,8 @@ function useOverflow(room: Channel, watcher: Watcher, video: RefObject<HTMLVideo
   const isDue = watcher.isBusy.value || (isWorking && scene.isBetweenLots && watcher.hasPriority && !isBidding());
   useEffect(() => {
     if (!isDue && (isWorking || scene.stream === undefined)) return undefined;
-    const delayMs = watcher.picture.peek() === 'stalled' ? stallFallbackMs(room.feed.peek().viewers, Math.random()) : FIRST_FRAME_MS;
+    const delayMs =
+      watcher.picture.peek() === 'stalled' ? stallFallbackMs(room.feed.peek().viewers, Math.random()) : FIRST_FRAME_MS;
     const timer = window.setTimeout(() => setWanted(true), isDue ? 0 : delayMs);
     return () => window.clearTimeout(timer);
   }, [room, watcher, isDue, isWorking, scene.stream]);
@@ -124,11 +182,14 @@ function useOverflow(room: Channel, watcher: Watcher, video: RefObject<HTMLVideo
     if (!isWanted) return undefined;
     let overflow: Overflow | undefined;
     let isCurrent = true;
-    import('./overflow').then((chunk) => {
-      if (!isCurrent || !video.current) return;
-      overflow = new chunk.Overflow(room, watcher, video.current, () => latestScene.current);
-      setLoaded({ ...chunk, overflow });
-    }, () => watcher.forgoHls());
+    import('./overflow').then(
+      (chunk) => {
+        if (!isCurrent || !video.current) return;
+        overflow = new chunk.Overflow(room, watcher, video.current, () => latestScene.current);
+        setLoaded({ ...chunk, overflow });
+      },
+      () => watcher.forgoHls(),
+    );
     return () => {
       isCurrent = false;
       overflow?.end();

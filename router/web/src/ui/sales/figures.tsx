@@ -6,9 +6,16 @@ import '../../styles/sales.css';
 
 /** Such as `₩12,000 + $30.00`. Empty if every sum is zero. */
 export const sumText = (totals: CurrencyTotal[], field: 'paid' | 'unpaid'): string =>
-  totals.filter((total) => total[field] > 0).map((total) => money(total[field], total.currency)).join(' + ');
+  totals
+    .filter((total) => total[field] > 0)
+    .map((total) => money(total[field], total.currency))
+    .join(' + ');
 
-interface FiguresProps { totals: CurrencyTotal[]; buyers: number; parcelsToShip: number }
+interface FiguresProps {
+  totals: CurrencyTotal[];
+  buyers: number;
+  parcelsToShip: number;
+}
 
 export function SalesFigures({ totals, buyers, parcelsToShip }: FiguresProps): VNode {
   const zero = totals[0] ? money(0, totals[0].currency) : '–';
@@ -21,7 +28,12 @@ export function SalesFigures({ totals, buyers, parcelsToShip }: FiguresProps): V
   return (
     <dl class="sales-figures" data-testid="sales-figures">
       {figures.map(([name, value]) => (
-        <div key={name}><dt>{t(`parcels.${name}`)}</dt><dd class="money" data-figure={name}>{value}</dd></div>
+        <div key={name}>
+          <dt>{t(`parcels.${name}`)}</dt>
+          <dd class="money" data-figure={name}>
+            {value}
+          </dd>
+        </div>
       ))}
     </dl>
   );

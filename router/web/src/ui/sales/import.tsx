@@ -4,7 +4,11 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { ParcelDetails } from '../../core/parcels';
 import { readTable, TABLE_ACCEPT } from '../../core/table/read';
 import {
-  planTracking, type TrackingFailure, type TrackingMatch, type TrackingRow, trackingRows,
+  planTracking,
+  type TrackingFailure,
+  type TrackingMatch,
+  type TrackingRow,
+  trackingRows,
 } from '../../core/tracking';
 import type { Problem } from '../../core/types';
 import { reason, t, tn } from '../../i18n';
@@ -21,7 +25,10 @@ const PARCEL_INTERVAL_MS = 60;
 /** Rows of each list that the preview shows. */
 const PREVIEW_ROWS = 200;
 
-interface LoadedFile { rows: TrackingRow[]; parcels: ParcelDetails[] }
+interface LoadedFile {
+  rows: TrackingRow[];
+  parcels: ParcelDetails[];
+}
 /** By reference: `null` once the parcel is saved, or why it was not. */
 type Outcomes = Record<string, Problem | null>;
 
@@ -58,11 +65,24 @@ export function TrackingImport({ onShipped, onClose }: { onShipped: () => void; 
       <label class="field">
         {t('tracking.file')}
         {/* Clearing the value lets the seller choose the same file again after correcting it. */}
-        <input type="file" accept={TABLE_ACCEPT} onClick={(event) => (event.currentTarget.value = '')}
-          onChange={(event) => void choose(event.currentTarget)} />
+        <input
+          type="file"
+          accept={TABLE_ACCEPT}
+          onClick={(event) => (event.currentTarget.value = '')}
+          onChange={(event) => void choose(event.currentTarget)}
+        />
       </label>
-      {isLoading && <p role="status"><span class="spinner" aria-hidden="true" />{t('ui.loading')}</p>}
-      {typeof loaded === 'string' && <p class="banner bad" role="alert">{loaded}</p>}
+      {isLoading && (
+        <p role="status">
+          <span class="spinner" aria-hidden="true" />
+          {t('ui.loading')}
+        </p>
+      )}
+      {typeof loaded === 'string' && (
+        <p class="banner bad" role="alert">
+          {loaded}
+        </p>
+      )}
       {typeof loaded === 'object' && <Preview {...loaded} onShipped={onShipped} />}
     </Sheet>
   );
@@ -112,18 +132,31 @@ function Preview({ rows, parcels, onShipped }: LoadedFile & { onShipped: () => v
   return (
     <>
       {rows.some((row) => !row.carrier) && saved === 0 && !isBusy && (
-        <CarrierField label={t('tracking.carrier')} country={parcels.find(({ address }) => address)?.address?.country}
-          value={carrier} onChange={setCarrier} />
+        <CarrierField
+          label={t('tracking.carrier')}
+          country={parcels.find(({ address }) => address)?.address?.country}
+          value={carrier}
+          onChange={setCarrier}
+        />
       )}
-      <p class="banner" role="status" data-testid="tracking-counts">{counts.filter(Boolean).join(' · ')}</p>
+      <p class="banner" role="status" data-testid="tracking-counts">
+        {counts.filter(Boolean).join(' · ')}
+      </p>
       {changes.length > 0 && (
-        <GuardedButton meaning={changes.length} class="button big" data-action="import-tracking"
-          aria-disabled={isBusy || pending.length === 0} onClick={start}>
+        <GuardedButton
+          meaning={changes.length}
+          class="button big"
+          data-action="import-tracking"
+          aria-disabled={isBusy || pending.length === 0}
+          onClick={start}
+        >
           {pending.length > 0 ? tn('tracking.save', pending.length) : t('ui.saved')}
         </GuardedButton>
       )}
       <ul class="tracking-rows">
-        {failures.slice(0, PREVIEW_ROWS).map((failure) => <FailureRow key={failure.row} failure={failure} />)}
+        {failures.slice(0, PREVIEW_ROWS).map((failure) => (
+          <FailureRow key={failure.row} failure={failure} />
+        ))}
         {listed.slice(0, PREVIEW_ROWS).map((match) => (
           <MatchRow key={match.row} match={match} outcome={outcomes[match.parcel.reference]} />
         ))}
@@ -147,10 +180,14 @@ function MatchRow({ match, outcome }: { match: TrackingMatch; outcome: Problem |
   const tone = outcome === null ? 'good' : { ship: 'accent', correct: 'warn', none: '' }[change];
   return (
     <li data-row={row} data-change={change}>
-      <p class="hint digits">{t('tracking.row', { row })} · {parcel.reference}</p>
+      <p class="hint digits">
+        {t('tracking.row', { row })} · {parcel.reference}
+      </p>
       <p>
         <strong>{parcel.address?.name ?? partyName(parcel.buyer.id, parcel.buyer.name)}</strong>{' '}
-        <span class="digits">{carrier} {trackingNumber}</span>{' '}
+        <span class="digits">
+          {carrier} {trackingNumber}
+        </span>{' '}
         <span class={`badge ${tone}`}>{t(outcome === null ? 'ui.saved' : `tracking.change.${change}`)}</span>
       </p>
       {outcome && <p class="field-error">{shipErrorText(outcome)}</p>}

@@ -6,13 +6,23 @@ import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { STATUS_GROUPS } from '../../core/order';
 import {
-  groupByBuyer, isReadyToShip, matchesFilter, matchesSearch, type ParcelDetails, type ParcelFilter, totalsByCurrency,
+  groupByBuyer,
+  isReadyToShip,
+  matchesFilter,
+  matchesSearch,
+  type ParcelDetails,
+  type ParcelFilter,
+  totalsByCurrency,
 } from '../../core/parcels';
 import type { Problem } from '../../core/types';
 import { locale, t, tn } from '../../i18n';
 import { isFinalRefusal, problemOf } from '../../net/api';
 import {
-  exportShippingList, isUnsupported, type LoadedParcels, loadParcels, type ParcelScope,
+  exportShippingList,
+  isUnsupported,
+  type LoadedParcels,
+  loadParcels,
+  type ParcelScope,
 } from '../../net/parcels';
 import { listOwnShows } from '../../net/studio';
 import { useSingleAction } from '../../state/action';
@@ -88,16 +98,27 @@ export function Parcels(): VNode {
     <div class="stack" data-testid="parcels">
       <div class="parcel-search">
         <ScopeSelect show={show} />
-        <input type="search" aria-label={t('parcels.search')} placeholder={t('parcels.searchHint')} value={search}
-          onInput={(event) => setSearch(event.currentTarget.value)} />
+        <input
+          type="search"
+          aria-label={t('parcels.search')}
+          placeholder={t('parcels.searchHint')}
+          value={search}
+          onInput={(event) => setSearch(event.currentTarget.value)}
+        />
       </div>
-      {failed && <p class="banner warn" role="status">{t('ui.loadFailed')}</p>}
+      {failed && (
+        <p class="banner warn" role="status">
+          {t('ui.loadFailed')}
+        </p>
+      )}
       {!loaded && !failed && <SkeletonRows />}
       {loaded && 'code' in loaded && <ErrorLine problem={loaded} />}
       {list?.hasMore && (
         <p class="banner banner-action">
           <span>{tn('parcels.partial', list.parcels.length)}</span>
-          <button type="button" class="button soft small" onClick={loadMore}>{t('ui.more')}</button>
+          <button type="button" class="button soft small" onClick={loadMore}>
+            {t('ui.more')}
+          </button>
         </p>
       )}
       {list?.parcels.length === 0 && <NoParcels show={show} />}
@@ -121,8 +142,11 @@ function ScopeSelect({ show }: { show: string }): VNode {
   const started = shows.filter(({ live_at_ms: liveMs }) => liveMs != null);
   const isListed = ['', 'all', ...started.map(({ id }) => id)].includes(show);
   return (
-    <select aria-label={t('parcels.scope')} value={show}
-      onChange={(event) => navigate(salesHref({ show: event.currentTarget.value }), { replace: true })}>
+    <select
+      aria-label={t('parcels.scope')}
+      value={show}
+      onChange={(event) => navigate(salesHref({ show: event.currentTarget.value }), { replace: true })}
+    >
       <option value="">{t('parcels.scope.current')}</option>
       <option value="all">{t('parcels.scope.all')}</option>
       {!isListed && <option value={show}>{t('parcels.scope.show')}</option>}
@@ -136,7 +160,11 @@ function ScopeSelect({ show }: { show: string }): VNode {
 function NoParcels({ show }: { show: string }): VNode {
   return (
     <EmptyState icon={<Box />} title={t(show ? 'sales.empty' : 'parcels.empty')} text={t('sales.emptyText')}>
-      {show !== 'all' && <a class="button soft" href={salesHref({ show: 'all' })}>{t('parcels.scope.all')}</a>}
+      {show !== 'all' && (
+        <a class="button soft" href={salesHref({ show: 'all' })}>
+          {t('parcels.scope.all')}
+        </a>
+      )}
     </EmptyState>
   );
 }
@@ -150,14 +178,24 @@ function Tools({ show, toShip, onShipped }: { show: string; toShip: number; onSh
       {toShip > 0 && (
         <>
           <a class="button" href={salesHref({ show, slips: 'all' })} data-testid="open-slips">
-            <List />{t('slip.open')}
+            <List />
+            {t('slip.open')}
           </a>
-          <button type="button" class="button soft" data-testid="shipping-list" aria-disabled={isBusy}
-            onClick={download}><Download />{t('parcels.shippingList')}</button>
+          <button
+            type="button"
+            class="button soft"
+            data-testid="shipping-list"
+            aria-disabled={isBusy}
+            onClick={download}
+          >
+            <Download />
+            {t('parcels.shippingList')}
+          </button>
         </>
       )}
       <button type="button" class="button soft" data-testid="open-tracking-import" onClick={() => setImporting(true)}>
-        <Truck />{t('tracking.title')}
+        <Truck />
+        {t('tracking.title')}
       </button>
       <ErrorLine problem={problem} />
       {isImporting && <TrackingImport onShipped={onShipped} onClose={() => setImporting(false)} />}
@@ -165,16 +203,27 @@ function Tools({ show, toShip, onShipped }: { show: string; toShip: number; onSh
   );
 }
 
-interface FilterProps { parcels: ParcelDetails[]; filter: ParcelFilter; onChange: (filter: ParcelFilter) => void }
+interface FilterProps {
+  parcels: ParcelDetails[];
+  filter: ParcelFilter;
+  onChange: (filter: ParcelFilter) => void;
+}
 
 function FilterChips({ parcels, filter, onChange }: FilterProps): VNode {
   const counts = FILTERS.map((one) => [one, parcels.filter((parcel) => matchesFilter(parcel, one)).length] as const);
   return (
     <div class="chips" role="group" aria-label={t('order.filter')}>
       {counts.map(([one, count]) => (
-        <button key={one} type="button" class="chip" aria-pressed={one === filter} data-filter={one}
-          onClick={() => onChange(one)}>
-          {t(`order.filter.${one}`)}{count > 0 && <span class="digits">{count}</span>}
+        <button
+          key={one}
+          type="button"
+          class="chip"
+          aria-pressed={one === filter}
+          data-filter={one}
+          onClick={() => onChange(one)}
+        >
+          {t(`order.filter.${one}`)}
+          {count > 0 && <span class="digits">{count}</span>}
         </button>
       ))}
     </div>
@@ -189,11 +238,19 @@ function ParcelList({ parcels, show, reload }: { parcels: ParcelDetails[]; show:
   };
   return (
     <>
-      {parcels.length === 0 && <p class="empty" role="status">{t('parcels.noMatch')}</p>}
+      {parcels.length === 0 && (
+        <p class="empty" role="status">
+          {t('parcels.noMatch')}
+        </p>
+      )}
       <ul class="buyer-list">
         {groupByBuyer(parcels).map((group) => (
-          <BuyerSection key={group.buyer.id} group={group} onShip={setShipping}
-            slipHref={(slips) => salesHref({ show, slips })} />
+          <BuyerSection
+            key={group.buyer.id}
+            group={group}
+            onShip={setShipping}
+            slipHref={(slips) => salesHref({ show, slips })}
+          />
         ))}
       </ul>
       {shipping && (

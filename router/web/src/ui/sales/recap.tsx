@@ -26,7 +26,9 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
   const sales = new Map(recap?.lots.map((sale) => [sale.auction, sale]));
   const summary = [
     tn('recap.sold', sold.length),
-    salesTotals(sold).map(([currency, minor]) => money(minor, currency)).join(' + '),
+    salesTotals(sold)
+      .map(([currency, minor]) => money(minor, currency))
+      .join(' + '),
     recap && tn('recap.parcels', recap.parcels),
     viewers > 0 && tn('recap.viewers', viewers),
   ];
@@ -34,21 +36,40 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
   return (
     <div class="recap" data-testid="show-summary">
       <div>
-        <a class="back" href="/studio"><Back />{t('recap.back')}</a>
-        <h1 ref={heading} tabIndex={-1}>{show.title}</h1>
+        <a class="back" href="/studio">
+          <Back />
+          {t('recap.back')}
+        </a>
+        <h1 ref={heading} tabIndex={-1}>
+          {show.title}
+        </h1>
         <p class="muted">{t('recap.ended', { when: when(show.ended_at_ms ?? show.created_at_ms) })}</p>
       </div>
       <p class="recap-summary money">{summary.filter(Boolean).join(' · ')}</p>
       {recap && <SalesFigures totals={recap.totals} buyers={recap.buyers} parcelsToShip={recap.parcels_to_ship} />}
       <div class="lever-row">
-        {sold.length + sales.size > 0 && <a class="button" href={parcelsHref}><Box />{t('recap.viewParcels')}</a>}
-        {Boolean(recap?.parcels_to_ship) && (
-          <a class="button soft" href={`${parcelsHref}&slips=all`}><List />{t('slip.open')}</a>
+        {sold.length + sales.size > 0 && (
+          <a class="button" href={parcelsHref}>
+            <Box />
+            {t('recap.viewParcels')}
+          </a>
         )}
-        <a class="button ghost" href={href({ page: 'show', id: show.id })}>{t('recap.viewShow')}</a>
+        {Boolean(recap?.parcels_to_ship) && (
+          <a class="button soft" href={`${parcelsHref}&slips=all`}>
+            <List />
+            {t('slip.open')}
+          </a>
+        )}
+        <a class="button ghost" href={href({ page: 'show', id: show.id })}>
+          {t('recap.viewShow')}
+        </a>
       </div>
       {closed.length > 0 && <h2>{t('recap.results')}</h2>}
-      <ol>{closed.map((lot) => <LotResult key={lot.auction} lot={lot} sale={sales.get(lot.auction)} />)}</ol>
+      <ol>
+        {closed.map((lot) => (
+          <LotResult key={lot.auction} lot={lot} sale={sales.get(lot.auction)} />
+        ))}
+      </ol>
       {lots.length > closed.length && <p class="hint">{tn('recap.notRun', lots.length - closed.length)}</p>}
     </div>
   );
@@ -59,9 +80,13 @@ function LotResult({ lot, sale }: { lot: Lot; sale: RecapLot | undefined }): VNo
   const target = sale ? orderHref(sale, true) : href({ page: 'room', id: auction });
   return (
     <li class="item-row" data-lot={auction} data-status={sale?.status}>
-      <span class="thumb"><Cover id={auction} known={lot.cover ?? null} /></span>
+      <span class="thumb">
+        <Cover id={auction} known={lot.cover ?? null} />
+      </span>
       <div class="item-text">
-        <a class="item-link truncate" href={target}>{lot.title}</a>
+        <a class="item-link truncate" href={target}>
+          {lot.title}
+        </a>
         {winner && (
           <p class="item-meta">
             <strong class="money">{money(lot.price ?? 0, lot.currency)}</strong>
@@ -69,8 +94,11 @@ function LotResult({ lot, sale }: { lot: Lot; sale: RecapLot | undefined }): VNo
           </p>
         )}
       </div>
-      {sale ? <OrderBadge order={{ offer: sale.offer, state: sale.status }} />
-        : <span class="badge">{t(`outcome.${lot.outcome ?? 'unsold'}`)}</span>}
+      {sale ? (
+        <OrderBadge order={{ offer: sale.offer, state: sale.status }} />
+      ) : (
+        <span class="badge">{t(`outcome.${lot.outcome ?? 'unsold'}`)}</span>
+      )}
     </li>
   );
 }

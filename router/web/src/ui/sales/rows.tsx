@@ -2,7 +2,13 @@
 import type { VNode } from 'preact';
 import { orderHref, orderKey } from '../../core/order';
 import {
-  type BuyerParcels, type CurrencyTotal, isReadyToShip, lotsIn, type ParcelDetails, type ParcelLot, totalsByCurrency,
+  type BuyerParcels,
+  type CurrencyTotal,
+  isReadyToShip,
+  lotsIn,
+  type ParcelDetails,
+  type ParcelLot,
+  totalsByCurrency,
 } from '../../core/parcels';
 import { money, t, tn, when } from '../../i18n';
 import { partyName } from '../kit/names';
@@ -13,7 +19,10 @@ import { TrackingLink } from './shipform';
 /** Further lots are folded away. */
 const LOTS_SHOWN = 4;
 
-interface RowActions { slipHref: (reference: string) => string; onShip: (parcel: ParcelDetails) => void }
+interface RowActions {
+  slipHref: (reference: string) => string;
+  onShip: (parcel: ParcelDetails) => void;
+}
 
 export function BuyerSection({ group, ...actions }: { group: BuyerParcels } & RowActions): VNode {
   const { buyer, parcels } = group;
@@ -23,7 +32,11 @@ export function BuyerSection({ group, ...actions }: { group: BuyerParcels } & Ro
         <h2 class="truncate">{partyName(buyer.id, buyer.name)}</h2>
         {parcels.length > 1 && <Sums totals={totalsByCurrency(parcels)} />}
       </div>
-      <ul>{parcels.map((parcel) => <ParcelRow key={parcel.reference} parcel={parcel} {...actions} />)}</ul>
+      <ul>
+        {parcels.map((parcel) => (
+          <ParcelRow key={parcel.reference} parcel={parcel} {...actions} />
+        ))}
+      </ul>
     </li>
   );
 }
@@ -32,8 +45,16 @@ function Sums({ totals }: { totals: CurrencyTotal[] }): VNode {
   const [paid, unpaid] = [sumText(totals, 'paid'), sumText(totals, 'unpaid')];
   return (
     <p class="parcel-sums money">
-      {paid && <span data-sum="paid">{t('parcels.paid')} <strong>{paid}</strong></span>}
-      {unpaid && <span data-sum="unpaid">{t('parcels.unpaid')} <strong>{unpaid}</strong></span>}
+      {paid && (
+        <span data-sum="paid">
+          {t('parcels.paid')} <strong>{paid}</strong>
+        </span>
+      )}
+      {unpaid && (
+        <span data-sum="unpaid">
+          {t('parcels.unpaid')} <strong>{unpaid}</strong>
+        </span>
+      )}
     </p>
   );
 }
@@ -51,7 +72,11 @@ function ParcelRow({ parcel, slipHref, onShip }: { parcel: ParcelDetails } & Row
   return (
     <li class="parcel-row" data-parcel={reference} data-ready={isReady}>
       <div class="parcel-about">
-        <p class="parcel-badges">{oneOfEachState.map((lot) => <OrderBadge key={lot.state} order={lot} />)}</p>
+        <p class="parcel-badges">
+          {oneOfEachState.map((lot) => (
+            <OrderBadge key={lot.state} order={lot} />
+          ))}
+        </p>
         <p class="digits">{reference}</p>
         <p class="hint">{[address?.name, when(lots.at(-1)?.created_ms ?? 0)].filter(Boolean).join(' · ')}</p>
       </div>
@@ -63,20 +88,39 @@ function ParcelRow({ parcel, slipHref, onShip }: { parcel: ParcelDetails } & Row
             {lotList(lots.slice(LOTS_SHOWN))}
           </details>
         )}
-        {carrier && <p><TrackingLink carrier={carrier} trackingNumber={parcel.tracking_number ?? ''} /></p>}
+        {carrier && (
+          <p>
+            <TrackingLink carrier={carrier} trackingNumber={parcel.tracking_number ?? ''} />
+          </p>
+        )}
       </div>
       <Sums totals={[parcel]} />
       <div class="parcel-actions">
-        {reported && <a class="button small" href={orderHref(reported, true)}>{t('order.action.confirm_payment')}</a>}
-        {toRefund && <a class="button small" href={orderHref(toRefund, true)}>{t('order.next.refund')}</a>}
+        {reported && (
+          <a class="button small" href={orderHref(reported, true)}>
+            {t('order.action.confirm_payment')}
+          </a>
+        )}
+        {toRefund && (
+          <a class="button small" href={orderHref(toRefund, true)}>
+            {t('order.next.refund')}
+          </a>
+        )}
         {isReady && (
           <a class="button soft small" href={slipHref(reference)} aria-label={`${t('slip.title')}: ${reference}`}>
             {t('slip.title')}
           </a>
         )}
         {(isReady || lotsIn(parcel, 'shipped').length > 0) && (
-          <button type="button" class={isReady ? 'button small' : 'button ghost small'} data-action="open-ship"
-            aria-label={`${shipLabel}: ${reference}`} onClick={() => onShip(parcel)}>{shipLabel}</button>
+          <button
+            type="button"
+            class={isReady ? 'button small' : 'button ghost small'}
+            data-action="open-ship"
+            aria-label={`${shipLabel}: ${reference}`}
+            onClick={() => onShip(parcel)}
+          >
+            {shipLabel}
+          </button>
         )}
       </div>
     </li>
@@ -88,7 +132,9 @@ function LotLinks({ lots, currency, hasBadges }: { lots: ParcelLot[]; currency: 
     <ul class="parcel-lot-links">
       {lots.map((lot) => (
         <li key={orderKey(lot)} data-lot={lot.auction} data-state={lot.state}>
-          <a class="truncate" href={orderHref(lot, true)}>{lot.title}</a>
+          <a class="truncate" href={orderHref(lot, true)}>
+            {lot.title}
+          </a>
           {hasBadges && <OrderBadge order={lot} />}
           <span class="money faint">{money(lot.amount, currency)}</span>
         </li>

@@ -23,7 +23,7 @@ export function rememberCarrier(carrier: string): void {
 }
 
 export const shipErrorText = (problem: Problem): string =>
-  (problem.code === 'stale' ? t('parcels.stale') : reason(problem.code, problem));
+  problem.code === 'stale' ? t('parcels.stale') : reason(problem.code, problem);
 
 interface CarrierFieldProps {
   label: string;
@@ -39,10 +39,21 @@ export function CarrierField({ label, country, value, onChange }: CarrierFieldPr
     <div>
       <label class="field">
         {label}
-        <input name="carrier" list={listId} required maxLength={SHIPMENT_FIELD_MAX} autocomplete="off" value={value}
-          onInput={(event) => onChange(event.currentTarget.value)} />
+        <input
+          name="carrier"
+          list={listId}
+          required
+          maxLength={SHIPMENT_FIELD_MAX}
+          autocomplete="off"
+          value={value}
+          onInput={(event) => onChange(event.currentTarget.value)}
+        />
       </label>
-      <datalist id={listId}>{suggestedCarriers(country).map((name) => <option key={name} value={name} />)}</datalist>
+      <datalist id={listId}>
+        {suggestedCarriers(country).map((name) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
     </div>
   );
 }
@@ -51,10 +62,17 @@ export function TrackingLink({ carrier, trackingNumber }: Shipment): VNode {
   const url = trackingUrl(carrier, trackingNumber);
   const text = `${carrier} ${trackingNumber}`;
   if (!url) return <span class="digits">{text}</span>;
-  return <a class="digits" href={url} target="_blank" rel="noopener noreferrer">{text}</a>;
+  return (
+    <a class="digits" href={url} target="_blank" rel="noopener noreferrer">
+      {text}
+    </a>
+  );
 }
 
-interface ShipFormProps { parcel: ParcelDetails; onShipped: (shipment: Shipment) => void }
+interface ShipFormProps {
+  parcel: ParcelDetails;
+  onShipped: (shipment: Shipment) => void;
+}
 
 export function ParcelShipForm({ parcel, onShipped }: ShipFormProps): VNode {
   const [typedCarrier, setTypedCarrier] = useState(parcel.carrier);
@@ -70,17 +88,29 @@ export function ParcelShipForm({ parcel, onShipped }: ShipFormProps): VNode {
   };
   return (
     <form class="parcel-ship" onSubmit={submit}>
-      <CarrierField label={t('order.carrier')} country={parcel.address?.country}
-        value={typedCarrier ?? lastCarrier.value} onChange={setTypedCarrier} />
+      <CarrierField
+        label={t('order.carrier')}
+        country={parcel.address?.country}
+        value={typedCarrier ?? lastCarrier.value}
+        onChange={setTypedCarrier}
+      />
       <label class="field">
         {t('order.tracking')}
-        <input name="tracking" maxLength={SHIPMENT_FIELD_MAX} autocomplete="off"
-          defaultValue={parcel.tracking_number ?? ''} />
+        <input
+          name="tracking"
+          maxLength={SHIPMENT_FIELD_MAX}
+          autocomplete="off"
+          defaultValue={parcel.tracking_number ?? ''}
+        />
       </label>
       <button type="submit" class="button" data-action="ship" aria-disabled={isBusy}>
         {t(isReadyToShip(parcel) ? 'order.action.ship' : 'ui.save')}
       </button>
-      {problem && <p class="field-error" role="alert">{shipErrorText(problem)}</p>}
+      {problem && (
+        <p class="field-error" role="alert">
+          {shipErrorText(problem)}
+        </p>
+      )}
     </form>
   );
 }

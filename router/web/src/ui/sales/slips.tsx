@@ -10,7 +10,11 @@ import { AddressView } from '../orders/address';
 import { Totals } from '../orders/parts';
 import { ParcelShipForm, TrackingLink } from './shipform';
 
-interface SlipsProps { parcels: ParcelDetails[]; backHref: string; onShipped: () => void }
+interface SlipsProps {
+  parcels: ParcelDetails[];
+  backHref: string;
+  onShipped: () => void;
+}
 
 export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsProps): VNode {
   // The screen must keep matching the paper, so later changes to `parcels` are ignored.
@@ -21,10 +25,19 @@ export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsPro
     <div class="slips" data-testid="slips">
       <div class="panel-head slip-controls">
         <div>
-          <a class="back" href={backHref}><Back />{t('parcels.tab')}</a>
-          <h2 ref={heading} tabIndex={-1}>{tn('slip.count', parcels.length)}</h2>
+          <a class="back" href={backHref}>
+            <Back />
+            {t('parcels.tab')}
+          </a>
+          <h2 ref={heading} tabIndex={-1}>
+            {tn('slip.count', parcels.length)}
+          </h2>
         </div>
-        {parcels.length > 0 && <button type="button" class="button" onClick={() => print()}>{t('slip.print')}</button>}
+        {parcels.length > 0 && (
+          <button type="button" class="button" onClick={() => print()}>
+            {t('slip.print')}
+          </button>
+        )}
       </div>
       {parcels.length === 0 && <p class="empty">{t('slip.none')}</p>}
       {parcels.map((parcel) => (
@@ -45,7 +58,10 @@ function Slip({ parcel }: { parcel: ParcelDetails }): VNode {
   return (
     <div class="slip" data-theme="light">
       <div class="slip-head">
-        <div><h3>{t('slip.title')}</h3><p class="muted">{users.seller.value?.name}</p></div>
+        <div>
+          <h3>{t('slip.title')}</h3>
+          <p class="muted">{users.seller.value?.name}</p>
+        </div>
         <p class="slip-reference digits">{reference}</p>
       </div>
       <div class="slip-parties">
@@ -53,16 +69,24 @@ function Slip({ parcel }: { parcel: ParcelDetails }): VNode {
           <p class="hint">{t('slip.shipTo')}</p>
           {address ? <AddressView address={address} /> : <p>{t('slip.noAddress')}</p>}
         </div>
-        <div><p class="hint">{t('order.party.buyer')}</p><p>{partyName(buyer.id, buyer.name)}</p></div>
+        <div>
+          <p class="hint">{t('order.party.buyer')}</p>
+          <p>{partyName(buyer.id, buyer.name)}</p>
+        </div>
       </div>
       <table class="table">
         <thead>
-          <tr><th scope="col">{tn('slip.items', lots.length)}</th><th scope="col">{t('parcels.price')}</th></tr>
+          <tr>
+            <th scope="col">{tn('slip.items', lots.length)}</th>
+            <th scope="col">{t('parcels.price')}</th>
+          </tr>
         </thead>
         <tbody>
           {lots.map((lot) => (
             <tr key={lot.auction} data-lot={lot.auction}>
-              <td class="slip-item">{lot.title} <span class="hint digits">{lot.number}</span></td>
+              <td class="slip-item">
+                {lot.title} <span class="hint digits">{lot.number}</span>
+              </td>
               <td class="money">{money(lot.amount, currency)}</td>
             </tr>
           ))}
@@ -89,7 +113,9 @@ function SlipShipping({ parcel, onShipped }: { parcel: ParcelDetails; onShipped:
         <p ref={result} class="banner good" role="status" tabIndex={-1} data-testid="slip-shipped">
           {t('order.status.shipped')} · <TrackingLink {...shipment} />
         </p>
-      ) : <ParcelShipForm parcel={parcel} onShipped={finish} />}
+      ) : (
+        <ParcelShipForm parcel={parcel} onShipped={finish} />
+      )}
     </div>
   );
 }

@@ -7,8 +7,12 @@ import { Brand } from '../icons';
 export function LanguageSwitch({ class: extra = '' }: { class?: string }): VNode {
   return (
     <div class={`segmented ${extra}`} role="group" aria-label={t('lang.switch')}>
-      <button type="button" lang="ko" aria-pressed={lang.value === 'ko'} onClick={() => setLang('ko')}>한국어</button>
-      <button type="button" lang="en" aria-pressed={lang.value === 'en'} onClick={() => setLang('en')}>English</button>
+      <button type="button" lang="ko" aria-pressed={lang.value === 'ko'} onClick={() => setLang('ko')}>
+        한국어
+      </button>
+      <button type="button" lang="en" aria-pressed={lang.value === 'en'} onClick={() => setLang('en')}>
+        English
+      </button>
     </div>
   );
 }
@@ -18,11 +22,20 @@ export function Footer(): VNode {
   return (
     <footer class="foot">
       <div class="foot-in">
-        <p class="foot-brand"><Brand /><strong>{site.name}</strong></p>
+        <p class="foot-brand">
+          <Brand />
+          <strong>{site.name}</strong>
+        </p>
         <nav aria-label={t('nav.footer')}>
           {(['terms', 'privacy', 'contact'] as const).map((name) => {
             const url = site.documents.some(({ document }) => document === name) ? `/${name}` : site[`${name}_url`];
-            return url && <a key={name} href={url} target="_blank" rel="noopener" data-site={name}>{t(`footer.${name}`)}</a>;
+            return (
+              url && (
+                <a key={name} href={url} target="_blank" rel="noopener" data-site={name}>
+                  {t(`footer.${name}`)}
+                </a>
+              )
+            );
           })}
           <a href="/developers">{t('api.title')}</a>
         </nav>

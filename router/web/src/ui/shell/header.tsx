@@ -19,21 +19,57 @@ export function Header({ route }: { route: Route }): VNode {
   const isStaffPage = route.page === 'staff' || route.page === 'cluster';
   return (
     <header class="top">
-      <a class="skip" href="#main">{t('app.skip')}</a>
+      <a class="skip" href="#main">
+        {t('app.skip')}
+      </a>
       <div class="top-in">
-        <a class="brand" href="/" aria-label={site.value.name}><Brand /><span class="truncate">{site.value.name}</span></a>
-        {isStaffPage ? <strong class="top-area">{t(route.page === 'staff' ? 'nav.staff' : 'nav.cluster')}</strong> : <SearchBox />}
+        <a class="brand" href="/" aria-label={site.value.name}>
+          <Brand />
+          <span class="truncate">{site.value.name}</span>
+        </a>
+        {isStaffPage ? (
+          <strong class="top-area">{t(route.page === 'staff' ? 'nav.staff' : 'nav.cluster')}</strong>
+        ) : (
+          <SearchBox />
+        )}
         <nav class="main-nav" hidden={isStaffPage} aria-label={t('nav.main')}>
-          <a href="/" aria-current={current('list', 'search')}><Home />{t('nav.home')}</a>
-          <a href="/purchases" aria-current={current('purchases', 'checkout')}><Bag />{t('nav.purchases')}</a>
-          <a href="/studio" class="nav-sell" aria-current={current('studio', 'studioShow', 'prepare')}><Camera />{t('nav.sell')}</a>
-          <a href="/sales" aria-current={current('sales')}><Box />{t('nav.sales')}</a>
-          <a href="/me" class="nav-account" aria-current={current('me')}><Person />{t('nav.account')}</a>
+          <a href="/" aria-current={current('list', 'search')}>
+            <Home />
+            {t('nav.home')}
+          </a>
+          <a href="/purchases" aria-current={current('purchases', 'checkout')}>
+            <Bag />
+            {t('nav.purchases')}
+          </a>
+          <a href="/studio" class="nav-sell" aria-current={current('studio', 'studioShow', 'prepare')}>
+            <Camera />
+            {t('nav.sell')}
+          </a>
+          <a href="/sales" aria-current={current('sales')}>
+            <Box />
+            {t('nav.sales')}
+          </a>
+          <a href="/me" class="nav-account" aria-current={current('me')}>
+            <Person />
+            {t('nav.account')}
+          </a>
         </nav>
-        <button type="button" class="icon-button theme-toggle" data-testid="theme" aria-label={t(isDark.value ? 'theme.toLight' : 'theme.toDark')} onClick={() => setTheme(isDark.value ? 'light' : 'dark')}>
+        <button
+          type="button"
+          class="icon-button theme-toggle"
+          data-testid="theme"
+          aria-label={t(isDark.value ? 'theme.toLight' : 'theme.toDark')}
+          onClick={() => setTheme(isDark.value ? 'light' : 'dark')}
+        >
           {isDark.value ? <Sun /> : <Moon />}
         </button>
-        {user ? <AccountMenu user={user} /> : <button type="button" class="button ink top-signin" data-testid="sign-in" onClick={() => openSignIn()}>{t('signin.title')}</button>}
+        {user ? (
+          <AccountMenu user={user} />
+        ) : (
+          <button type="button" class="button ink top-signin" data-testid="sign-in" onClick={() => openSignIn()}>
+            {t('signin.title')}
+          </button>
+        )}
       </div>
     </header>
   );
@@ -56,7 +92,16 @@ function SearchBox(): VNode {
   return (
     <form class="top-search" role="search" onSubmit={submit}>
       <Search />
-      <input ref={field} name="q" type="search" enterKeyHint="search" autocomplete="off" maxLength={100} aria-label={t('search.label')} placeholder={t('search.placeholder')} />
+      <input
+        ref={field}
+        name="q"
+        type="search"
+        enterKeyHint="search"
+        autocomplete="off"
+        maxLength={100}
+        aria-label={t('search.label')}
+        placeholder={t('search.placeholder')}
+      />
     </form>
   );
 }
@@ -67,7 +112,12 @@ function AccountMenu({ user }: { user: User }): VNode {
   useEffect(() => {
     const onClick = ({ target }: MouseEvent) => {
       // Closing the menu would hide the sign-out dialog inside it, and leave the page inert.
-      if (target instanceof Element && !menu.current?.querySelector('dialog[open]') && (!menu.current?.contains(target) || target.closest('a'))) close();
+      if (
+        target instanceof Element &&
+        !menu.current?.querySelector('dialog[open]') &&
+        (!menu.current?.contains(target) || target.closest('a'))
+      )
+        close();
     };
     document.addEventListener('click', onClick);
     return () => document.removeEventListener('click', onClick);
@@ -79,14 +129,39 @@ function AccountMenu({ user }: { user: User }): VNode {
   };
   return (
     <details class="account-menu" ref={menu} data-testid="account-menu" data-user={user.id} onKeyDown={onKeyDown}>
-      <summary aria-label={t('nav.accountMenu')}><Avatar id={user.id} name={user.name} photo /></summary>
+      <summary aria-label={t('nav.accountMenu')}>
+        <Avatar id={user.id} name={user.name} photo />
+      </summary>
       <div class="menu">
-        <p class="menu-user"><strong class="truncate">{user.name}</strong>{!hasAccount.value && <span class="badge">{t('user.guest')}</span>}</p>
-        {hasAccount.value && <a href={`/u/${user.id}`}><Person />{t('nav.profile')}</a>}
-        <a href="/me"><Sliders />{t('nav.settings')}</a>
-        {(oversees.value || isModerator.value) && <a href="/staff"><Shield />{t('nav.staff')}</a>}
-        {oversees.value && <a href="/cluster"><Server />{t('nav.cluster')}</a>}
-        <SignOutButton class=""><Exit /></SignOutButton>
+        <p class="menu-user">
+          <strong class="truncate">{user.name}</strong>
+          {!hasAccount.value && <span class="badge">{t('user.guest')}</span>}
+        </p>
+        {hasAccount.value && (
+          <a href={`/u/${user.id}`}>
+            <Person />
+            {t('nav.profile')}
+          </a>
+        )}
+        <a href="/me">
+          <Sliders />
+          {t('nav.settings')}
+        </a>
+        {(oversees.value || isModerator.value) && (
+          <a href="/staff">
+            <Shield />
+            {t('nav.staff')}
+          </a>
+        )}
+        {oversees.value && (
+          <a href="/cluster">
+            <Server />
+            {t('nav.cluster')}
+          </a>
+        )}
+        <SignOutButton class="">
+          <Exit />
+        </SignOutButton>
       </div>
     </details>
   );

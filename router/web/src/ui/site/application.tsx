@@ -20,7 +20,14 @@ export function SellerGate({ children }: { children: ComponentChildren }): VNode
   const view = isApproved || approval?.may_sell ? 'studio' : approval && (approval.application?.status ?? 'new');
   useEffect(() => document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true }), [view]);
   if (view === 'studio') return <>{children}</>;
-  if (!approval) return hasFailed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : <SkeletonRows />;
+  if (!approval)
+    return hasFailed ? (
+      <p class="banner warn" role="status">
+        {t('ui.loadFailed')}
+      </p>
+    ) : (
+      <SkeletonRows />
+    );
   const application = approval.application ?? undefined;
   return (
     <div class="narrow-page" data-testid="seller-application" data-status={view}>
@@ -30,7 +37,9 @@ export function SellerGate({ children }: { children: ComponentChildren }): VNode
       </p>
       {application?.status === 'rejected' && (
         <div class="banner warn" role="status">
-          <p><strong>{t('apply.rejected')}</strong></p>
+          <p>
+            <strong>{t('apply.rejected')}</strong>
+          </p>
           {application.note && <p class="site-message">{application.note}</p>}
         </div>
       )}
@@ -56,9 +65,18 @@ function ApplicationForm({ application, onSent }: ApplicationFormProps): VNode {
     <form class="panel stack" onSubmit={submit}>
       <div class="field">
         <label for="apply-message">{t('apply.message')}</label>
-        <textarea id="apply-message" rows={5} required maxLength={1_000} aria-describedby="apply-hint"
-          value={message} onInput={(event) => setMessage(event.currentTarget.value)} />
-        <p class="hint" id="apply-hint">{t('apply.hint')}</p>
+        <textarea
+          id="apply-message"
+          rows={5}
+          required
+          maxLength={1_000}
+          aria-describedby="apply-hint"
+          value={message}
+          onInput={(event) => setMessage(event.currentTarget.value)}
+        />
+        <p class="hint" id="apply-hint">
+          {t('apply.hint')}
+        </p>
       </div>
       <ErrorLine problem={problem} />
       <button type="submit" class={isPending ? 'button soft' : 'button'} aria-disabled={isBusy}>

@@ -26,30 +26,57 @@ export function CategoryEditor({ rows, onChange }: CategoryEditorProps): VNode {
   return (
     <fieldset class="stack" aria-describedby="site-categories-hint">
       <legend>{t('siteadmin.categories')}</legend>
-      <p class="hint" id="site-categories-hint">{t('siteadmin.categories.hint')}</p>
+      <p class="hint" id="site-categories-hint">
+        {t('siteadmin.categories.hint')}
+      </p>
       <ol class="plain-list">
         {rows.map((row, index) => (
           <li key={row.key} class="site-category">
-            <input required maxLength={40} aria-label={t('siteadmin.category.name', { n: index + 1 })}
-              value={row.name} onInput={(event) => rename(row, 'name', event.currentTarget.value)} />
-            <input lang="ko" maxLength={40} aria-label={t('siteadmin.category.nameKo', { n: index + 1 })}
-              placeholder="한국어" value={row.name_ko}
-              onInput={(event) => rename(row, 'name_ko', event.currentTarget.value)} />
-            <button type="button" class="icon-button site-up" data-again disabled={index === 0}
-              aria-label={t('siteadmin.category.up', { n: index + 1 })} onClick={() => moveUp(row, index)}>
+            <input
+              required
+              maxLength={40}
+              aria-label={t('siteadmin.category.name', { n: index + 1 })}
+              value={row.name}
+              onInput={(event) => rename(row, 'name', event.currentTarget.value)}
+            />
+            <input
+              lang="ko"
+              maxLength={40}
+              aria-label={t('siteadmin.category.nameKo', { n: index + 1 })}
+              placeholder="한국어"
+              value={row.name_ko}
+              onInput={(event) => rename(row, 'name_ko', event.currentTarget.value)}
+            />
+            <button
+              type="button"
+              class="icon-button site-up"
+              data-again
+              disabled={index === 0}
+              aria-label={t('siteadmin.category.up', { n: index + 1 })}
+              onClick={() => moveUp(row, index)}
+            >
               <Down />
             </button>
-            <button type="button" class="icon-button" aria-label={t('siteadmin.category.remove', { n: index + 1 })}
-              onClick={() => onChange(rows.filter((one) => one !== row))}>
+            <button
+              type="button"
+              class="icon-button"
+              aria-label={t('siteadmin.category.remove', { n: index + 1 })}
+              onClick={() => onChange(rows.filter((one) => one !== row))}
+            >
               <Trash />
             </button>
           </li>
         ))}
       </ol>
       <p>
-        <button type="button" class="button soft small" disabled={rows.length >= MAX_CATEGORIES}
-          onClick={() => onChange([...rows, { key: freshId(), id: '', name: '', name_ko: '' }])}>
-          <Plus />{t('siteadmin.category.add')}
+        <button
+          type="button"
+          class="button soft small"
+          disabled={rows.length >= MAX_CATEGORIES}
+          onClick={() => onChange([...rows, { key: freshId(), id: '', name: '', name_ko: '' }])}
+        >
+          <Plus />
+          {t('siteadmin.category.add')}
         </button>
       </p>
     </fieldset>

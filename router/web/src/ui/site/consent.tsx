@@ -59,25 +59,50 @@ function ConsentDialog({ pending, onAccept }: { pending: DocumentRef[]; onAccept
   };
   // Browsers let a second Escape close a dialog whose `cancel` event is prevented.
   return (
-    <dialog ref={element} class="dialog" aria-labelledby={titleId} data-testid="consent"
+    <dialog
+      ref={element}
+      class="dialog"
+      aria-labelledby={titleId}
+      data-testid="consent"
       onCancel={(event) => event.preventDefault()}
-      onClose={({ currentTarget: dialog }) => dialog.isConnected && dialog.showModal()}>
-      <div class="dialog-head"><h2 id={titleId}>{t('consent.title')}</h2></div>
+      onClose={({ currentTarget: dialog }) => dialog.isConnected && dialog.showModal()}
+    >
+      <div class="dialog-head">
+        <h2 id={titleId}>{t('consent.title')}</h2>
+      </div>
       <div class="dialog-body">
         <p class="muted">{t('consent.text', { site: site.value.name })}</p>
         <form class="stack" onSubmit={submit}>
           {pending.map(({ document, version }) => (
             <div key={document} class="consent-row">
-              <label class="check"><input type="checkbox" name={document} required />{t(`consent.${document}`)}</label>
-              <a class="link" href={`/${document}?version=${version}`} target="_blank" rel="noopener"
-                aria-label={t(`consent.read.${document}`)}>{t('consent.read')}</a>
+              <label class="check">
+                <input type="checkbox" name={document} required />
+                {t(`consent.${document}`)}
+              </label>
+              <a
+                class="link"
+                href={`/${document}?version=${version}`}
+                target="_blank"
+                rel="noopener"
+                aria-label={t(`consent.read.${document}`)}
+              >
+                {t('consent.read')}
+              </a>
             </div>
           ))}
-          {error && <p class="field-error" role="alert">{error}</p>}
-          <button type="submit" class="button big" aria-disabled={isBusy}>{t('consent.accept')}</button>
+          {error && (
+            <p class="field-error" role="alert">
+              {error}
+            </p>
+          )}
+          <button type="submit" class="button big" aria-disabled={isBusy}>
+            {t('consent.accept')}
+          </button>
         </form>
         <div class="consent-row">
-          <a class="link" href="/me">{t('nav.settings')}</a>
+          <a class="link" href="/me">
+            {t('nav.settings')}
+          </a>
           <SignOutButton class="link" />
         </div>
       </div>

@@ -28,8 +28,12 @@ export function DocumentPanel({ name }: { name: DocumentName }): VNode {
     <section class="panel stack" aria-labelledby={`site-${name}`} data-testid={`document-${name}`}>
       <div class="panel-head">
         <h2 id={`site-${name}`}>{t(`footer.${name}`)}</h2>
-        {version === undefined ? <span class="badge">{t('siteadmin.document.none')}</span> : (
-          <a class="link" href={`/${name}`} target="_blank" rel="noopener">{t('siteadmin.document.view')}</a>
+        {version === undefined ? (
+          <span class="badge">{t('siteadmin.document.none')}</span>
+        ) : (
+          <a class="link" href={`/${name}`} target="_blank" rel="noopener">
+            {t('siteadmin.document.view')}
+          </a>
         )}
       </div>
       {list.items && <DocumentForm name={name} loaded={list.items[0]} />}
@@ -67,13 +71,26 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocume
       {(['en', 'ko'] as const).map((language) => (
         <div key={language} class="field">
           <label for={`${name}-${language}`}>{t(`siteadmin.document.${language}`)}</label>
-          <textarea id={`${name}-${language}`} lang={language} rows={6} aria-describedby={`${name}-hint`}
-            required={language === 'en' && text.ko.trim() === ''} aria-invalid={isTooLong(language)}
-            value={text[language]} onInput={(event) => setText({ ...text, [language]: event.currentTarget.value })} />
-          {isTooLong(language) && <p class="field-error" role="alert">{t('siteadmin.document.tooLong')}</p>}
+          <textarea
+            id={`${name}-${language}`}
+            lang={language}
+            rows={6}
+            aria-describedby={`${name}-hint`}
+            required={language === 'en' && text.ko.trim() === ''}
+            aria-invalid={isTooLong(language)}
+            value={text[language]}
+            onInput={(event) => setText({ ...text, [language]: event.currentTarget.value })}
+          />
+          {isTooLong(language) && (
+            <p class="field-error" role="alert">
+              {t('siteadmin.document.tooLong')}
+            </p>
+          )}
         </div>
       ))}
-      <p class="hint" id={`${name}-hint`}>{t('siteadmin.document.hint')}</p>
+      <p class="hint" id={`${name}-hint`}>
+        {t('siteadmin.document.hint')}
+      </p>
       {version !== undefined && (
         <label class="check">
           <input type="checkbox" checked={isMinor} onChange={(event) => setMinor(event.currentTarget.checked)} />
@@ -92,8 +109,14 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocume
         )}
       </div>
       {isWithdrawing && (
-        <Confirm title={t('siteadmin.document.withdrawTitle')} text={t('siteadmin.document.withdrawText')} danger
-          yes={t('siteadmin.document.withdraw')} onYes={withdraw} onNo={() => setWithdrawing(false)} />
+        <Confirm
+          title={t('siteadmin.document.withdrawTitle')}
+          text={t('siteadmin.document.withdrawText')}
+          danger
+          yes={t('siteadmin.document.withdraw')}
+          onYes={withdraw}
+          onNo={() => setWithdrawing(false)}
+        />
       )}
     </form>
   );

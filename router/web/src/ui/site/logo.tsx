@@ -59,8 +59,14 @@ export function LogoPanel(): VNode {
       <h2 id="site-logo">{t('siteadmin.logo')}</h2>
       <div class="lever-row site-logo">
         <Brand />
-        <input ref={picker} type="file" accept="image/*" hidden data-testid="logo-file"
-          onChange={(event) => upload(event.currentTarget)} />
+        <input
+          ref={picker}
+          type="file"
+          accept="image/*"
+          hidden
+          data-testid="logo-file"
+          onChange={(event) => upload(event.currentTarget)}
+        />
         <button type="button" class="button soft" aria-disabled={isBusy} onClick={() => picker.current?.click()}>
           {t('siteadmin.logo.upload')}
         </button>
@@ -71,7 +77,11 @@ export function LogoPanel(): VNode {
         )}
       </div>
       <p class="hint">{t('siteadmin.logo.hint')}</p>
-      {isUnreadable && <p class="field-error" role="alert">{t('siteadmin.logo.unreadable')}</p>}
+      {isUnreadable && (
+        <p class="field-error" role="alert">
+          {t('siteadmin.logo.unreadable')}
+        </p>
+      )}
       <ErrorLine problem={problem} />
     </section>
   );

@@ -46,8 +46,12 @@ function Applications({ status }: { status: ApprovalStatus }): VNode {
     <>
       {isEmpty && <EmptyState icon={<Person />} title={t(`sellers.none.${status}`)} />}
       {list.items?.map((item, index) => (
-        <Application key={item.user} item={item} index={index}
-          onDecided={() => list.update((items) => items.filter((one) => one !== item))} />
+        <Application
+          key={item.user}
+          item={item}
+          index={index}
+          onDecided={() => list.update((items) => items.filter((one) => one !== item))}
+        />
       ))}
       <PageEnd list={list} />
     </>
@@ -64,23 +68,32 @@ function Application({ item, index, onDecided }: ApplicationProps): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [note, setNote] = useState('');
   const name = userName(item.user, item.name);
-  const decide = (isApproved: boolean): void => run(async () => {
-    await decideApplication(item.user, isApproved, note.trim());
-    toast(t(isApproved ? 'sellers.didApprove' : 'sellers.didReject', { name }));
-    onDecided();
-  });
+  const decide = (isApproved: boolean): void =>
+    run(async () => {
+      await decideApplication(item.user, isApproved, note.trim());
+      toast(t(isApproved ? 'sellers.didApprove' : 'sellers.didReject', { name }));
+      onDecided();
+    });
   return (
     <article class="panel stack" aria-label={name} data-applicant={item.user}>
       <div class="panel-head">
-        <h3 class="case-title"><a href={href({ page: 'seller', id: item.user })}>{name}</a></h3>
+        <h3 class="case-title">
+          <a href={href({ page: 'seller', id: item.user })}>{name}</a>
+        </h3>
         <span class="hint">{when(item.changed_ms)}</span>
       </div>
       {item.message && <p class="case-reports site-message">{item.message}</p>}
       {item.note && <p class="hint site-message">{t('sellers.noted', { note: item.note })}</p>}
       {isOperator.value && (
         <div class="staff-form">
-          <input name="note" maxLength={500} aria-label={t('sellers.note')} placeholder={t('sellers.note')}
-            value={note} onInput={(event) => setNote(event.currentTarget.value)} />
+          <input
+            name="note"
+            maxLength={500}
+            aria-label={t('sellers.note')}
+            placeholder={t('sellers.note')}
+            value={note}
+            onInput={(event) => setNote(event.currentTarget.value)}
+          />
           {item.status !== 'rejected' && (
             <GuardedButton meaning={index} class="button soft" aria-disabled={isBusy} onClick={() => decide(false)}>
               {t(item.status === 'approved' ? 'sellers.revoke' : 'sellers.reject')}
@@ -106,29 +119,46 @@ function DirectApproval({ onApproved }: { onApproved: () => void }): VNode {
     event.preventDefault();
     run(() => searchUsers(text.trim()).then(setMatches));
   };
-  const approve = ({ id, name }: UserMatch): void => run(async () => {
-    await decideApplication(id, true, '');
-    toast(t('sellers.didApprove', { name }));
-    setMatches(undefined);
-    onApproved();
-  });
+  const approve = ({ id, name }: UserMatch): void =>
+    run(async () => {
+      await decideApplication(id, true, '');
+      toast(t('sellers.didApprove', { name }));
+      setMatches(undefined);
+      onApproved();
+    });
   return (
     <details class="panel disclosure">
       <summary>{t('sellers.direct')}</summary>
       <div class="stack">
         <form class="staff-form" onSubmit={search}>
-          <input type="search" required minLength={2} maxLength={254} aria-label={t('sellers.search')}
-            placeholder={t('sellers.search')} value={text} onInput={(event) => setText(event.currentTarget.value)} />
-          <button type="submit" class="button soft" aria-disabled={isBusy}>{t('sellers.find')}</button>
+          <input
+            type="search"
+            required
+            minLength={2}
+            maxLength={254}
+            aria-label={t('sellers.search')}
+            placeholder={t('sellers.search')}
+            value={text}
+            onInput={(event) => setText(event.currentTarget.value)}
+          />
+          <button type="submit" class="button soft" aria-disabled={isBusy}>
+            {t('sellers.find')}
+          </button>
         </form>
-        {matches?.length === 0 && <p class="empty" role="status">{t('sellers.noMatch')}</p>}
+        {matches?.length === 0 && (
+          <p class="empty" role="status">
+            {t('sellers.noMatch')}
+          </p>
+        )}
         {matches?.map((match) => (
           <div key={match.id} class="staff-row">
             <p class="staff-row-text">
-              <strong>{match.name}</strong><span class="hint">{match.email ?? match.id}</span>
+              <strong>{match.name}</strong>
+              <span class="hint">{match.email ?? match.id}</span>
             </p>
             <GuardedButton class="button small" aria-disabled={isBusy} onClick={() => approve(match)}>
-              {t('sellers.approve')}<span class="quiet"> {match.name}</span>
+              {t('sellers.approve')}
+              <span class="quiet"> {match.name}</span>
             </GuardedButton>
           </div>
         ))}

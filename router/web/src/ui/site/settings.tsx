@@ -92,8 +92,13 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
       <div class="site-fields">
         <Field {...field('name', draft.name)} required maxLength={40} />
         <Field {...field('accent', accent)} placeholder={DEFAULT_ACCENT} spellcheck={false}>
-          <input type="color" class="site-color" aria-label={t('siteadmin.pickColor')} value={accent ?? DEFAULT_ACCENT}
-            onInput={(event) => setDraft({ ...draft, accent: event.currentTarget.value })} />
+          <input
+            type="color"
+            class="site-color"
+            aria-label={t('siteadmin.pickColor')}
+            value={accent ?? DEFAULT_ACCENT}
+            onInput={(event) => setDraft({ ...draft, accent: event.currentTarget.value })}
+          />
         </Field>
         <Field {...field('currencies', parseCurrencies(draft.currencies))} autocapitalize="characters" />
         <Field {...field('commission', parseCommission(draft.commission))} inputMode="decimal" />
@@ -102,19 +107,37 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
         <legend>{t('siteadmin.selling')}</legend>
         {(['open', 'approval'] as const).map((selling) => (
           <label key={selling} class="choice">
-            <input type="radio" name="selling" value={selling} checked={draft.selling === selling}
-              onChange={() => setDraft({ ...draft, selling })} />
+            <input
+              type="radio"
+              name="selling"
+              value={selling}
+              checked={draft.selling === selling}
+              onChange={() => setDraft({ ...draft, selling })}
+            />
             <span class="site-choice">
-              {t(`siteadmin.selling.${selling}`)}<span class="hint">{t(`siteadmin.selling.${selling}.hint`)}</span>
+              {t(`siteadmin.selling.${selling}`)}
+              <span class="hint">{t(`siteadmin.selling.${selling}.hint`)}</span>
             </span>
           </label>
         ))}
       </fieldset>
       <CategoryEditor rows={draft.categories} onChange={(categories) => setDraft({ ...draft, categories })} />
       <ErrorLine problem={problem} />
-      {problem?.code === 'invalid' && <p class="hint" lang="en">{problem.detail}</p>}
-      {wasSubmitted && !toSettings(draft) && <p class="field-error" role="alert">{t('reason.invalid')}</p>}
-      <p><button type="submit" class="button" aria-disabled={isBusy}>{t('siteadmin.save')}</button></p>
+      {problem?.code === 'invalid' && (
+        <p class="hint" lang="en">
+          {problem.detail}
+        </p>
+      )}
+      {wasSubmitted && !toSettings(draft) && (
+        <p class="field-error" role="alert">
+          {t('reason.invalid')}
+        </p>
+      )}
+      <p>
+        <button type="submit" class="button" aria-disabled={isBusy}>
+          {t('siteadmin.save')}
+        </button>
+      </p>
     </form>
   );
 }
@@ -140,7 +163,9 @@ function Field({ name, isInvalid, children, ...input }: FieldProps): VNode {
         {children}
         <input {...input} id={id} autocomplete="off" aria-invalid={isInvalid} aria-describedby={`${id}-hint`} />
       </div>
-      <p class={isInvalid ? 'field-error' : 'hint'} id={`${id}-hint`}>{t(`siteadmin.${name}.hint`)}</p>
+      <p class={isInvalid ? 'field-error' : 'hint'} id={`${id}-hint`}>
+        {t(`siteadmin.${name}.hint`)}
+      </p>
     </div>
   );
 }

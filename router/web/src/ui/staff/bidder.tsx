@@ -15,7 +15,14 @@ const POLL_MS = 60_000;
 export function BidderPanel({ id }: { id: string }): VNode {
   const [record, setRecord, hasFailed] = useLooks(POLL_MS, (signal) => getBidderRecord(id, signal), [id]);
   const { problem, run } = useSingleAction();
-  if (!record) return hasFailed ? <p class="banner warn" role="status">{t('reason.unavailable')}</p> : <SkeletonRows count={1} />;
+  if (!record)
+    return hasFailed ? (
+      <p class="banner warn" role="status">
+        {t('reason.unavailable')}
+      </p>
+    ) : (
+      <SkeletonRows count={1} />
+    );
   const change = (request: () => Promise<BidderRecord>) => run(async () => setRecord(await request()));
   const ban = (event: Event) => {
     const reason = submitted(event)('reason');
@@ -25,16 +32,52 @@ export function BidderPanel({ id }: { id: string }): VNode {
   return (
     <div class="stack" data-testid="bidder-record" data-strikes={strikes.length} data-banned={banned}>
       <p>{t('bidder.summary', { paid: record.paid_orders, strikes: strikes.length })}</p>
-      {untilMs != null && <p class="banner warn" role="status">{t('bidder.suspended', { when: when(untilMs) })}</p>}
+      {untilMs != null && (
+        <p class="banner warn" role="status">
+          {t('bidder.suspended', { when: when(untilMs) })}
+        </p>
+      )}
       {strikes.map(({ auction, at_ms: atMs, expires_ms: expiresMs }) => (
-        <a key={auction} class="link" href={href({ page: 'room', id: auction })}>{t('bidder.strike', { when: when(atMs), expires: when(expiresMs) })}</a>
+        <a key={auction} class="link" href={href({ page: 'room', id: auction })}>
+          {t('bidder.strike', { when: when(atMs), expires: when(expiresMs) })}
+        </a>
       ))}
-      {strikes.length > 0 && <p><GuardedButton meaning={id} class="button soft" data-verb="clear-strikes" onClick={() => change(() => clearStrikes(id))}>{t('bidder.clear')}</GuardedButton></p>}
-      {banned === true && <p><GuardedButton meaning={id} class="button soft" data-verb="unban-guest" onClick={() => change(() => unbanGuest(id))}>{t('staff.unban')}</GuardedButton></p>}
+      {strikes.length > 0 && (
+        <p>
+          <GuardedButton
+            meaning={id}
+            class="button soft"
+            data-verb="clear-strikes"
+            onClick={() => change(() => clearStrikes(id))}
+          >
+            {t('bidder.clear')}
+          </GuardedButton>
+        </p>
+      )}
+      {banned === true && (
+        <p>
+          <GuardedButton
+            meaning={id}
+            class="button soft"
+            data-verb="unban-guest"
+            onClick={() => change(() => unbanGuest(id))}
+          >
+            {t('staff.unban')}
+          </GuardedButton>
+        </p>
+      )}
       {banned === false && (
         <form class="row" onSubmit={ban}>
-          <input name="reason" required maxLength={200} aria-label={t('staff.banReason')} placeholder={t('staff.banReason')} />
-          <GuardedButton meaning={id} type="submit" class="button danger" data-verb="ban-guest">{t('staff.ban')}</GuardedButton>
+          <input
+            name="reason"
+            required
+            maxLength={200}
+            aria-label={t('staff.banReason')}
+            placeholder={t('staff.banReason')}
+          />
+          <GuardedButton meaning={id} type="submit" class="button danger" data-verb="ban-guest">
+            {t('staff.ban')}
+          </GuardedButton>
         </form>
       )}
       <ErrorLine problem={problem} />

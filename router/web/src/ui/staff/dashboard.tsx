@@ -47,15 +47,21 @@ function DailyChart({ sales: { days, currency } }: { sales: CurrencySales }): VN
   return (
     <figure class="report-chart">
       <figcaption class="hint money">{t(pointed ? 'dashboard.onDay' : 'dashboard.bestDay', values)}</figcaption>
-      <div class={`report-bars ${days.length > 31 ? 'dense' : ''}`} aria-hidden="true"
-        onPointerLeave={({ pointerType }) => pointerType === 'mouse' && point(undefined)}>
+      <div
+        class={`report-bars ${days.length > 31 ? 'dense' : ''}`}
+        aria-hidden="true"
+        onPointerLeave={({ pointerType }) => pointerType === 'mouse' && point(undefined)}
+      >
         {days.map((day) => (
           <span key={day.start_ms} class={day === shown ? 'shown' : ''} onPointerEnter={() => point(day.start_ms)}>
             {day.totals.paid > 0 && <i style={{ height: `${(day.totals.paid / best.totals.paid) * 100}%` }} />}
           </span>
         ))}
       </div>
-      <p class="report-axis hint" aria-hidden="true"><span>{dayName(first)}</span><span>{dayName(last)}</span></p>
+      <p class="report-axis hint" aria-hidden="true">
+        <span>{dayName(first)}</span>
+        <span>{dayName(last)}</span>
+      </p>
     </figure>
   );
 }
@@ -90,12 +96,22 @@ function Breakdown({ title, heads, rows, currency }: BreakdownProps): VNode | nu
       <summary>{title}</summary>
       <div class="table-scroll" tabIndex={0} role="group" aria-label={title}>
         <table class="table report-table money">
-          <thead><tr>{heads.map((head) => <th key={head} scope="col">{head}</th>)}</tr></thead>
+          <thead>
+            <tr>
+              {heads.map((head) => (
+                <th key={head} scope="col">
+                  {head}
+                </th>
+              ))}
+            </tr>
+          </thead>
           <tbody>
             {rows.map(({ key, label, amounts }) => (
               <tr key={key}>
                 <th scope="row">{label}</th>
-                {amounts.map((amount, column) => <td key={column}>{money(amount, currency)}</td>)}
+                {amounts.map((amount, column) => (
+                  <td key={column}>{money(amount, currency)}</td>
+                ))}
               </tr>
             ))}
           </tbody>
@@ -109,18 +125,31 @@ function Breakdowns({ sales, onSeller }: { sales: CurrencySales; onSeller: (id: 
   const heads = TOTALS.map((figure) => t(`dashboard.${figure}`));
   const sellers = sales.top_sellers.map(({ seller: { id, name }, totals, commission_owed: owed }) => ({
     key: id,
-    label: <button type="button" class="link" onClick={() => onSeller(id)}>{partyName(id, name)}</button>,
+    label: (
+      <button type="button" class="link" onClick={() => onSeller(id)}>
+        {partyName(id, name)}
+      </button>
+    ),
     amounts: [...TOTALS.map((figure) => totals[figure]), owed],
   }));
-  const days = sales.days.toReversed()
+  const days = sales.days
+    .toReversed()
     .map((day) => ({ key: `${day.start_ms}`, label: dayName(day), amounts: TOTALS.map((one) => day.totals[one]) }))
     .filter(({ amounts }) => amounts.some(Boolean));
   return (
     <div class="report-breakdowns">
-      <Breakdown title={t('dashboard.topSellers')} rows={sellers} currency={sales.currency}
-        heads={[t('staff.column.seller'), ...heads, t('dashboard.commission_owed')]} />
-      <Breakdown title={t('dashboard.byDay')} rows={days} currency={sales.currency}
-        heads={[t('dashboard.day'), ...heads]} />
+      <Breakdown
+        title={t('dashboard.topSellers')}
+        rows={sellers}
+        currency={sales.currency}
+        heads={[t('staff.column.seller'), ...heads, t('dashboard.commission_owed')]}
+      />
+      <Breakdown
+        title={t('dashboard.byDay')}
+        rows={days}
+        currency={sales.currency}
+        heads={[t('dashboard.day'), ...heads]}
+      />
     </div>
   );
 }
@@ -138,9 +167,16 @@ export function SalesDashboard({ onSeller }: { onSeller: (id: string) => void })
         <h2 id="report-title">{t('dashboard.title')}</h2>
         <div class="report-controls">
           {currencies.length > 1 && (
-            <select aria-label={t('dashboard.currency')} value={sales?.currency}
-              onChange={(event) => choose(event.currentTarget.value)}>
-              {currencies.map(({ currency }) => <option key={currency} value={currency}>{currency}</option>)}
+            <select
+              aria-label={t('dashboard.currency')}
+              value={sales?.currency}
+              onChange={(event) => choose(event.currentTarget.value)}
+            >
+              {currencies.map(({ currency }) => (
+                <option key={currency} value={currency}>
+                  {currency}
+                </option>
+              ))}
             </select>
           )}
           <div class="chips" role="group" aria-label={t('dashboard.period')}>
@@ -154,7 +190,10 @@ export function SalesDashboard({ onSeller }: { onSeller: (id: string) => void })
       </div>
       {failed && (
         <p class="banner warn" role="status">
-          {t('dashboard.failed')} <button type="button" class="link" onClick={retry}>{t('ui.retry')}</button>
+          {t('dashboard.failed')}{' '}
+          <button type="button" class="link" onClick={retry}>
+            {t('ui.retry')}
+          </button>
         </p>
       )}
       {!report && !failed && <SkeletonRows />}
@@ -162,7 +201,10 @@ export function SalesDashboard({ onSeller }: { onSeller: (id: string) => void })
       {sales && (
         <>
           <Totals sales={sales} />
-          <div class="report-body"><DailyChart sales={sales} /><Balances sales={sales} /></div>
+          <div class="report-body">
+            <DailyChart sales={sales} />
+            <Balances sales={sales} />
+          </div>
           <Breakdowns sales={sales} onSeller={onSeller} />
         </>
       )}

@@ -15,21 +15,32 @@ import { DisputeLine } from '../orders/aftersale/dispute';
 export function Disputes(): VNode {
   const list = usePaged(async (cursor, signal) => {
     const page = await listDisputes(cursor, signal);
-    void findNames(page.items.map(({ seller }) => seller), listNames);
+    void findNames(
+      page.items.map(({ seller }) => seller),
+      listNames,
+    );
     return page;
   });
   return (
     <section class="stack" data-testid="disputes">
       <h2 class="quiet">{t('staff.tab.disputes')}</h2>
-      {list.items?.length === 0 && list.next === undefined && <EmptyState icon={<Shield />} title={t('dispute.none')} />}
+      {list.items?.length === 0 && list.next === undefined && (
+        <EmptyState icon={<Shield />} title={t('dispute.none')} />
+      )}
       {list.items?.map((dispute) => (
         <article key={orderKey(dispute.lot)} class="panel panel-head" data-dispute={dispute.lot.auction}>
           <div>
             <h3>{dispute.lot.title}</h3>
-            <p class="muted small"><DisputeLine dispute={dispute} /></p>
+            <p class="muted small">
+              <DisputeLine dispute={dispute} />
+            </p>
             <p class="hint">{`${money(dispute.amount, dispute.currency)} · ${t('order.party.seller')} ${userName(dispute.seller)}`}</p>
           </div>
-          {isOperator.value && <a class="button small" href={orderHref(dispute.lot)}>{t('dispute.openOrder')}</a>}
+          {isOperator.value && (
+            <a class="button small" href={orderHref(dispute.lot)}>
+              {t('dispute.openOrder')}
+            </a>
+          )}
         </article>
       ))}
       <PageEnd list={list} />

@@ -22,7 +22,11 @@ function ReadText({ data, orders }: AuditRead): VNode {
     <>
       <strong>{t(`staff.audit.read.${data}`)}</strong>
       {orders.map(({ auction, offer }, index) => (
-        <span key={index}>{index > 0 ? ', ' : ' '}<a href={`/staff?tab=auctions&q=${auction}`}>{auction}</a>{offer > 1 && ` #${offer}`}</span>
+        <span key={index}>
+          {index > 0 ? ', ' : ' '}
+          <a href={`/staff?tab=auctions&q=${auction}`}>{auction}</a>
+          {offer > 1 && ` #${offer}`}
+        </span>
       ))}
     </>
   );
@@ -33,7 +37,12 @@ function AuditText({ text }: { text: string }): VNode {
   if (read) return <ReadText {...read} />;
   if (/^export orders\.\w+$/.test(text)) return <strong>{t('dashboard.audit.export')}</strong>;
   const [, show] = /^end ([\w-]+)$/.exec(text) ?? [];
-  if (show) return <><strong>{t('dashboard.audit.endShow')}</strong> <a href={href({ page: 'show', id: show })}>{show}</a></>;
+  if (show)
+    return (
+      <>
+        <strong>{t('dashboard.audit.endShow')}</strong> <a href={href({ page: 'show', id: show })}>{show}</a>
+      </>
+    );
   const parsed = parseAuditAction(text);
   if (!parsed) return <span lang="en">{text}</span>;
   const { action, kind, target, roles } = parsed;
@@ -52,7 +61,10 @@ type AuditFilter = (typeof AUDIT_FILTERS)[number];
 function AuditEntries({ filter }: { filter: AuditFilter }): VNode {
   const list = usePaged(async (cursor) => {
     const page = await listDeeds(cursor, filter === 'all' ? undefined : filter);
-    void findNames(page.items.flatMap((entry) => [entry.who, parseAuditAction(entry.what)?.target ?? entry.who]), listNames);
+    void findNames(
+      page.items.flatMap((entry) => [entry.who, parseAuditAction(entry.what)?.target ?? entry.who]),
+      listNames,
+    );
     return page;
   });
   return (
@@ -62,8 +74,13 @@ function AuditEntries({ filter }: { filter: AuditFilter }): VNode {
         {list.items?.map((entry, index) => (
           <li key={index} class="staff-row">
             <div class="staff-row-text">
-              <p><AuditText text={entry.what} />{entry.why && <span class="muted"> ({entry.why})</span>}</p>
-              <p class="hint">{userName(entry.who)} · {when(entry.at_ms)}</p>
+              <p>
+                <AuditText text={entry.what} />
+                {entry.why && <span class="muted"> ({entry.why})</span>}
+              </p>
+              <p class="hint">
+                {userName(entry.who)} · {when(entry.at_ms)}
+              </p>
             </div>
           </li>
         ))}
@@ -79,7 +96,18 @@ export function AuditLog(): VNode {
     <section class="stack" data-testid="deeds">
       <h2 class="quiet">{t('staff.tab.audit')}</h2>
       <div class="chips">
-        {AUDIT_FILTERS.map((one) => <button key={one} type="button" class="chip" data-filter={one} aria-pressed={one === filter} onClick={() => setFilter(one)}>{t(`staff.audit.filter.${one}`)}</button>)}
+        {AUDIT_FILTERS.map((one) => (
+          <button
+            key={one}
+            type="button"
+            class="chip"
+            data-filter={one}
+            aria-pressed={one === filter}
+            onClick={() => setFilter(one)}
+          >
+            {t(`staff.audit.filter.${one}`)}
+          </button>
+        ))}
       </div>
       <AuditEntries key={filter} filter={filter} />
     </section>

@@ -24,7 +24,18 @@ export function Reports(): VNode {
     <section class="stack" data-testid="reports">
       <h2 class="quiet">{t('staff.tab.reports')}</h2>
       <div class="chips">
-        {(['open', 'closed'] as const).map((one) => <button key={one} type="button" class="chip" data-filter={one} aria-pressed={one === status} onClick={() => setStatus(one)}>{t(`staff.reports.${one}`)}</button>)}
+        {(['open', 'closed'] as const).map((one) => (
+          <button
+            key={one}
+            type="button"
+            class="chip"
+            data-filter={one}
+            aria-pressed={one === status}
+            onClick={() => setStatus(one)}
+          >
+            {t(`staff.reports.${one}`)}
+          </button>
+        ))}
       </div>
       <Queue key={status} status={status} />
     </section>
@@ -35,8 +46,17 @@ function Queue({ status }: { status: 'open' | 'closed' }): VNode {
   const list = usePaged((cursor) => listReports(status, cursor));
   return (
     <>
-      {list.items?.length === 0 && list.next === undefined && <EmptyState icon={<Flag />} title={t(`staff.reports.none.${status}`)} />}
-      {list.items?.map((item, index) => <Case key={`${item.id} ${item.resolution ? index : ''}`} item={item} index={index} onResolved={() => list.update((items) => items.filter((one) => one !== item))} />)}
+      {list.items?.length === 0 && list.next === undefined && (
+        <EmptyState icon={<Flag />} title={t(`staff.reports.none.${status}`)} />
+      )}
+      {list.items?.map((item, index) => (
+        <Case
+          key={`${item.id} ${item.resolution ? index : ''}`}
+          item={item}
+          index={index}
+          onResolved={() => list.update((items) => items.filter((one) => one !== item))}
+        />
+      ))}
       <PageEnd list={list} />
     </>
   );
@@ -45,13 +65,22 @@ function Queue({ status }: { status: 'open' | 'closed' }): VNode {
 /** Loads on request, so that a long queue costs no request per case. */
 function GuestActions({ id }: { id: string }): VNode {
   const [isOpen, setOpen] = useState(false);
-  return isOpen ? <BidderPanel id={id} /> : <p><button type="button" class="link" data-verb="manage-guest" onClick={() => setOpen(true)}>{t('bidder.manageGuest')}</button></p>;
+  return isOpen ? (
+    <BidderPanel id={id} />
+  ) : (
+    <p>
+      <button type="button" class="link" data-verb="manage-guest" onClick={() => setOpen(true)}>
+        {t('bidder.manageGuest')}
+      </button>
+    </p>
+  );
 }
 
 function Case({ item, index, onResolved }: { item: ReportCase; index: number; onResolved: () => void }): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [note, setNote] = useState('');
-  const resolve = (outcome: 'actioned' | 'dismissed') => run(() => resolveReport(item.id, outcome, note.trim()).then(onResolved));
+  const resolve = (outcome: 'actioned' | 'dismissed') =>
+    run(() => resolveReport(item.id, outcome, note.trim()).then(onResolved));
   const [isConfirming, setConfirming] = useState(false);
   const endShow = (): void => {
     setConfirming(false);
@@ -66,39 +95,103 @@ function Case({ item, index, onResolved }: { item: ReportCase; index: number; on
   return (
     <article class="panel stack" data-case={item.subject}>
       <div class="panel-head">
-        <h3 class="case-title"><span class="badge">{t(`staff.kind.${item.kind}`)}</span><a href={href({ page: PAGES[item.kind], id: item.subject })}>{item.title || item.subject}</a></h3>
-        {resolution ? <span class="badge good">{t(`staff.outcome.${resolution.outcome}`)}</span> : <span class="badge bad">{tn('staff.reportCount', item.count)}</span>}
+        <h3 class="case-title">
+          <span class="badge">{t(`staff.kind.${item.kind}`)}</span>
+          <a href={href({ page: PAGES[item.kind], id: item.subject })}>{item.title || item.subject}</a>
+        </h3>
+        {resolution ? (
+          <span class="badge good">{t(`staff.outcome.${resolution.outcome}`)}</span>
+        ) : (
+          <span class="badge bad">{tn('staff.reportCount', item.count)}</span>
+        )}
       </div>
       <ul class="case-reports">
         {item.reports.map((report) => (
           <li key={report.by}>
-            <p><strong>{t(`report.reason.${report.reason}`)}</strong> <span class="hint">{userName(report.by, report.name)} · {when(report.at_ms)}</span></p>
+            <p>
+              <strong>{t(`report.reason.${report.reason}`)}</strong>{' '}
+              <span class="hint">
+                {userName(report.by, report.name)} · {when(report.at_ms)}
+              </span>
+            </p>
             {report.note && <p class="muted">{report.note}</p>}
           </li>
         ))}
       </ul>
-      {resolution && <p class="hint">{[userName(resolution.by), when(resolution.at_ms), resolution.note].filter(Boolean).join(' · ')}</p>}
+      {resolution && (
+        <p class="hint">
+          {[userName(resolution.by), when(resolution.at_ms), resolution.note].filter(Boolean).join(' · ')}
+        </p>
+      )}
       {!resolution && oversees.value && (
         <div class="case-links">
-          {item.kind === 'auction' && <a class="link" href={`/staff?tab=auctions&q=${item.subject}`}>{t('staff.manageAuction')}</a>}
-          {account && isMember(account) && <a class="link" href={`/staff?tab=users&q=${account}`}>{t(item.kind === 'user' ? 'staff.manageUser' : 'staff.manageSeller')}</a>}
+          {item.kind === 'auction' && (
+            <a class="link" href={`/staff?tab=auctions&q=${item.subject}`}>
+              {t('staff.manageAuction')}
+            </a>
+          )}
+          {account && isMember(account) && (
+            <a class="link" href={`/staff?tab=users&q=${account}`}>
+              {t(item.kind === 'user' ? 'staff.manageUser' : 'staff.manageSeller')}
+            </a>
+          )}
         </div>
       )}
       {!resolution && isModerator.value && account && isGuest(account) && <GuestActions id={account} />}
       {!resolution && isModerator.value && (
         <div class="staff-form">
-          <input name="note" maxLength={200} aria-label={t('staff.note')} placeholder={t('staff.note')} value={note} onInput={(e) => setNote(e.currentTarget.value)} />
-          <GuardedButton meaning={index} class="button soft" data-verb="dismiss" aria-disabled={isBusy} onClick={() => resolve('dismissed')}>{t('staff.dismiss')}</GuardedButton>
-          <GuardedButton meaning={index} class="button" data-verb="resolve" aria-disabled={isBusy} onClick={() => resolve('actioned')}>{t('staff.resolve')}</GuardedButton>
+          <input
+            name="note"
+            maxLength={200}
+            aria-label={t('staff.note')}
+            placeholder={t('staff.note')}
+            value={note}
+            onInput={(e) => setNote(e.currentTarget.value)}
+          />
+          <GuardedButton
+            meaning={index}
+            class="button soft"
+            data-verb="dismiss"
+            aria-disabled={isBusy}
+            onClick={() => resolve('dismissed')}
+          >
+            {t('staff.dismiss')}
+          </GuardedButton>
+          <GuardedButton
+            meaning={index}
+            class="button"
+            data-verb="resolve"
+            aria-disabled={isBusy}
+            onClick={() => resolve('actioned')}
+          >
+            {t('staff.resolve')}
+          </GuardedButton>
           {item.kind === 'show' && (
-            <button type="button" class="button danger" data-verb="end-show" aria-disabled={isBusy}
-              onClick={() => setConfirming(!isBusy)}>{t('dashboard.endShow')}</button>
+            <button
+              type="button"
+              class="button danger"
+              data-verb="end-show"
+              aria-disabled={isBusy}
+              onClick={() => setConfirming(!isBusy)}
+            >
+              {t('dashboard.endShow')}
+            </button>
           )}
         </div>
       )}
       {isConfirming && (
-        <Confirm danger title={t('dashboard.endShowAsk')} text={t('dashboard.endShowText')} yes={t('dashboard.endShow')}
-          onYes={endShow} onNo={() => setConfirming(false)}><p><strong>{item.title}</strong></p></Confirm>
+        <Confirm
+          danger
+          title={t('dashboard.endShowAsk')}
+          text={t('dashboard.endShowText')}
+          yes={t('dashboard.endShow')}
+          onYes={endShow}
+          onNo={() => setConfirming(false)}
+        >
+          <p>
+            <strong>{item.title}</strong>
+          </p>
+        </Confirm>
       )}
       <ErrorLine problem={problem} />
     </article>

@@ -25,7 +25,10 @@ import '../../styles/dashboard.css';
 const NO_FILTER = filterOfUrl('');
 const PARTIES = ['seller', 'buyer'] as const;
 
-interface FilterProps { filter: OrderFilter; onChange: (change: Partial<OrderFilter>) => void }
+interface FilterProps {
+  filter: OrderFilter;
+  onChange: (change: Partial<OrderFilter>) => void;
+}
 
 function SearchForm({ filter, onChange }: FilterProps): VNode {
   const search = (event: Event): void => {
@@ -39,22 +42,41 @@ function SearchForm({ filter, onChange }: FilterProps): VNode {
   return (
     <form ref={form} class="order-search" role="search" aria-label={t('dashboard.search')} onSubmit={search}>
       <div class="row">
-        <input name="q" type="search" autocomplete="off" maxLength={100} aria-label={t('dashboard.search')}
-          placeholder={t('dashboard.searchHint')} value={text} onInput={(e) => setText(e.currentTarget.value)} />
-        <button type="submit" class="button ink">{t('search.label')}</button>
+        <input
+          name="q"
+          type="search"
+          autocomplete="off"
+          maxLength={100}
+          aria-label={t('dashboard.search')}
+          placeholder={t('dashboard.searchHint')}
+          value={text}
+          onInput={(e) => setText(e.currentTarget.value)}
+        />
+        <button type="submit" class="button ink">
+          {t('search.label')}
+        </button>
       </div>
       <label class="field">
         {t('staff.column.status')}
         <select name="state" value={filter.state} onChange={submit}>
           <option value="">{t('dashboard.anyState')}</option>
-          {ORDER_STATES.map((state) => <option key={state} value={state}>{t(`order.status.${state}`)}</option>)}
+          {ORDER_STATES.map((state) => (
+            <option key={state} value={state}>
+              {t(`order.status.${state}`)}
+            </option>
+          ))}
         </select>
       </label>
       {(['from', 'to'] as const).map((end) => (
         <label key={end} class="field">
           {t(`dashboard.${end}`)}
-          <input name={end} type="date" max="9999-12-31" value={filter[end]}
-            onChange={(e) => onChange({ q: text.trim(), [end]: e.currentTarget.value })} />
+          <input
+            name={end}
+            type="date"
+            max="9999-12-31"
+            value={filter[end]}
+            onChange={(e) => onChange({ q: text.trim(), [end]: e.currentTarget.value })}
+          />
         </label>
       ))}
     </form>
@@ -71,10 +93,13 @@ function ActiveFilters({ filter, onChange }: FilterProps): VNode | null {
       {PARTIES.filter((party) => filter[party]).map((party) => (
         <button key={party} type="button" class="chip order-party" onClick={() => onChange({ [party]: '' })}>
           <span class="truncate">{t(`dashboard.only.${party}`, { name: partyName(filter[party]) })}</span>
-          <Close /><span class="quiet">{t('dashboard.remove')}</span>
+          <Close />
+          <span class="quiet">{t('dashboard.remove')}</span>
         </button>
       ))}
-      <button type="button" class="link" onClick={() => onChange(NO_FILTER)}>{t('dashboard.clear')}</button>
+      <button type="button" class="link" onClick={() => onChange(NO_FILTER)}>
+        {t('dashboard.clear')}
+      </button>
     </div>
   );
 }
@@ -83,15 +108,29 @@ function OrderRow({ order }: { order: OrderDetails }): VNode {
   return (
     <tr data-sold={order.auction} data-status={order.status} data-state={order.state}>
       <td class="staff-wide">
-        <a class="clamp" href={href({ page: 'room', id: order.auction })}>{order.title}</a>
-        <span class="hint digits">{order.number} · {when(order.created_ms)}</span>
+        <a class="clamp" href={href({ page: 'room', id: order.auction })}>
+          {order.title}
+        </a>
+        <span class="hint digits">
+          {order.number} · {when(order.created_ms)}
+        </span>
       </td>
-      <td><UserLink {...order.seller} /></td>
-      <td><UserLink {...order.buyer} /></td>
+      <td>
+        <UserLink {...order.seller} />
+      </td>
+      <td>
+        <UserLink {...order.buyer} />
+      </td>
       <td class="money">{money(order.total, order.currency)}</td>
-      <td><StatusBadge status={order.state} /></td>
+      <td>
+        <StatusBadge status={order.state} />
+      </td>
       {isOperator.value && (
-        <td><a class="button soft small" data-verb="manage" href={orderHref(order)}>{t('staff.manage')}</a></td>
+        <td>
+          <a class="button soft small" data-verb="manage" href={orderHref(order)}>
+            {t('staff.manage')}
+          </a>
+        </td>
       )}
     </tr>
   );
@@ -99,8 +138,9 @@ function OrderRow({ order }: { order: OrderDetails }): VNode {
 
 function Results({ filter }: { filter: OrderFilter }): VNode {
   const list = usePaged((cursor, signal) => listAllOrders(cursor, searchParams(filter), signal));
-  const columns = (['order', 'seller', 'buyer', 'total', 'status', 'actions'] as const)
-    .filter((name) => name !== 'actions' || isOperator.value);
+  const columns = (['order', 'seller', 'buyer', 'total', 'status', 'actions'] as const).filter(
+    (name) => name !== 'actions' || isOperator.value,
+  );
   const none = list.next === undefined ? 'dashboard.noMatches' : 'dashboard.noRecentMatches';
   return (
     <div>
@@ -112,8 +152,20 @@ function Results({ filter }: { filter: OrderFilter }): VNode {
       {Boolean(list.items?.length) && (
         <div class="table-scroll">
           <table class="table staff-table">
-            <thead><tr>{columns.map((name) => <th key={name} scope="col">{t(`staff.column.${name}`)}</th>)}</tr></thead>
-            <tbody>{list.items?.map((order) => <OrderRow key={orderKey(order)} order={order} />)}</tbody>
+            <thead>
+              <tr>
+                {columns.map((name) => (
+                  <th key={name} scope="col">
+                    {t(`staff.column.${name}`)}
+                  </th>
+                ))}
+              </tr>
+            </thead>
+            <tbody>
+              {list.items?.map((order) => (
+                <OrderRow key={orderKey(order)} order={order} />
+              ))}
+            </tbody>
           </table>
         </div>
       )}
@@ -143,12 +195,30 @@ export function SalesTab(): VNode {
       <SalesDashboard onSeller={showSeller} />
       <section class="stack" data-testid="sales">
         <div class="panel-head">
-          <h2 ref={heading} tabIndex={-1}>{t('dashboard.orders')}</h2>
+          <h2 ref={heading} tabIndex={-1}>
+            {t('dashboard.orders')}
+          </h2>
           <div class="row">
-            <button type="button" class="button soft small" data-testid="export-xlsx" aria-disabled={isBusy}
-              onClick={() => download('xlsx')}><Download />{t('dashboard.exportXlsx')}</button>
-            <button type="button" class="button ghost small" data-testid="export-csv" aria-disabled={isBusy}
-              aria-label={t('dashboard.exportCsv')} onClick={() => download('csv')}>CSV</button>
+            <button
+              type="button"
+              class="button soft small"
+              data-testid="export-xlsx"
+              aria-disabled={isBusy}
+              onClick={() => download('xlsx')}
+            >
+              <Download />
+              {t('dashboard.exportXlsx')}
+            </button>
+            <button
+              type="button"
+              class="button ghost small"
+              data-testid="export-csv"
+              aria-disabled={isBusy}
+              aria-label={t('dashboard.exportCsv')}
+              onClick={() => download('csv')}
+            >
+              CSV
+            </button>
           </div>
         </div>
         <ErrorLine problem={problem} />

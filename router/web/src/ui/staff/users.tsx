@@ -37,43 +37,77 @@ export function Users(): VNode {
   const [account, setAccount] = useState<Account | undefined>(undefined);
   const [guest, setGuest] = useState<string | undefined>(undefined);
   const { problem, run } = useSingleAction();
-  const search = (text: string) => run(async () => {
-    setAccount(undefined);
-    const isGuestId = isGuest(text) && isModerator.value;
-    setGuest(isGuestId ? text : undefined);
-    if (isGuestId) {
-      setMatches(undefined);
-      return;
-    }
-    const found = await find(text);
-    const only = found.length === 1 && found[0] ? await lookUp(found[0].id) : undefined;
-    setMatches(found);
-    setAccount(only);
-  });
+  const search = (text: string) =>
+    run(async () => {
+      setAccount(undefined);
+      const isGuestId = isGuest(text) && isModerator.value;
+      setGuest(isGuestId ? text : undefined);
+      if (isGuestId) {
+        setMatches(undefined);
+        return;
+      }
+      const found = await find(text);
+      const only = found.length === 1 && found[0] ? await lookUp(found[0].id) : undefined;
+      setMatches(found);
+      setAccount(only);
+    });
   const linked = new URLSearchParams(query.value).get('q') ?? '';
   useEffect(() => (linked ? search(linked) : undefined), []);
   return (
     <section class="stack">
       <h2 class="quiet">{t('staff.tab.users')}</h2>
       <form class="row" onSubmit={(event) => search(submitted(event)('who'))}>
-        <input id="staff-who" name="who" type="search" required minLength={2} maxLength={100} autocomplete="off" autocapitalize="none" spellcheck={false} defaultValue={linked} aria-label={t('staff.who')} placeholder={t('staff.who')} />
-        <button type="submit" class="button ink">{t('search.label')}</button>
+        <input
+          id="staff-who"
+          name="who"
+          type="search"
+          required
+          minLength={2}
+          maxLength={100}
+          autocomplete="off"
+          autocapitalize="none"
+          spellcheck={false}
+          defaultValue={linked}
+          aria-label={t('staff.who')}
+          placeholder={t('staff.who')}
+        />
+        <button type="submit" class="button ink">
+          {t('search.label')}
+        </button>
       </form>
       <ErrorLine problem={problem} />
-      {matches?.length === 0 && <p class="empty" role="status" data-testid="no-users">{t('staff.nobody')}</p>}
+      {matches?.length === 0 && (
+        <p class="empty" role="status" data-testid="no-users">
+          {t('staff.nobody')}
+        </p>
+      )}
       <div class="staff-split">
         <ul class="plain-list">
           {matches?.map(({ id, name, email, handle }) => (
             <li key={id}>
-              <button type="button" class="user-match" data-match={id} aria-pressed={id === account?.id} onClick={() => run(async () => setAccount(await lookUp(id)))}>
+              <button
+                type="button"
+                class="user-match"
+                data-match={id}
+                aria-pressed={id === account?.id}
+                onClick={() => run(async () => setAccount(await lookUp(id)))}
+              >
                 <Avatar id={id} name={name} />
-                <span><strong class="truncate">{name}</strong><span class="hint truncate">{[handle && `@${handle}`, email].filter(Boolean).join(' · ')}</span></span>
+                <span>
+                  <strong class="truncate">{name}</strong>
+                  <span class="hint truncate">{[handle && `@${handle}`, email].filter(Boolean).join(' · ')}</span>
+                </span>
               </button>
             </li>
           ))}
         </ul>
         {account && <AccountPanel key={account.id} account={account} onChange={setAccount} />}
-        {guest && <div class="panel stack"><h3 class="case-title">{partyName(guest)}</h3><BidderPanel id={guest} /></div>}
+        {guest && (
+          <div class="panel stack">
+            <h3 class="case-title">{partyName(guest)}</h3>
+            <BidderPanel id={guest} />
+          </div>
+        )}
       </div>
     </section>
   );
@@ -82,43 +116,97 @@ export function Users(): VNode {
 function AccountPanel({ account, onChange }: { account: Account; onChange: (account: Account) => void }): VNode {
   const issuerName = useIssuerName();
   const { problem, run } = useSingleAction();
-  const change = (body: Parameters<typeof judge>[1]) => run(async () => {
-    onChange(await judge(account.id, body));
-    toast(t('ui.saved'));
-  });
+  const change = (body: Parameters<typeof judge>[1]) =>
+    run(async () => {
+      onChange(await judge(account.id, body));
+      toast(t('ui.saved'));
+    });
   const saveRoles = (event: Event) => {
     const isChecked = submitted(event);
     change({ roles: ROLES.filter((role) => isChecked(role)) });
   };
   const isBanned = account.blocked != null;
   return (
-    <div class="panel stack" data-testid="person" data-person={account.id} data-roles={account.roles.join(' ')} data-blocked={isBanned}>
-      <div class="panel-head"><h3 class="case-title">{account.name}</h3><a class="link" href={href({ page: 'seller', id: account.id })}>{t('me.viewProfile')}</a></div>
+    <div
+      class="panel stack"
+      data-testid="person"
+      data-person={account.id}
+      data-roles={account.roles.join(' ')}
+      data-blocked={isBanned}
+    >
+      <div class="panel-head">
+        <h3 class="case-title">{account.name}</h3>
+        <a class="link" href={href({ page: 'seller', id: account.id })}>
+          {t('me.viewProfile')}
+        </a>
+      </div>
       <div class="case-links">
-        <a class="link" href={`/staff?tab=orders&seller=${account.id}`}>{t('dashboard.sales')}</a>
-        <a class="link" href={`/staff?tab=orders&buyer=${account.id}`}>{t('dashboard.purchases')}</a>
+        <a class="link" href={`/staff?tab=orders&seller=${account.id}`}>
+          {t('dashboard.sales')}
+        </a>
+        <a class="link" href={`/staff?tab=orders&buyer=${account.id}`}>
+          {t('dashboard.purchases')}
+        </a>
       </div>
       <dl class="facts">
-        <dt>{t('me.id')}</dt><dd><code>{account.id}</code></dd>
-        <dt>{t('staff.provider')}</dt><dd>{issuerName(account.issuer)}</dd>
-        <dt>{t('staff.joined')}</dt><dd>{when(account.since_ms)}</dd>
+        <dt>{t('me.id')}</dt>
+        <dd>
+          <code>{account.id}</code>
+        </dd>
+        <dt>{t('staff.provider')}</dt>
+        <dd>{issuerName(account.issuer)}</dd>
+        <dt>{t('staff.joined')}</dt>
+        <dd>{when(account.since_ms)}</dd>
       </dl>
       <form class="stack" onSubmit={saveRoles}>
         <fieldset disabled={!isOperator.value}>
           <legend>{t('staff.roles')}</legend>
           {ROLES.map((role) => (
-            <label key={role} class="check"><input type="checkbox" name={role} value={role} defaultChecked={account.roles.includes(role)} />{t(`staff.role.${role}`)}</label>
+            <label key={role} class="check">
+              <input type="checkbox" name={role} value={role} defaultChecked={account.roles.includes(role)} />
+              {t(`staff.role.${role}`)}
+            </label>
           ))}
         </fieldset>
-        {isOperator.value && <p><button type="submit" class="button soft">{t('staff.saveRoles')}</button></p>}
+        {isOperator.value && (
+          <p>
+            <button type="submit" class="button soft">
+              {t('staff.saveRoles')}
+            </button>
+          </p>
+        )}
       </form>
-      {isBanned && <p class="banner bad" role="status">{t('staff.banned', { why: account.blocked ?? '' })}</p>}
-      {isOperator.value && (isBanned ? <p><GuardedButton meaning={account.id} class="button soft" data-verb="unban" onClick={() => change({ blocked: '' })}>{t('staff.unban')}</GuardedButton></p> : (
-        <form class="row" onSubmit={(event) => change({ blocked: submitted(event)('why') || '-' })}>
-          <input name="why" required maxLength={200} aria-label={t('staff.banReason')} placeholder={t('staff.banReason')} />
-          <GuardedButton meaning={account.id} type="submit" class="button danger">{t('staff.ban')}</GuardedButton>
-        </form>
-      ))}
+      {isBanned && (
+        <p class="banner bad" role="status">
+          {t('staff.banned', { why: account.blocked ?? '' })}
+        </p>
+      )}
+      {isOperator.value &&
+        (isBanned ? (
+          <p>
+            <GuardedButton
+              meaning={account.id}
+              class="button soft"
+              data-verb="unban"
+              onClick={() => change({ blocked: '' })}
+            >
+              {t('staff.unban')}
+            </GuardedButton>
+          </p>
+        ) : (
+          <form class="row" onSubmit={(event) => change({ blocked: submitted(event)('why') || '-' })}>
+            <input
+              name="why"
+              required
+              maxLength={200}
+              aria-label={t('staff.banReason')}
+              placeholder={t('staff.banReason')}
+            />
+            <GuardedButton meaning={account.id} type="submit" class="button danger">
+              {t('staff.ban')}
+            </GuardedButton>
+          </form>
+        ))}
       <ErrorLine problem={problem} />
       {isModerator.value && <BidderPanel id={account.id} />}
     </div>

@@ -38,7 +38,12 @@ interface AddLotProps {
 
 export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VNode {
   const [mode, setMode] = useState<(typeof MODES)[number]>(original ? 'full' : 'quick');
-  const draft = useListingDraft(original ? `copy.${original.id}.${original.version}` : show.id, LOT_DURATION_MS, original && formOf(original), show);
+  const draft = useListingDraft(
+    original ? `copy.${original.id}.${original.version}` : show.id,
+    LOT_DURATION_MS,
+    original && formOf(original),
+    show,
+  );
   const [quantityText, setQuantityText] = useState('1');
   const [lastAdded, setLastAdded] = useState<string | undefined>(undefined);
   const adder = useLotAdder(room);
@@ -61,20 +66,72 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
     </>
   );
   const extra = (
-    <Field name="quantity" label="prepare.quantity" hint="prepare.quantityHint" error={quantity === undefined ? 'prepare.quantityError' : undefined}>
-      {(control) => <input {...control} inputMode="numeric" autocomplete="off" value={quantityText} onInput={(event) => setQuantityText(event.currentTarget.value)} />}
+    <Field
+      name="quantity"
+      label="prepare.quantity"
+      hint="prepare.quantityHint"
+      error={quantity === undefined ? 'prepare.quantityError' : undefined}
+    >
+      {(control) => (
+        <input
+          {...control}
+          inputMode="numeric"
+          autocomplete="off"
+          value={quantityText}
+          onInput={(event) => setQuantityText(event.currentTarget.value)}
+        />
+      )}
     </Field>
   );
   return (
-    <Dialog title={t(original ? 'prepare.duplicate' : 'studio.addLot')} class="form-sheet" testId="add-lot-form" onClose={onClose}>
+    <Dialog
+      title={t(original ? 'prepare.duplicate' : 'studio.addLot')}
+      class="form-sheet"
+      testId="add-lot-form"
+      onClose={onClose}
+    >
       {!original && (
         <div class="segmented">
-          {MODES.map((name) => <button key={name} type="button" aria-pressed={mode === name} data-mode={name} onClick={() => setMode(name)}>{t(`studio.add.${name}`)}</button>)}
+          {MODES.map((name) => (
+            <button
+              key={name}
+              type="button"
+              aria-pressed={mode === name}
+              data-mode={name}
+              onClick={() => setMode(name)}
+            >
+              {t(`studio.add.${name}`)}
+            </button>
+          ))}
         </div>
       )}
-      {lastAdded !== undefined && <p class="banner good" role="status">{t('prepare.added', { title: lastAdded })}</p>}
-      {mode === 'quick' && <QuickForm show={show} draft={draft} media={media} extra={extra} onSubmit={add} onHiddenError={() => setMode('full')} />}
-      {mode === 'full' && <ListingForm form={draft.form} onChange={draft.setForm} original={original} showLevel={show.bidder_level} media={media} extra={extra} submitLabel="studio.add.submit" onSubmit={add} />}
+      {lastAdded !== undefined && (
+        <p class="banner good" role="status">
+          {t('prepare.added', { title: lastAdded })}
+        </p>
+      )}
+      {mode === 'quick' && (
+        <QuickForm
+          show={show}
+          draft={draft}
+          media={media}
+          extra={extra}
+          onSubmit={add}
+          onHiddenError={() => setMode('full')}
+        />
+      )}
+      {mode === 'full' && (
+        <ListingForm
+          form={draft.form}
+          onChange={draft.setForm}
+          original={original}
+          showLevel={show.bidder_level}
+          media={media}
+          extra={extra}
+          submitLabel="studio.add.submit"
+          onSubmit={add}
+        />
+      )}
       {mode === 'drafts' && <Drafts room={room} show={show} />}
     </Dialog>
   );
@@ -99,37 +156,88 @@ function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onH
     const checked = checkForm({ ...form, level: choice.level });
     setWrong(checked.ok ? {} : checked.wrong);
     if (checked.ok) action.run(() => onSubmit(checked.body, staysOpen));
-    else if (checked.wrong.title || checked.wrong.start) document.getElementById(checked.wrong.title ? 'f-title' : 'f-start')?.focus();
+    else if (checked.wrong.title || checked.wrong.start)
+      document.getElementById(checked.wrong.title ? 'f-title' : 'f-start')?.focus();
     else onHiddenError();
   };
   return (
     <form class="stack" onSubmit={submit} noValidate>
       <Field name="title" label="studio.field.title" error={wrong.title && 'studio.err.title'}>
-        {(control) => <input {...control} autofocus autocomplete="off" maxLength={TITLE_MAX} placeholder={t('studio.field.titleHint')} value={form.title} onInput={(event) => setForm({ ...form, title: event.currentTarget.value })} />}
+        {(control) => (
+          <input
+            {...control}
+            autofocus
+            autocomplete="off"
+            maxLength={TITLE_MAX}
+            placeholder={t('studio.field.titleHint')}
+            value={form.title}
+            onInput={(event) => setForm({ ...form, title: event.currentTarget.value })}
+          />
+        )}
       </Field>
       <div class="field-pair">
-        <AmountField name="start" label="studio.field.start" error={wrong.start && 'studio.err.price'} currency={form.currency} value={form.start} onInput={(start) => setForm({ ...form, start })} />
-        <DurationField name="duration" value={form.durationMs} onChange={(durationMs) => setForm({ ...form, durationMs })} />
+        <AmountField
+          name="start"
+          label="studio.field.start"
+          error={wrong.start && 'studio.err.price'}
+          currency={form.currency}
+          value={form.start}
+          onInput={(start) => setForm({ ...form, start })}
+        />
+        <DurationField
+          name="duration"
+          value={form.durationMs}
+          onChange={(durationMs) => setForm({ ...form, durationMs })}
+        />
       </div>
       {extra}
       <LevelField {...choice} onChange={(level) => setForm({ ...form, level })} />
-      <p class="hint">{t('studio.add.inherited', { format: t(`studio.preset.${form.preset}`), step: step.ok ? money(step.minor, form.currency) : form.step })}</p>
+      <p class="hint">
+        {t('studio.add.inherited', {
+          format: t(`studio.preset.${form.preset}`),
+          step: step.ok ? money(step.minor, form.currency) : form.step,
+        })}
+      </p>
       {media}
       <ErrorBanner text={action.error} />
-      <button type="submit" class="button big" disabled={action.isBusy}>{t('studio.add.submit')}</button>
-      <button type="button" class="button soft" disabled={action.isBusy} data-testid="add-another" onClick={(event) => submit(event, true)}>{t('prepare.addAnother')}</button>
+      <button type="submit" class="button big" disabled={action.isBusy}>
+        {t('studio.add.submit')}
+      </button>
+      <button
+        type="button"
+        class="button soft"
+        disabled={action.isBusy}
+        data-testid="add-another"
+        onClick={(event) => submit(event, true)}
+      >
+        {t('prepare.addAnother')}
+      </button>
     </form>
   );
 }
 
 function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const action = useAction();
-  const [drafts, , hasFailed] = useLooks(DRAFTS_POLL_MS, async (signal) => {
-    const [{ items }, shows] = await Promise.all([listAuctions({ states: 'draft', seller: show.seller, hat: 'seller', signal }), listOwnShows(signal)]);
-    const taken = new Set(shows.flatMap(({ lots }) => lots.map(({ auction }) => auction)));
-    return items.filter(({ id }) => !taken.has(id));
-  }, [show.id]);
-  if (!drafts) return hasFailed ? <p class="banner warn" role="status">{t('reason.unavailable')}</p> : <SkeletonRows />;
+  const [drafts, , hasFailed] = useLooks(
+    DRAFTS_POLL_MS,
+    async (signal) => {
+      const [{ items }, shows] = await Promise.all([
+        listAuctions({ states: 'draft', seller: show.seller, hat: 'seller', signal }),
+        listOwnShows(signal),
+      ]);
+      const taken = new Set(shows.flatMap(({ lots }) => lots.map(({ auction }) => auction)));
+      return items.filter(({ id }) => !taken.has(id));
+    },
+    [show.id],
+  );
+  if (!drafts)
+    return hasFailed ? (
+      <p class="banner warn" role="status">
+        {t('reason.unavailable')}
+      </p>
+    ) : (
+      <SkeletonRows />
+    );
   const available = drafts.filter(({ id }) => !show.lots.some(({ auction }) => auction === id));
   return (
     <div class="queue">
@@ -139,12 +247,26 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
         {available.map((listing, index) => (
           <li key={listing.id} class="queue-row" data-draft={listing.id}>
             <div class="queue-lot">
-              <span class="thumb"><Cover id={listing.id} draft /></span>
-              <span class="queue-text"><strong class="truncate">{listing.title}</strong><span class="truncate">{termsLine(listing)}</span></span>
+              <span class="thumb">
+                <Cover id={listing.id} draft />
+              </span>
+              <span class="queue-text">
+                <strong class="truncate">{listing.title}</strong>
+                <span class="truncate">{termsLine(listing)}</span>
+              </span>
             </div>
-            {isAtLeast(levelOf(listing), show.bidder_level)
-              ? <GuardedButton meaning={index} class="button small soft" aria-label={`${t('studio.add.one')}: ${listing.title}`} onClick={() => action.run(async () => room.changed(await addLot(show.id, listing.id)))}>{t('studio.add.one')}</GuardedButton>
-              : <span class="hint">{t('level.belowShow')}</span>}
+            {isAtLeast(levelOf(listing), show.bidder_level) ? (
+              <GuardedButton
+                meaning={index}
+                class="button small soft"
+                aria-label={`${t('studio.add.one')}: ${listing.title}`}
+                onClick={() => action.run(async () => room.changed(await addLot(show.id, listing.id)))}
+              >
+                {t('studio.add.one')}
+              </GuardedButton>
+            ) : (
+              <span class="hint">{t('level.belowShow')}</span>
+            )}
           </li>
         ))}
       </ul>

@@ -38,7 +38,10 @@ function useShowRedirect(id: string): void {
   useEffect(() => {
     const abort = new AbortController();
     // A stand-alone auction gets a 404.
-    showOfLot(id, abort.signal).then((show) => show.phase !== 'ended' && navigate(href({ page: 'studioShow', id: show.id }), { replace: true }), () => undefined);
+    showOfLot(id, abort.signal).then(
+      (show) => show.phase !== 'ended' && navigate(href({ page: 'studioShow', id: show.id }), { replace: true }),
+      () => undefined,
+    );
     return () => abort.abort();
   }, [id]);
 }
@@ -60,15 +63,44 @@ export function AuctionStudio({ id }: { id: string }): VNode {
   if (room.me.value?.id !== auction.seller) return <NotYours />;
   const { phase, title } = auction;
   const isPrivate = phase === 'draft';
-  const audience = t(isPrivate ? 'studio.audience.draft' : isOver ? 'studio.audience.closed' : auction.stream ? 'studio.audience.public' : 'studio.audience.noVideo');
+  const audience = t(
+    isPrivate
+      ? 'studio.audience.draft'
+      : isOver
+        ? 'studio.audience.closed'
+        : auction.stream
+          ? 'studio.audience.public'
+          : 'studio.audience.noVideo',
+  );
   const hasUploadError = uploads.value.some(({ owner, problem }) => owner === id && problem);
   return (
-    <StudioFrame room={room} title={title} publicPath={isPrivate ? undefined : href({ page: 'room', id })} isBroadcasting={!isOver && isPublishing(broadcaster.onAir.value)}
+    <StudioFrame
+      room={room}
+      title={title}
+      publicPath={isPrivate ? undefined : href({ page: 'room', id })}
+      isBroadcasting={!isOver && isPublishing(broadcaster.onAir.value)}
       data={{ 'data-phase': phase, 'data-stream': auction.stream ? 'up' : 'down', 'data-bids': auction.bids }}
-      camera={<CameraStage id={id} title={title} broadcaster={broadcaster} hasStream={auction.stream != null} isOver={isOver} isPrivate={isPrivate} audience={audience} />}
-      panel={{ title: t('studio.details'), count: requests, content: <Details room={room} auction={auction} /> }}>
+      camera={
+        <CameraStage
+          id={id}
+          title={title}
+          broadcaster={broadcaster}
+          hasStream={auction.stream != null}
+          isOver={isOver}
+          isPrivate={isPrivate}
+          audience={audience}
+        />
+      }
+      panel={{ title: t('studio.details'), count: requests, content: <Details room={room} auction={auction} /> }}
+    >
       {hasUploadError && <ErrorBanner text={t('goods.failed')} />}
-      {isOver ? <Closed auction={auction} /> : phase === 'live' || phase === 'paused' ? <RunningLot room={room} auction={auction} /> : <BeforeStart room={room} auction={auction} broadcaster={broadcaster} />}
+      {isOver ? (
+        <Closed auction={auction} />
+      ) : phase === 'live' || phase === 'paused' ? (
+        <RunningLot room={room} auction={auction} />
+      ) : (
+        <BeforeStart room={room} auction={auction} broadcaster={broadcaster} />
+      )}
     </StudioFrame>
   );
 }
@@ -79,20 +111,33 @@ function Details({ room, auction }: { room: Room; auction: Auction }): VNode {
   const bidsPerMinute = events.filter(({ ty, ct }) => ty === 'bid' && newest - ct < 60_000).length;
   return (
     <>
-      <Stats items={[
-        { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
-        { label: t('studio.bids'), value: auction.bids },
-        { label: t('studio.bidsPerMin'), value: bidsPerMinute },
-      ]} />
+      <Stats
+        items={[
+          { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
+          { label: t('studio.bids'), value: auction.bids },
+          { label: t('studio.bidsPerMin'), value: bidsPerMinute },
+        ]}
+      />
       <Commission lot={auction} />
       <Bidders auction={auction} />
-      <section class="field"><h2>{t('goods.title')}</h2><MediaEditor owner={auction.id} canAdd={auction.phase !== 'closed'} /></section>
+      <section class="field">
+        <h2>{t('goods.title')}</h2>
+        <MediaEditor owner={auction.id} canAdd={auction.phase !== 'closed'} />
+      </section>
       <BidLog auction={auction} events={events} me={auction.seller} />
     </>
   );
 }
 
-function BeforeStart({ room, auction, broadcaster }: { room: Room; auction: Auction; broadcaster: Broadcaster }): VNode {
+function BeforeStart({
+  room,
+  auction,
+  broadcaster,
+}: {
+  room: Room;
+  auction: Auction;
+  broadcaster: Broadcaster;
+}): VNode {
   const [dialog, setDialog] = useState<'edit' | 'schedule' | 'delete' | undefined>(undefined);
   const action = useAction();
   const { id, start_at_ms: startAtMs } = auction;
@@ -108,18 +153,53 @@ function BeforeStart({ room, auction, broadcaster }: { room: Room; auction: Auct
     <>
       <SetupReminder currency={auction.currency} />
       <div class="desk-next">
-        <UpcomingLot lot={auction} label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })} cover={<Cover id={id} known={coverOf(media) ?? null} />} />
-        <StartButton lot={auction} label={t('studio.start')} testId="start" disabled={action.isBusy} broadcaster={broadcaster} hasStream={auction.stream != null} onStart={() => action.run(() => command(id, 'start'))} />
+        <UpcomingLot
+          lot={auction}
+          label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })}
+          cover={<Cover id={id} known={coverOf(media) ?? null} />}
+        />
+        <StartButton
+          lot={auction}
+          label={t('studio.start')}
+          testId="start"
+          disabled={action.isBusy}
+          broadcaster={broadcaster}
+          hasStream={auction.stream != null}
+          onStart={() => action.run(() => command(id, 'start'))}
+        />
       </div>
       <ErrorBanner text={action.error} />
       <div class="lever-row">
-        <button type="button" class="button soft" data-testid="edit" onClick={() => setDialog('edit')}><Edit />{t('studio.editShort')}</button>
-        <button type="button" class="button soft" data-testid="schedule" onClick={() => setDialog('schedule')}><Calendar />{t('studio.scheduleGo')}</button>
-        {auction.phase === 'draft' ? <button type="button" class="button ghost-danger" data-testid="delete" onClick={() => setDialog('delete')}>{t('studio.delete')}</button> : <CancelButton id={id} action={action} />}
+        <button type="button" class="button soft" data-testid="edit" onClick={() => setDialog('edit')}>
+          <Edit />
+          {t('studio.editShort')}
+        </button>
+        <button type="button" class="button soft" data-testid="schedule" onClick={() => setDialog('schedule')}>
+          <Calendar />
+          {t('studio.scheduleGo')}
+        </button>
+        {auction.phase === 'draft' ? (
+          <button type="button" class="button ghost-danger" data-testid="delete" onClick={() => setDialog('delete')}>
+            {t('studio.delete')}
+          </button>
+        ) : (
+          <CancelButton id={id} action={action} />
+        )}
       </div>
-      {dialog === 'edit' && <ListingEditor auction={auction} onSaved={(saved) => room.changed(saved)} onClose={close} />}
+      {dialog === 'edit' && (
+        <ListingEditor auction={auction} onSaved={(saved) => room.changed(saved)} onClose={close} />
+      )}
       {dialog === 'schedule' && <ScheduleDialog auction={auction} onClose={close} />}
-      {dialog === 'delete' && <Confirm danger title={t('studio.deleteTitle')} text={t('studio.deleteText')} yes={t('studio.delete')} onYes={() => action.run(remove)} onNo={close} />}
+      {dialog === 'delete' && (
+        <Confirm
+          danger
+          title={t('studio.deleteTitle')}
+          text={t('studio.deleteText')}
+          yes={t('studio.delete')}
+          onYes={() => action.run(remove)}
+          onNo={close}
+        />
+      )}
     </>
   );
 }
@@ -138,11 +218,22 @@ function ScheduleDialog({ auction, onClose }: { auction: Auction; onClose: () =>
       <form class="schedule stack" onSubmit={submit}>
         <div class="field">
           <label for="start-at">{t('studio.scheduleAt')}</label>
-          <input id="start-at" type="datetime-local" aria-describedby="start-at-hint" aria-invalid={isPast} value={value} onInput={(event) => setValue(event.currentTarget.value)} />
-          <p id="start-at-hint" class={isPast ? 'field-error' : 'hint'}>{t(isPast ? 'studio.err.past' : 'studio.scheduleHint')}</p>
+          <input
+            id="start-at"
+            type="datetime-local"
+            aria-describedby="start-at-hint"
+            aria-invalid={isPast}
+            value={value}
+            onInput={(event) => setValue(event.currentTarget.value)}
+          />
+          <p id="start-at-hint" class={isPast ? 'field-error' : 'hint'}>
+            {t(isPast ? 'studio.err.past' : 'studio.scheduleHint')}
+          </p>
         </div>
         <ErrorBanner text={action.error} />
-        <button type="submit" class="button big" disabled={action.isBusy || value === '' || isPast}>{t('studio.scheduleGo')}</button>
+        <button type="submit" class="button big" disabled={action.isBusy || value === '' || isPast}>
+          {t('studio.scheduleGo')}
+        </button>
       </form>
     </Dialog>
   );
@@ -152,7 +243,13 @@ function Closed({ auction }: { auction: Auction }): VNode {
   const { id, outcome, cancel_reason: why } = auction;
   return (
     <>
-      <LotResult outcome={outcome ?? 'unsold'} winner={auction.leader} price={auction.price} currency={auction.currency} detail={why && <p data-testid="why">{why}</p>} />
+      <LotResult
+        outcome={outcome ?? 'unsold'}
+        winner={auction.leader}
+        price={auction.price}
+        currency={auction.currency}
+        detail={why && <p data-testid="why">{why}</p>}
+      />
       {outcome === 'sold' ? <OrderCard auction={id} hat="seller" /> : <Again id={id} known={auction} />}
     </>
   );

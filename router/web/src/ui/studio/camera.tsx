@@ -10,10 +10,15 @@ import { GuardedButton } from '../kit/guarded';
 import { toast } from '../kit/toast';
 import { Encoder, EncoderWarnings } from './encoder';
 
-const SOURCES = [['camera', Camera], ['screen', Screen], ['test', Card]] as const;
+const SOURCES = [
+  ['camera', Camera],
+  ['screen', Screen],
+  ['test', Card],
+] as const;
 const FAILURES: readonly OnAir[] = ['denied', 'insecure', 'noCamera', 'noScreen', 'refused'];
 
-export const isPublishing = (state: OnAir): boolean => state === 'connecting' || state === 'live' || state === 'retrying';
+export const isPublishing = (state: OnAir): boolean =>
+  state === 'connecting' || state === 'live' || state === 'retrying';
 
 /** One broadcaster for as long as the page shows this auction or show. `moves` counts requests to leave a draining node. */
 export function useBroadcaster(id: string, moves: number): Broadcaster {
@@ -74,24 +79,69 @@ export function CameraStage(props: CameraProps): VNode {
       <video ref={video} autoPlay playsInline muted aria-label={t('studio.air')} />
       <div class="camera-notes">
         <StreamStatus broadcaster={broadcaster} isExternal={isExternal} isPrivate={isPrivate} />
-        {state !== 'preview' && <p class="camera-note" data-testid="audience">{audience}</p>}
-        {hasAudio && broadcaster.isMuted.value && <p class="camera-note alert" role="status">{t('studio.muted')}</p>}
-        {broadcaster.source === 'camera' && !hasAudio && <p class="camera-note alert" role="status">{t('studio.noMicrophone')}</p>}
-        {broadcaster.hasPausedLayers.value && <p class="camera-note" data-testid="layers-paused">{t('studio.layersPaused')}</p>}
-        {broadcaster.isUnfitForHls.value && <p class="banner warn" role="alert" data-warning="codec_unfit_for_hls">{t('studio.warning.browserCodec')}</p>}
+        {state !== 'preview' && (
+          <p class="camera-note" data-testid="audience">
+            {audience}
+          </p>
+        )}
+        {hasAudio && broadcaster.isMuted.value && (
+          <p class="camera-note alert" role="status">
+            {t('studio.muted')}
+          </p>
+        )}
+        {broadcaster.source === 'camera' && !hasAudio && (
+          <p class="camera-note alert" role="status">
+            {t('studio.noMicrophone')}
+          </p>
+        )}
+        {broadcaster.hasPausedLayers.value && (
+          <p class="camera-note" data-testid="layers-paused">
+            {t('studio.layersPaused')}
+          </p>
+        )}
+        {broadcaster.isUnfitForHls.value && (
+          <p class="banner warn" role="alert" data-warning="codec_unfit_for_hls">
+            {t('studio.warning.browserCodec')}
+          </p>
+        )}
         {isExternal && <EncoderWarnings id={id} />}
       </div>
       {!isOver && !isSending && <GoLive {...props} isExternal={isExternal} />}
       <div class="camera-tools">
         <DeviceButtons broadcaster={broadcaster} devices={devices} />
-        {!isOver && <button type="button" class="icon-button glass" aria-label={t('studio.settings')} title={t('studio.settings')} data-testid="settings" onClick={() => setShowsSettings(true)}><Sliders /></button>}
-        {(isSending || stream) && <GuardedButton class="icon-button glass" aria-label={t('studio.offAir')} title={t('studio.offAir')} data-testid="stop-video" onClick={broadcaster.stop}><span class="stop-mark" /></GuardedButton>}
+        {!isOver && (
+          <button
+            type="button"
+            class="icon-button glass"
+            aria-label={t('studio.settings')}
+            title={t('studio.settings')}
+            data-testid="settings"
+            onClick={() => setShowsSettings(true)}
+          >
+            <Sliders />
+          </button>
+        )}
+        {(isSending || stream) && (
+          <GuardedButton
+            class="icon-button glass"
+            aria-label={t('studio.offAir')}
+            title={t('studio.offAir')}
+            data-testid="stop-video"
+            onClick={broadcaster.stop}
+          >
+            <span class="stop-mark" />
+          </GuardedButton>
+        )}
       </div>
       {showsSettings && (
         <Sheet title={t('studio.settings')} onClose={() => setShowsSettings(false)}>
-          {broadcaster.source === 'camera'
-            ? (['video', 'audio'] as const).filter((kind) => kind === 'video' || hasAudio).map((kind) => <DeviceSelect key={kind} kind={kind} broadcaster={broadcaster} devices={devices} />)
-            : <p class="muted">{t('studio.device.none')}</p>}
+          {broadcaster.source === 'camera' ? (
+            (['video', 'audio'] as const)
+              .filter((kind) => kind === 'video' || hasAudio)
+              .map((kind) => <DeviceSelect key={kind} kind={kind} broadcaster={broadcaster} devices={devices} />)
+          ) : (
+            <p class="muted">{t('studio.device.none')}</p>
+          )}
           <Encoder id={id} />
         </Sheet>
       )}
@@ -99,17 +149,41 @@ export function CameraStage(props: CameraProps): VNode {
   );
 }
 
-function StreamStatus({ broadcaster, isExternal, isPrivate }: { broadcaster: Broadcaster; isExternal: boolean; isPrivate: boolean }): VNode {
+function StreamStatus({
+  broadcaster,
+  isExternal,
+  isPrivate,
+}: {
+  broadcaster: Broadcaster;
+  isExternal: boolean;
+  isPrivate: boolean;
+}): VNode {
   const state = broadcaster.onAir.value;
   const stats = broadcaster.stats.value;
   const hasFailed = FAILURES.includes(state);
   const isLive = state === 'live' || (isExternal && !hasFailed);
-  const text = state === 'refused' ? t('studio.air.refused', { why: reason(broadcaster.code.value) })
-    : isLive ? t(isPrivate ? 'studio.air.rehearsal' : 'studio.air.live') : t(`studio.air.${state}`);
+  const text =
+    state === 'refused'
+      ? t('studio.air.refused', { why: reason(broadcaster.code.value) })
+      : isLive
+        ? t(isPrivate ? 'studio.air.rehearsal' : 'studio.air.live')
+        : t(`studio.air.${state}`);
   return (
     <p class="air-state">
-      <span role="status" class={hasFailed ? 'banner warn' : `badge ${isLive && !isPrivate ? 'live' : state === 'retrying' ? 'warn' : 'dark'}`}>{isLive && <span class="live-dot" aria-hidden="true" />}{text}</span>
-      {state === 'live' && stats && stats.width > 0 && <span class="badge dark money air-stats">{t('studio.airStats', { w: stats.width, h: stats.height, fps: stats.fps, kbps: stats.kbps })}</span>}
+      <span
+        role="status"
+        class={
+          hasFailed ? 'banner warn' : `badge ${isLive && !isPrivate ? 'live' : state === 'retrying' ? 'warn' : 'dark'}`
+        }
+      >
+        {isLive && <span class="live-dot" aria-hidden="true" />}
+        {text}
+      </span>
+      {state === 'live' && stats && stats.width > 0 && (
+        <span class="badge dark money air-stats">
+          {t('studio.airStats', { w: stats.width, h: stats.height, fps: stats.fps, kbps: stats.kbps })}
+        </span>
+      )}
     </p>
   );
 }
@@ -124,12 +198,39 @@ function GoLive({ title, broadcaster, isPrivate, isExternal }: CameraProps & { i
       {isExternal && <p class="small">{t('studio.air.external')}</p>}
       {!isPreviewing && (
         <div class="segmented" role="group" aria-label={t('studio.source')}>
-          {sources.map(([kind, Icon]) => <button key={kind} type="button" aria-pressed={source === kind} data-source={kind} onClick={() => setSource(kind)}><Icon />{t(`studio.source.${kind}`)}</button>)}
+          {sources.map(([kind, Icon]) => (
+            <button
+              key={kind}
+              type="button"
+              aria-pressed={source === kind}
+              data-source={kind}
+              onClick={() => setSource(kind)}
+            >
+              <Icon />
+              {t(`studio.source.${kind}`)}
+            </button>
+          ))}
         </div>
       )}
       <div class="row">
-        {!isPreviewing && <button type="button" class="button soft" data-testid="preview" onClick={() => void broadcaster.open(source, title)}>{t('studio.preview')}</button>}
-        <GuardedButton meaning={isPreviewing} class="button danger" data-testid="go-live" onClick={() => void broadcaster.start(broadcaster.source ?? source, title)}>{t(isPrivate ? 'studio.rehearse' : 'studio.goLive')}</GuardedButton>
+        {!isPreviewing && (
+          <button
+            type="button"
+            class="button soft"
+            data-testid="preview"
+            onClick={() => void broadcaster.open(source, title)}
+          >
+            {t('studio.preview')}
+          </button>
+        )}
+        <GuardedButton
+          meaning={isPreviewing}
+          class="button danger"
+          data-testid="go-live"
+          onClick={() => void broadcaster.start(broadcaster.source ?? source, title)}
+        >
+          {t(isPrivate ? 'studio.rehearse' : 'studio.goLive')}
+        </GuardedButton>
       </div>
     </div>
   );
@@ -139,23 +240,68 @@ function DeviceButtons({ broadcaster, devices }: { broadcaster: Broadcaster; dev
   const stream = broadcaster.preview.value;
   const isMuted = broadcaster.isMuted.value;
   const cameras = devices.filter(({ kind }) => kind === 'videoinput');
-  const flip = () => void switchDevice(broadcaster, 'video', otherCamera(stream?.getVideoTracks()[0]?.getSettings() ?? {}, cameras));
+  const flip = () =>
+    void switchDevice(broadcaster, 'video', otherCamera(stream?.getVideoTracks()[0]?.getSettings() ?? {}, cameras));
   return (
     <>
-      {broadcaster.source === 'camera' && cameras.length > 1 && <button type="button" class="icon-button glass" aria-label={t('studio.flip')} title={t('studio.flip')} data-testid="flip" onClick={flip}><Flip /></button>}
-      {stream?.getAudioTracks()[0] && <button type="button" class="icon-button glass" aria-label={t('studio.mute')} title={t('studio.mute')} aria-pressed={isMuted} data-testid="mute" onClick={() => broadcaster.setMuted(!isMuted)}><Mic on={!isMuted} /></button>}
+      {broadcaster.source === 'camera' && cameras.length > 1 && (
+        <button
+          type="button"
+          class="icon-button glass"
+          aria-label={t('studio.flip')}
+          title={t('studio.flip')}
+          data-testid="flip"
+          onClick={flip}
+        >
+          <Flip />
+        </button>
+      )}
+      {stream?.getAudioTracks()[0] && (
+        <button
+          type="button"
+          class="icon-button glass"
+          aria-label={t('studio.mute')}
+          title={t('studio.mute')}
+          aria-pressed={isMuted}
+          data-testid="mute"
+          onClick={() => broadcaster.setMuted(!isMuted)}
+        >
+          <Mic on={!isMuted} />
+        </button>
+      )}
     </>
   );
 }
 
-function DeviceSelect({ kind, broadcaster, devices }: { kind: TrackKind; broadcaster: Broadcaster; devices: MediaDeviceInfo[] }): VNode {
-  const current = broadcaster.preview.value?.getTracks().find((track) => track.kind === kind)?.getSettings().deviceId;
+function DeviceSelect({
+  kind,
+  broadcaster,
+  devices,
+}: {
+  kind: TrackKind;
+  broadcaster: Broadcaster;
+  devices: MediaDeviceInfo[];
+}): VNode {
+  const current = broadcaster.preview.value
+    ?.getTracks()
+    .find((track) => track.kind === kind)
+    ?.getSettings().deviceId;
   const label = t(`studio.device.${kind}`);
   return (
     <div class="field">
       <label for={`device-${kind}`}>{label}</label>
-      <select id={`device-${kind}`} value={current} onChange={(event) => void switchDevice(broadcaster, kind, { deviceId: event.currentTarget.value })}>
-        {devices.filter((device) => device.kind === `${kind}input`).map((device, index) => <option key={device.deviceId} value={device.deviceId}>{device.label || `${label} ${index + 1}`}</option>)}
+      <select
+        id={`device-${kind}`}
+        value={current}
+        onChange={(event) => void switchDevice(broadcaster, kind, { deviceId: event.currentTarget.value })}
+      >
+        {devices
+          .filter((device) => device.kind === `${kind}input`)
+          .map((device, index) => (
+            <option key={device.deviceId} value={device.deviceId}>
+              {device.label || `${label} ${index + 1}`}
+            </option>
+          ))}
       </select>
     </div>
   );

@@ -27,23 +27,65 @@ export function RunningLot({ room, auction, cover }: { room: Room; auction: Auct
     <>
       <div class="desk-live">
         <div class="desk-lot">
-          <span class="thumb"><Cover id={id} known={cover} /></span>
+          <span class="thumb">
+            <Cover id={id} known={cover} />
+          </span>
           <div>
             <h2 class="truncate">{auction.title}</h2>
-            <p class="desk-price money" data-testid="price" data-minor={auction.price}>{money(bids > 0 ? auction.price : auction.start_price, auction.currency)}</p>
-            <p class="desk-leader truncate" data-testid="leader">{leader ? `${personName(leader, undefined)} · ${tn('studio.bidCount', bids)}` : t('studio.noBids')}</p>
-            {auction.reserve_met != null && <span class={`badge ${auction.reserve_met ? 'good' : 'warn'}`}>{t(auction.reserve_met ? 'studio.reserveMet' : 'studio.reserveNotMet')}</span>}
+            <p class="desk-price money" data-testid="price" data-minor={auction.price}>
+              {money(bids > 0 ? auction.price : auction.start_price, auction.currency)}
+            </p>
+            <p class="desk-leader truncate" data-testid="leader">
+              {leader ? `${personName(leader, undefined)} · ${tn('studio.bidCount', bids)}` : t('studio.noBids')}
+            </p>
+            {auction.reserve_met != null && (
+              <span class={`badge ${auction.reserve_met ? 'good' : 'warn'}`}>
+                {t(auction.reserve_met ? 'studio.reserveMet' : 'studio.reserveNotMet')}
+              </span>
+            )}
           </div>
         </div>
         <CountdownView room={room} />
       </div>
       <div class="levers">
-        {auction.frozen && <p class="banner warn" role="status">{t('reason.frozen')}</p>}
+        {auction.frozen && (
+          <p class="banner warn" role="status">
+            {t('reason.frozen')}
+          </p>
+        )}
         <ErrorBanner text={action.error} />
         <div class="lever-row">
-          {phase !== 'paused' && <GuardedButton class="button soft" disabled={action.isBusy || phase !== 'live'} data-verb="pause" onClick={() => send('pause')}><Pause />{t('studio.pause')}</GuardedButton>}
-          {phase === 'paused' && <GuardedButton class="button" disabled={action.isBusy || auction.frozen} data-verb="resume" onClick={() => send('resume')}><Play />{t('studio.resume')}</GuardedButton>}
-          <GuardedButton class="button soft" disabled={action.isBusy || phase !== 'live'} data-verb="extend" data-again onClick={() => send('extend', { ms: extendMs })}>{t('studio.extend', { n: extendMs / 1000 })}</GuardedButton>
+          {phase !== 'paused' && (
+            <GuardedButton
+              class="button soft"
+              disabled={action.isBusy || phase !== 'live'}
+              data-verb="pause"
+              onClick={() => send('pause')}
+            >
+              <Pause />
+              {t('studio.pause')}
+            </GuardedButton>
+          )}
+          {phase === 'paused' && (
+            <GuardedButton
+              class="button"
+              disabled={action.isBusy || auction.frozen}
+              data-verb="resume"
+              onClick={() => send('resume')}
+            >
+              <Play />
+              {t('studio.resume')}
+            </GuardedButton>
+          )}
+          <GuardedButton
+            class="button soft"
+            disabled={action.isBusy || phase !== 'live'}
+            data-verb="extend"
+            data-again
+            onClick={() => send('extend', { ms: extendMs })}
+          >
+            {t('studio.extend', { n: extendMs / 1000 })}
+          </GuardedButton>
           <CancelButton id={id} action={action} />
         </div>
       </div>
@@ -59,9 +101,25 @@ export function CancelButton({ id, action }: { id: string; action: Action }): VN
   };
   return (
     <>
-      <button type="button" class="button ghost-danger" disabled={action.isBusy} data-testid="cancel" onClick={() => setWhy('')}>{t('studio.cancel')}</button>
+      <button
+        type="button"
+        class="button ghost-danger"
+        disabled={action.isBusy}
+        data-testid="cancel"
+        onClick={() => setWhy('')}
+      >
+        {t('studio.cancel')}
+      </button>
       {why !== undefined && (
-        <Confirm danger title={t('studio.cancelTitle')} text={t('studio.cancelText')} yes={t('studio.cancel')} no={t('studio.cancelNo')} onYes={confirm} onNo={() => setWhy(undefined)}>
+        <Confirm
+          danger
+          title={t('studio.cancelTitle')}
+          text={t('studio.cancelText')}
+          yes={t('studio.cancel')}
+          no={t('studio.cancelNo')}
+          onYes={confirm}
+          onNo={() => setWhy(undefined)}
+        >
           <div class="field">
             <label for="why">{t('studio.cancelReason')}</label>
             <input id="why" maxLength={200} value={why} onInput={(event) => setWhy(event.currentTarget.value)} />
@@ -72,15 +130,25 @@ export function CancelButton({ id, action }: { id: string; action: Action }): VN
   );
 }
 
-interface PreparedLot { title: string; start_price: number; currency: string; duration_ms: number }
+interface PreparedLot {
+  title: string;
+  start_price: number;
+  currency: string;
+  duration_ms: number;
+}
 
 /** Renders nothing on a site that takes no commission. */
 export function Commission({ lot }: { lot: Pick<Auction, 'id' | 'phase'> }): VNode | null {
   const bps = useSaleTerms(lot, 'seller')?.commission_bps;
-  return bps ? <p class="hint" data-testid="commission">{t('room.commission', { percent: bps / 100 })}</p> : null;
+  return bps ? (
+    <p class="hint" data-testid="commission">
+      {t('room.commission', { percent: bps / 100 })}
+    </p>
+  ) : null;
 }
 
-export const termsLine = (lot: PreparedLot): string => t('studio.terms', { amount: money(lot.start_price, lot.currency), duration: durationLabel(lot.duration_ms) });
+export const termsLine = (lot: PreparedLot): string =>
+  t('studio.terms', { amount: money(lot.start_price, lot.currency), duration: durationLabel(lot.duration_ms) });
 
 export function UpcomingLot({ lot, label, cover }: { lot: PreparedLot; label: string; cover: VNode }): VNode {
   return (
@@ -112,10 +180,18 @@ export function LotResult({ outcome, winner, winnerName, price, currency, detail
     <div class="desk-result" role="status" data-testid="outcome" data-outcome={outcome} data-winner={winner ?? ''}>
       <Gavel />
       <div>
-        <h2 class="truncate">{isSold && winner ? t('studio.soldTo', { name: winnerName ?? personName(winner, undefined) }) : t(`outcome.${outcome}`)}</h2>
+        <h2 class="truncate">
+          {isSold && winner
+            ? t('studio.soldTo', { name: winnerName ?? personName(winner, undefined) })
+            : t(`outcome.${outcome}`)}
+        </h2>
         {detail}
       </div>
-      {isSold && <p class="desk-price money" data-testid="price" data-minor={price}>{money(price, currency)}</p>}
+      {isSold && (
+        <p class="desk-price money" data-testid="price" data-minor={price}>
+          {money(price, currency)}
+        </p>
+      )}
       {children}
     </div>
   );

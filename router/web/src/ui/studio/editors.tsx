@@ -18,7 +18,13 @@ import { MediaEditor } from './media';
 
 const SHOW_DESCRIPTION_MAX = 1_000;
 
-interface ListingEditorProps { auction: Auction; onSaved: (auction: Auction) => void; onClose: () => void; note?: VNode; children?: ComponentChildren }
+interface ListingEditorProps {
+  auction: Auction;
+  onSaved: (auction: Auction) => void;
+  onClose: () => void;
+  note?: VNode;
+  children?: ComponentChildren;
+}
 
 export function ListingEditor({ auction, onSaved, onClose, note, children }: ListingEditorProps): VNode {
   // Saving replaces the version that was opened, so a change from another device is never overwritten.
@@ -30,12 +36,27 @@ export function ListingEditor({ auction, onSaved, onClose, note, children }: Lis
   };
   return (
     <Sheet title={t('studio.edit')} class="form-sheet" onClose={onClose}>
-      <ListingForm form={form} onChange={setForm} original={original} media={<MediaEditor owner={original.id} />} extra={note} submitLabel="studio.save" onSubmit={save}>{children}</ListingForm>
+      <ListingForm
+        form={form}
+        onChange={setForm}
+        original={original}
+        media={<MediaEditor owner={original.id} />}
+        extra={note}
+        submitLabel="studio.save"
+        onSubmit={save}
+      >
+        {children}
+      </ListingForm>
     </Sheet>
   );
 }
 
-interface ShowEditorProps { show?: Show; hasCover?: boolean; onSaved: (show: Show) => void; onClose: () => void }
+interface ShowEditorProps {
+  show?: Show;
+  hasCover?: boolean;
+  onSaved: (show: Show) => void;
+  onClose: () => void;
+}
 
 /** Creates a show, or edits `show`. `hasCover` adds the editor of its cover. */
 export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEditorProps): VNode {
@@ -73,29 +94,74 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
   return (
     <Dialog title={t(show ? 'studio.show.edit' : 'studio.show.new')} testId="show-form" onClose={onClose}>
       <form class="stack" onSubmit={submit} noValidate>
-        <Field name="show-title" label="studio.field.title" error={wasSubmitted && lacksTitle ? 'studio.err.title' : undefined}>
-          {(control) => <input {...control} autofocus autocomplete="off" maxLength={TITLE_MAX} placeholder={t('studio.show.titleHint')} value={title} onInput={(event) => setTitle(event.currentTarget.value)} />}
+        <Field
+          name="show-title"
+          label="studio.field.title"
+          error={wasSubmitted && lacksTitle ? 'studio.err.title' : undefined}
+        >
+          {(control) => (
+            <input
+              {...control}
+              autofocus
+              autocomplete="off"
+              maxLength={TITLE_MAX}
+              placeholder={t('studio.show.titleHint')}
+              value={title}
+              onInput={(event) => setTitle(event.currentTarget.value)}
+            />
+          )}
         </Field>
         <Field name="show-description" label="studio.field.description">
-          {(control) => <textarea {...control} rows={3} maxLength={SHOW_DESCRIPTION_MAX} value={description} onInput={(event) => setDescription(event.currentTarget.value)} />}
+          {(control) => (
+            <textarea
+              {...control}
+              rows={3}
+              maxLength={SHOW_DESCRIPTION_MAX}
+              value={description}
+              onInput={(event) => setDescription(event.currentTarget.value)}
+            />
+          )}
         </Field>
         {categories.length > 0 && (
           <Field name="show-category" label="prepare.category">
             {(control) => (
               <select {...control} value={category} onChange={(event) => setCategory(event.currentTarget.value)}>
                 <option value="">{t('prepare.noCategory')}</option>
-                {categories.map((one) => <option key={one.id} value={one.id}>{categoryName(one)}</option>)}
+                {categories.map((one) => (
+                  <option key={one.id} value={one.id}>
+                    {categoryName(one)}
+                  </option>
+                ))}
               </select>
             )}
           </Field>
         )}
-        <Field name="show-start" label="studio.show.startAt" hint="studio.show.startAtHint" error={isPast ? 'studio.err.past' : undefined}>
-          {(control) => <input {...control} type="datetime-local" value={startAt} onInput={(event) => setStartAt(event.currentTarget.value)} />}
+        <Field
+          name="show-start"
+          label="studio.show.startAt"
+          hint="studio.show.startAtHint"
+          error={isPast ? 'studio.err.past' : undefined}
+        >
+          {(control) => (
+            <input
+              {...control}
+              type="datetime-local"
+              value={startAt}
+              onInput={(event) => setStartAt(event.currentTarget.value)}
+            />
+          )}
         </Field>
         <LevelField {...choice} onChange={choose} />
-        {show && hasCover && <fieldset class="form-section"><legend>{t('goods.cover')}</legend><MediaEditor owner={show.id} /></fieldset>}
+        {show && hasCover && (
+          <fieldset class="form-section">
+            <legend>{t('goods.cover')}</legend>
+            <MediaEditor owner={show.id} />
+          </fieldset>
+        )}
         <ErrorBanner text={action.error} />
-        <button type="submit" class="button big" disabled={action.isBusy}>{t(show ? 'studio.save' : 'studio.show.create')}</button>
+        <button type="submit" class="button big" disabled={action.isBusy}>
+          {t(show ? 'studio.save' : 'studio.show.create')}
+        </button>
       </form>
     </Dialog>
   );

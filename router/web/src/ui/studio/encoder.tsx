@@ -7,20 +7,42 @@ import { type EncoderStatus, pollEncoder } from '../../net/encoder';
 import { origin } from '../../net/origins';
 
 /** The RTMP and SRT fields are present only if the operator runs a gateway. `srt_url` contains the key. */
-interface StreamKey { url: string; token: string; expires_ms: number; rtmp_url?: string; rtmp_key?: string; srt_url?: string }
+interface StreamKey {
+  url: string;
+  token: string;
+  expires_ms: number;
+  rtmp_url?: string;
+  rtmp_key?: string;
+  srt_url?: string;
+}
 
 const OBS_SETTINGS = ['service', 'video', 'keyframes', 'bFrames'] as const;
 
 /** Tells the seller which settings to change. Mount it only while an external encoder is publishing. */
 export function EncoderWarnings({ id }: { id: string }) {
   const [status, setStatus] = useState<EncoderStatus | undefined>(undefined);
-  useEffect(() => pollEncoder(id, (latest) => {
-    // After a failed poll, the warnings stay as they are.
-    if (latest) setStatus(latest);
-    return false;
-  }), [id]);
-  const warnings = [...(status?.warnings ?? []), ...(status?.codec_unfit_for_hls ? ['codec_unfit_for_hls' as const] : [])];
-  return <>{warnings.map((warning) => <p key={warning} class="banner warn" role="alert" data-warning={warning}>{t(`studio.warning.${warning}`)}</p>)}</>;
+  useEffect(
+    () =>
+      pollEncoder(id, (latest) => {
+        // After a failed poll, the warnings stay as they are.
+        if (latest) setStatus(latest);
+        return false;
+      }),
+    [id],
+  );
+  const warnings = [
+    ...(status?.warnings ?? []),
+    ...(status?.codec_unfit_for_hls ? ['codec_unfit_for_hls' as const] : []),
+  ];
+  return (
+    <>
+      {warnings.map((warning) => (
+        <p key={warning} class="banner warn" role="alert" data-warning={warning}>
+          {t(`studio.warning.${warning}`)}
+        </p>
+      ))}
+    </>
+  );
 }
 
 export function Encoder({ id }: { id: string }) {
@@ -29,7 +51,11 @@ export function Encoder({ id }: { id: string }) {
   const ask = async () => {
     setProblem(undefined);
     try {
-      const answer = await call(`/api/v1/auctions/${encodeURIComponent(id)}/stream-key`, { method: 'POST', body: {}, hat: 'seller' });
+      const answer = await call(`/api/v1/auctions/${encodeURIComponent(id)}/stream-key`, {
+        method: 'POST',
+        body: {},
+        hat: 'seller',
+      });
       setKey((await answer.json()) as StreamKey);
     } catch (caught) {
       setProblem(caught instanceof Refused ? caught.problem : { code: 'other', title: '', status: 0 });
@@ -43,17 +69,27 @@ export function Encoder({ id }: { id: string }) {
           <Copied id="encoder-url" label={t('studio.encoder.url')} text={new URL(key.url, origin()).href} />
           <Copied id="encoder-key" label={t('studio.encoder.key')} text={key.token} secret />
           {key.rtmp_url && <Copied id="encoder-rtmp-url" label={t('studio.encoder.rtmpUrl')} text={key.rtmp_url} />}
-          {key.rtmp_key && <Copied id="encoder-rtmp-key" label={t('studio.encoder.rtmpKey')} text={key.rtmp_key} secret />}
+          {key.rtmp_key && (
+            <Copied id="encoder-rtmp-key" label={t('studio.encoder.rtmpKey')} text={key.rtmp_key} secret />
+          )}
           {key.srt_url && <Copied id="encoder-srt-url" label={t('studio.encoder.srtUrl')} text={key.srt_url} secret />}
           {(key.rtmp_url || key.srt_url) && <p class="hint">{t('studio.encoder.gatewayHint')}</p>}
           <p class="hint">{t('studio.encoder.hint', { when: when(key.expires_ms) })}</p>
           <div class="field" data-testid="encoder-settings">
             <h3>{t('studio.obs')}</h3>
-            {OBS_SETTINGS.map((setting) => <p key={setting} class="hint">{t(`studio.obs.${setting}`)}</p>)}
+            {OBS_SETTINGS.map((setting) => (
+              <p key={setting} class="hint">
+                {t(`studio.obs.${setting}`)}
+              </p>
+            ))}
           </div>
         </div>
       )}
-      {problem && <p class="banner warn" role="alert">{reason(problem.code, problem)}</p>}
+      {problem && (
+        <p class="banner warn" role="alert">
+          {reason(problem.code, problem)}
+        </p>
+      )}
     </details>
   );
 }
@@ -63,14 +99,32 @@ function Copied({ id, label, text, secret = false }: { id: string; label: string
   const [done, setDone] = useState(false);
   // Browsers have no clipboard for pages that came by plain HTTP: there it is copied by hand, so it has to be seen.
   const canCopy = 'clipboard' in navigator;
-  const copy = () => navigator.clipboard.writeText(text).then(() => setDone(true), () => setDone(false));
-  const field = { id, readOnly: true, value: text, onFocus: (e: { currentTarget: HTMLInputElement }) => e.currentTarget.select() };
+  const copy = () =>
+    navigator.clipboard.writeText(text).then(
+      () => setDone(true),
+      () => setDone(false),
+    );
+  const field = {
+    id,
+    readOnly: true,
+    value: text,
+    onFocus: (e: { currentTarget: HTMLInputElement }) => e.currentTarget.select(),
+  };
   return (
     <div class="field">
       <label for={id}>{label}</label>
       <div class="row">
         {secret && canCopy ? <input type="password" autocomplete="off" {...field} /> : <input type="text" {...field} />}
-        {canCopy && <button type="button" class="button soft" aria-label={`${t('ui.copy')}: ${label}`} onClick={() => void copy()}>{t(done ? 'ui.copied' : 'ui.copy')}</button>}
+        {canCopy && (
+          <button
+            type="button"
+            class="button soft"
+            aria-label={`${t('ui.copy')}: ${label}`}
+            onClick={() => void copy()}
+          >
+            {t(done ? 'ui.copied' : 'ui.copy')}
+          </button>
+        )}
       </div>
     </div>
   );

@@ -14,40 +14,92 @@ export function durationLabel(ms: number): string {
   return ms % 60_000 === 0 ? t('studio.min', { n: ms / 60_000 }) : formatLeft(ms);
 }
 
-interface ControlProps { id: string; name: string; 'aria-invalid': boolean; 'aria-describedby': string | undefined }
-interface FieldProps { name: string; label: Key; hint?: Key; error?: Key | undefined }
+interface ControlProps {
+  id: string;
+  name: string;
+  'aria-invalid': boolean;
+  'aria-describedby': string | undefined;
+}
+interface FieldProps {
+  name: string;
+  label: Key;
+  hint?: Key;
+  error?: Key | undefined;
+}
 
 /** A labeled control. The control's id is `f-{name}`. */
-export function Field({ name, label, hint, error, children }: FieldProps & { children: (control: ControlProps) => VNode }): VNode {
+export function Field({
+  name,
+  label,
+  hint,
+  error,
+  children,
+}: FieldProps & { children: (control: ControlProps) => VNode }): VNode {
   const describedBy = error ? `e-${name}` : hint && `h-${name}`;
   return (
     <div class="field">
       <label for={`f-${name}`}>{t(label)}</label>
       {children({ id: `f-${name}`, name, 'aria-invalid': error !== undefined, 'aria-describedby': describedBy })}
-      {error ? <p class="field-error" id={describedBy}>{t(error)}</p> : hint && <p class="hint" id={describedBy}>{t(hint)}</p>}
+      {error ? (
+        <p class="field-error" id={describedBy}>
+          {t(error)}
+        </p>
+      ) : (
+        hint && (
+          <p class="hint" id={describedBy}>
+            {t(hint)}
+          </p>
+        )
+      )}
     </div>
   );
 }
 
-export function AmountField({ currency, value, onInput, ...field }: FieldProps & { currency: string; value: string; onInput: (text: string) => void }): VNode {
-  const parts = new Intl.NumberFormat(locale.value, { style: 'currency', currency, currencyDisplay: 'narrowSymbol' }).formatToParts(0);
+export function AmountField({
+  currency,
+  value,
+  onInput,
+  ...field
+}: FieldProps & { currency: string; value: string; onInput: (text: string) => void }): VNode {
+  const parts = new Intl.NumberFormat(locale.value, {
+    style: 'currency',
+    currency,
+    currencyDisplay: 'narrowSymbol',
+  }).formatToParts(0);
   return (
     <Field {...field}>
       {(control) => (
         <div class="amount-field" data-symbol={parts.find(({ type }) => type === 'currency')?.value}>
-          <AmountInput {...control} currency={currency} value={value.includes(',') ? value : groupDigits(value)} onValue={onInput} />
+          <AmountInput
+            {...control}
+            currency={currency}
+            value={value.includes(',') ? value : groupDigits(value)}
+            onValue={onInput}
+          />
         </div>
       )}
     </Field>
   );
 }
 
-export function DurationField({ name, value, onChange }: { name: string; value: number; onChange: (ms: number) => void }): VNode {
+export function DurationField({
+  name,
+  value,
+  onChange,
+}: {
+  name: string;
+  value: number;
+  onChange: (ms: number) => void;
+}): VNode {
   return (
     <Field name={name} label="studio.field.duration">
       {(control) => (
         <select {...control} value={String(value)} onChange={(event) => onChange(Number(event.currentTarget.value))}>
-          {[...new Set([...DURATIONS_MS, value])].map((ms) => <option key={ms} value={String(ms)}>{durationLabel(ms)}</option>)}
+          {[...new Set([...DURATIONS_MS, value])].map((ms) => (
+            <option key={ms} value={String(ms)}>
+              {durationLabel(ms)}
+            </option>
+          ))}
         </select>
       )}
     </Field>
@@ -56,7 +108,14 @@ export function DurationField({ name, value, onChange }: { name: string; value: 
 
 /** The value of a `datetime-local` input for this moment. */
 export function localDateTime(unixMs: number | null | undefined): string {
-  return unixMs == null ? '' : new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+  return unixMs == null
+    ? ''
+    : new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
-export const ErrorBanner = ({ text }: { text: string | undefined }): VNode | null => (text ? <p class="banner bad" role="alert">{text}</p> : null);
+export const ErrorBanner = ({ text }: { text: string | undefined }): VNode | null =>
+  text ? (
+    <p class="banner bad" role="alert">
+      {text}
+    </p>
+  ) : null;

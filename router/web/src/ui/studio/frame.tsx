@@ -31,7 +31,17 @@ function LeaveWarning(): VNode | null {
     };
   }, []);
   if (!leave) return null;
-  return <Confirm danger title={t('studio.leave.title')} text={t('studio.leave.text')} yes={t('studio.leave.yes')} no={t('studio.leave.no')} onYes={leave.proceed} onNo={() => setLeave(undefined)} />;
+  return (
+    <Confirm
+      danger
+      title={t('studio.leave.title')}
+      text={t('studio.leave.text')}
+      yes={t('studio.leave.yes')}
+      no={t('studio.leave.no')}
+      onYes={leave.proceed}
+      onNo={() => setLeave(undefined)}
+    />
+  );
 }
 
 interface FrameProps {
@@ -51,7 +61,18 @@ interface FrameProps {
   children: ComponentChildren;
 }
 
-export function StudioFrame({ room, title, back, publicPath, isBroadcasting, camera, panel, headerAction, data, children }: FrameProps): VNode {
+export function StudioFrame({
+  room,
+  title,
+  back,
+  publicPath,
+  isBroadcasting,
+  camera,
+  panel,
+  headerAction,
+  data,
+  children,
+}: FrameProps): VNode {
   useImmersive();
   useTitle(title);
   const root = useRef<HTMLDivElement>(null);
@@ -60,32 +81,83 @@ export function StudioFrame({ room, title, back, publicPath, isBroadcasting, cam
   const [isPanelOpen, setIsPanelOpen] = useState(false);
   const { viewers } = room.feed.value;
   return (
-    <div ref={root} class={`console ${isWide ? 'console-wide' : 'console-narrow'}`} data-theme={isWide ? undefined : 'dark'} data-testid="console" {...data}>
+    <div
+      ref={root}
+      class={`console ${isWide ? 'console-wide' : 'console-narrow'}`}
+      data-theme={isWide ? undefined : 'dark'}
+      data-testid="console"
+      {...data}
+    >
       <div class="console-head">
-        <a class="icon-button" href={back?.path ?? '/studio'} aria-label={back?.label ?? t('studio.back')} data-testid="back"><Back /></a>
-        <h1 class="console-title truncate" tabIndex={-1}>{title}</h1>
-        <p class="console-viewers money" data-testid="viewers" data-count={viewers}><Eye /><span class="quiet">{t('studio.viewers')}</span>{compact(viewers)}</p>
-        {publicPath && isWide && <a class="button small ghost" href={publicPath} target="_blank" rel="noopener">{t('studio.viewAsShopper')}</a>}
+        <a
+          class="icon-button"
+          href={back?.path ?? '/studio'}
+          aria-label={back?.label ?? t('studio.back')}
+          data-testid="back"
+        >
+          <Back />
+        </a>
+        <h1 class="console-title truncate" tabIndex={-1}>
+          {title}
+        </h1>
+        <p class="console-viewers money" data-testid="viewers" data-count={viewers}>
+          <Eye />
+          <span class="quiet">{t('studio.viewers')}</span>
+          {compact(viewers)}
+        </p>
+        {publicPath && isWide && (
+          <a class="button small ghost" href={publicPath} target="_blank" rel="noopener">
+            {t('studio.viewAsShopper')}
+          </a>
+        )}
         {publicPath && <ShareButton title={title} path={publicPath} />}
         {headerAction}
       </div>
-      <div class="console-link"><LinkState room={room} /></div>
+      <div class="console-link">
+        <LinkState room={room} />
+      </div>
       {camera}
-      <section class="console-desk" aria-label={t('studio.controls')}>{children}</section>
-      {isWide ? <section class="console-panel" aria-label={panel.title} tabIndex={0}>{panel.content}</section> : (
+      <section class="console-desk" aria-label={t('studio.controls')}>
+        {children}
+      </section>
+      {isWide ? (
+        <section class="console-panel" aria-label={panel.title} tabIndex={0}>
+          {panel.content}
+        </section>
+      ) : (
         <button type="button" class="console-open" data-testid="open-panel" onClick={() => setIsPanelOpen(true)}>
-          <List />{panel.title}{panel.count > 0 && <span class="count">{panel.count}</span>}
+          <List />
+          {panel.title}
+          {panel.count > 0 && <span class="count">{panel.count}</span>}
         </button>
       )}
-      <div class="console-chat">{isWide && <h2 aria-hidden="true">{t('studio.chat')}</h2>}<Chat room={room} overlay={!isWide} /></div>
-      {!isWide && isPanelOpen && <Sheet title={panel.title} class="console-sheet" onClose={() => setIsPanelOpen(false)}>{panel.content}</Sheet>}
+      <div class="console-chat">
+        {isWide && <h2 aria-hidden="true">{t('studio.chat')}</h2>}
+        <Chat room={room} overlay={!isWide} />
+      </div>
+      {!isWide && isPanelOpen && (
+        <Sheet title={panel.title} class="console-sheet" onClose={() => setIsPanelOpen(false)}>
+          {panel.content}
+        </Sheet>
+      )}
       {isBroadcasting && <LeaveWarning />}
     </div>
   );
 }
 
 export function Stats({ items }: { items: { label: string; value: string | number; testId?: string }[] }): VNode {
-  return <dl class="studio-stats">{items.map(({ label, value, testId }) => <div key={label}><dt>{label}</dt><dd class="money" data-testid={testId}>{value.toLocaleString(locale.value)}</dd></div>)}</dl>;
+  return (
+    <dl class="studio-stats">
+      {items.map(({ label, value, testId }) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd class="money" data-testid={testId}>
+            {value.toLocaleString(locale.value)}
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
 }
 
 /** Everyone who has visited. Anonymous viewers behind one address count as one visitor, so it is at least the current audience. */
@@ -94,5 +166,14 @@ export function totalViewers(room: Room | ShowRoom): number {
   return Math.max(viewers, came ?? 0);
 }
 
-export const Loading = (): VNode => <p class="loading" role="status"><span class="spinner" aria-hidden="true" />{t('ui.loading')}</p>;
-export const NotYours = (): VNode => <p class="banner warn" role="status">{t('studio.notYours')}</p>;
+export const Loading = (): VNode => (
+  <p class="loading" role="status">
+    <span class="spinner" aria-hidden="true" />
+    {t('ui.loading')}
+  </p>
+);
+export const NotYours = (): VNode => (
+  <p class="banner warn" role="status">
+    {t('studio.notYours')}
+  </p>
+);

@@ -26,13 +26,30 @@ const SHOWS_COLLAPSED = 6;
 const SHOW_ORDER = ['live', 'upcoming', 'ended'] as const;
 const FILTERS = ['all', 'drafts', 'active', 'sold', 'unsold'] as const;
 const TONES: Partial<Record<ListingStatus, string>> = {
-  live: 'live', paused: 'warn', scheduled: 'accent', queued: 'accent', sold: 'good', payment_reported: 'warn', paid: 'warn', shipped: 'good', delivered: 'good',
+  live: 'live',
+  paused: 'warn',
+  scheduled: 'accent',
+  queued: 'accent',
+  sold: 'good',
+  payment_reported: 'warn',
+  paid: 'warn',
+  shipped: 'good',
+  delivered: 'good',
 };
 
-interface Listing { auction: Auction; status: ListingStatus; show: Show | undefined }
+interface Listing {
+  auction: Auction;
+  status: ListingStatus;
+  show: Show | undefined;
+}
 
 const latestOffer = (sales: OrderDetails[], lot: string): OrderDetails | undefined =>
-  sales.filter(({ auction }) => auction === lot).reduce<OrderDetails | undefined>((latest, sale) => (latest && latest.offer > sale.offer ? latest : sale), undefined);
+  sales
+    .filter(({ auction }) => auction === lot)
+    .reduce<OrderDetails | undefined>(
+      (latest, sale) => (latest && latest.offer > sale.offer ? latest : sale),
+      undefined,
+    );
 
 const showHref = ({ id, phase }: Show): string => href({ page: phase === 'upcoming' ? 'prepare' : 'studioShow', id });
 
@@ -41,26 +58,58 @@ export function StudioHome({ seller }: { seller: string }): VNode {
   // Each list has its own source, so one that is unavailable does not hide the others.
   const [shows, , showsFailed] = useLooks(POLL_MS, listOwnShows, [seller]);
   useEffect(() => adoptCurrency(shows ?? []), [shows]);
-  const [recent, , listingsFailed] = useLooks(POLL_MS, async (signal) => (await listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal })).items, [seller]);
+  const [recent, , listingsFailed] = useLooks(
+    POLL_MS,
+    async (signal) =>
+      (await listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal })).items,
+    [seller],
+  );
   const [archived = []] = useLooks(POLL_MS, (signal) => listEnded(ENDED_SHOWN, signal, seller), [seller]);
   const [sales = []] = useLooks(POLL_MS, listRecentSales, [seller]);
-  const listings = recent && [...recent.filter((one) => !archived.some(({ id }) => id === one.id)), ...archived].map((auction) => {
-    const show = shows?.find(({ lots }) => lots.some((lot) => lot.auction === auction.id));
-    return { auction, show, status: listingStatus(auction, show !== undefined, latestOffer(sales, auction.id)?.status) };
-  });
-  const toHandle = sales.filter(({ state, status }) => ['payment_reported', 'paid', 'refund_due'].includes(state ?? status)).length;
+  const listings =
+    recent &&
+    [...recent.filter((one) => !archived.some(({ id }) => id === one.id)), ...archived].map((auction) => {
+      const show = shows?.find(({ lots }) => lots.some((lot) => lot.auction === auction.id));
+      return {
+        auction,
+        show,
+        status: listingStatus(auction, show !== undefined, latestOffer(sales, auction.id)?.status),
+      };
+    });
+  const toHandle = sales.filter(({ state, status }) =>
+    ['payment_reported', 'paid', 'refund_due'].includes(state ?? status),
+  ).length;
   return (
     <div class="studio-home">
       <div class="page-head">
         <h1 tabIndex={-1}>{t('studio.title')}</h1>
         <div class="lever-row">
-          <a class="button soft" href="/studio?new=listing" data-testid="new-listing"><Tag />{t('studio.new')}</a>
-          <button type="button" class="button" data-testid="new-show" onClick={() => setIsCreating(true)}><Plus />{t('studio.show.new')}</button>
+          <a class="button soft" href="/studio?new=listing" data-testid="new-listing">
+            <Tag />
+            {t('studio.new')}
+          </a>
+          <button type="button" class="button" data-testid="new-show" onClick={() => setIsCreating(true)}>
+            <Plus />
+            {t('studio.show.new')}
+          </button>
         </div>
       </div>
-      {(showsFailed || listingsFailed) && <p class="banner warn" role="status">{t('studio.loadFailed')}</p>}
-      {toHandle > 0 && <p class="banner studio-todo">{tn('studio.toHandle', toHandle)}<a class="link" href="/sales">{t('studio.orders')}</a></p>}
-      {recent && <SetupChecklist currencies={recent.filter(({ phase }) => phase !== 'closed').map(({ currency }) => currency)} />}
+      {(showsFailed || listingsFailed) && (
+        <p class="banner warn" role="status">
+          {t('studio.loadFailed')}
+        </p>
+      )}
+      {toHandle > 0 && (
+        <p class="banner studio-todo">
+          {tn('studio.toHandle', toHandle)}
+          <a class="link" href="/sales">
+            {t('studio.orders')}
+          </a>
+        </p>
+      )}
+      {recent && (
+        <SetupChecklist currencies={recent.filter(({ phase }) => phase !== 'closed').map(({ currency }) => currency)} />
+      )}
       <section class="stack" aria-labelledby="shows-title">
         <h2 id="shows-title">{t('studio.shows')}</h2>
         {shows ? <Shows shows={shows} /> : !showsFailed && <SkeletonRows count={1} />}
@@ -69,19 +118,37 @@ export function StudioHome({ seller }: { seller: string }): VNode {
         <h2 id="listings-title">{t('studio.listings')}</h2>
         {listings ? <Listings listings={listings} /> : !listingsFailed && <SkeletonRows />}
       </section>
-      {isCreating && <ShowEditor onSaved={({ id }) => go({ page: 'prepare', id })} onClose={() => setIsCreating(false)} />}
+      {isCreating && (
+        <ShowEditor onSaved={({ id }) => go({ page: 'prepare', id })} onClose={() => setIsCreating(false)} />
+      )}
     </div>
   );
 }
 
 function Shows({ shows }: { shows: Show[] }): VNode {
   const [isExpanded, setIsExpanded] = useState(false);
-  if (shows.length === 0) return <div class="panel"><EmptyState icon={<Camera />} title={t('studio.show.none')} text={t('studio.show.noneText')} /></div>;
-  const shown = SHOW_ORDER.flatMap((phase) => shows.filter((show) => show.phase === phase)).slice(0, isExpanded ? undefined : SHOWS_COLLAPSED);
+  if (shows.length === 0)
+    return (
+      <div class="panel">
+        <EmptyState icon={<Camera />} title={t('studio.show.none')} text={t('studio.show.noneText')} />
+      </div>
+    );
+  const shown = SHOW_ORDER.flatMap((phase) => shows.filter((show) => show.phase === phase)).slice(
+    0,
+    isExpanded ? undefined : SHOWS_COLLAPSED,
+  );
   return (
     <>
-      <ul class="studio-shows">{shown.map((show) => <ShowCard key={show.id} show={show} />)}</ul>
-      {shown.length < shows.length && <button type="button" class="button soft" onClick={() => setIsExpanded(true)}>{t('studio.show.all')}</button>}
+      <ul class="studio-shows">
+        {shown.map((show) => (
+          <ShowCard key={show.id} show={show} />
+        ))}
+      </ul>
+      {shown.length < shows.length && (
+        <button type="button" class="button soft" onClick={() => setIsExpanded(true)}>
+          {t('studio.show.all')}
+        </button>
+      )}
     </>
   );
 }
@@ -92,10 +159,19 @@ function ShowCard({ show }: { show: Show }): VNode {
   const totals = salesTotals(lots).map(([currency, minor]) => money(minor, currency));
   return (
     <li class="studio-row" data-show={id} data-phase={phase}>
-      <span class="thumb"><Cover id={id} known={show.cover ?? lots.find(({ cover }) => cover)?.cover ?? (lots[0] ? undefined : null)} /></span>
+      <span class="thumb">
+        <Cover id={id} known={show.cover ?? lots.find(({ cover }) => cover)?.cover ?? (lots[0] ? undefined : null)} />
+      </span>
       <div class="studio-row-text">
-        <p><span class={`badge ${{ live: 'live', upcoming: 'accent', ended: '' }[phase]}`}>{t(`studio.show.${phase}`)}</span> {atMs != null && <span class="hint">{when(atMs)}</span>}</p>
-        <a class="clamp" href={showHref(show)}>{show.title}</a>
+        <p>
+          <span class={`badge ${{ live: 'live', upcoming: 'accent', ended: '' }[phase]}`}>
+            {t(`studio.show.${phase}`)}
+          </span>{' '}
+          {atMs != null && <span class="hint">{when(atMs)}</span>}
+        </p>
+        <a class="clamp" href={showHref(show)}>
+          {show.title}
+        </a>
         <p class="hint money">{[tn('studio.lotCount', lots.length), ...totals].join(' · ')}</p>
       </div>
     </li>
@@ -104,27 +180,62 @@ function ShowCard({ show }: { show: Show }): VNode {
 
 function Listings({ listings }: { listings: Listing[] }): VNode {
   const [filter, setFilter] = useState<ListingGroup | 'all'>('all');
-  if (listings.length === 0) return <div class="panel"><EmptyState icon={<Tag />} title={t('studio.listings.none')} text={t('studio.listings.noneText')} /></div>;
-  const matching = (name: ListingGroup | 'all') => listings.filter(({ status }) => name === 'all' || groupOf(status) === name);
+  if (listings.length === 0)
+    return (
+      <div class="panel">
+        <EmptyState icon={<Tag />} title={t('studio.listings.none')} text={t('studio.listings.noneText')} />
+      </div>
+    );
+  const matching = (name: ListingGroup | 'all') =>
+    listings.filter(({ status }) => name === 'all' || groupOf(status) === name);
   return (
     <>
       <div class="chips">
-        {FILTERS.map((name) => <button key={name} type="button" class="chip" aria-pressed={filter === name} data-filter={name} onClick={() => setFilter(name)}>{t(`studio.filter.${name}`)}{matching(name).length > 0 && <span class="digits">{matching(name).length}</span>}</button>)}
+        {FILTERS.map((name) => (
+          <button
+            key={name}
+            type="button"
+            class="chip"
+            aria-pressed={filter === name}
+            data-filter={name}
+            onClick={() => setFilter(name)}
+          >
+            {t(`studio.filter.${name}`)}
+            {matching(name).length > 0 && <span class="digits">{matching(name).length}</span>}
+          </button>
+        ))}
       </div>
-      <ul class="studio-listings" data-testid="listings">{matching(filter).map((listing) => <ListingRow key={listing.auction.id} {...listing} />)}</ul>
+      <ul class="studio-listings" data-testid="listings">
+        {matching(filter).map((listing) => (
+          <ListingRow key={listing.auction.id} {...listing} />
+        ))}
+      </ul>
     </>
   );
 }
 
 function ListingRow({ auction, status, show }: Listing): VNode {
   const { id, phase, bids } = auction;
-  const target = groupOf(status) === 'sold' ? href({ page: 'order', id }) : show && phase !== 'closed' ? showHref(show) : href({ page: 'studio', id });
-  const facts = [money(bids > 0 ? auction.price : auction.start_price, auction.currency), bids > 0 && tn('studio.bidCount', bids), show?.title];
+  const target =
+    groupOf(status) === 'sold'
+      ? href({ page: 'order', id })
+      : show && phase !== 'closed'
+        ? showHref(show)
+        : href({ page: 'studio', id });
+  const facts = [
+    money(bids > 0 ? auction.price : auction.start_price, auction.currency),
+    bids > 0 && tn('studio.bidCount', bids),
+    show?.title,
+  ];
   return (
     <li class="studio-row" data-auction={id} data-status={status}>
-      <span class="thumb"><Cover id={id} draft={phase === 'draft'} /></span>
+      <span class="thumb">
+        <Cover id={id} draft={phase === 'draft'} />
+      </span>
       <div class="studio-row-text">
-        <a class="truncate" href={target}>{auction.title}</a>
+        <a class="truncate" href={target}>
+          {auction.title}
+        </a>
         <p class="hint money truncate">{facts.filter(Boolean).join(' · ')}</p>
       </div>
       <span class={`badge ${TONES[status] ?? ''}`}>{t(`studio.status.${status}`)}</span>

@@ -18,10 +18,14 @@ const offered = signal<BidderLevel[]>([]);
 export function useOfferedLevels(): BidderLevel[] {
   useEffect(() => {
     let [timer, isMounted] = [0, true];
-    const load = () => void listBidderLevels().then((levels) => (offered.value = levels), (caught: unknown) => {
-      if (problemOf(caught).status === 404) offered.value = LEVELS_OF_OLDER_NODES;
-      else if (isMounted) timer = window.setTimeout(load, RETRY_MS);
-    });
+    const load = () =>
+      void listBidderLevels().then(
+        (levels) => (offered.value = levels),
+        (caught: unknown) => {
+          if (problemOf(caught).status === 404) offered.value = LEVELS_OF_OLDER_NODES;
+          else if (isMounted) timer = window.setTimeout(load, RETRY_MS);
+        },
+      );
     load();
     return () => {
       isMounted = false;
@@ -31,14 +35,27 @@ export function useOfferedLevels(): BidderLevel[] {
   return offered.value;
 }
 
-interface LevelFieldProps { options: BidderLevel[]; level: BidderLevel | undefined; onChange: (level: BidderLevel) => void }
+interface LevelFieldProps {
+  options: BidderLevel[];
+  level: BidderLevel | undefined;
+  onChange: (level: BidderLevel) => void;
+}
 
 export function LevelField({ options, level, onChange }: LevelFieldProps): VNode {
   return (
     <Field name="bidder_level" label="level.label" hint={`level.hint.${level ?? 'account'}`}>
       {(control) => (
-        <select {...control} value={level} disabled={level === undefined} onChange={(event) => onChange(event.currentTarget.value as BidderLevel)}>
-          {options.map((option) => <option key={option} value={option}>{t(`level.${option}`)}</option>)}
+        <select
+          {...control}
+          value={level}
+          disabled={level === undefined}
+          onChange={(event) => onChange(event.currentTarget.value as BidderLevel)}
+        >
+          {options.map((option) => (
+            <option key={option} value={option}>
+              {t(`level.${option}`)}
+            </option>
+          ))}
         </select>
       )}
     </Field>

@@ -2,7 +2,18 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { type BidderLevel, levelChoice } from '../../core/bidders';
-import { amountsOf, type Body, checkForm, defaultAmounts, DESCRIPTION_MAX, type Form, presets, type Preset, TITLE_MAX, type Wrong } from '../../core/draft';
+import {
+  amountsOf,
+  type Body,
+  checkForm,
+  defaultAmounts,
+  DESCRIPTION_MAX,
+  type Form,
+  presets,
+  type Preset,
+  TITLE_MAX,
+  type Wrong,
+} from '../../core/draft';
 import type { Auction } from '../../core/types';
 import { type Key, t } from '../../i18n';
 import { useAction } from '../../state/action';
@@ -16,7 +27,11 @@ const OPTIONS = [
   ['pauseWithoutStream', 'pause', 'studio.field.pauseStream'],
 ] as const;
 
-interface SectionProps { form: Form; wrong: Wrong; set: (change: Partial<Form>) => void }
+interface SectionProps {
+  form: Form;
+  wrong: Wrong;
+  set: (change: Partial<Form>) => void;
+}
 
 interface ListingFormProps {
   form: Form;
@@ -36,7 +51,17 @@ interface ListingFormProps {
   children?: ComponentChildren;
 }
 
-export function ListingForm({ form, onChange, original, showLevel, media, extra, submitLabel, onSubmit, children }: ListingFormProps): VNode {
+export function ListingForm({
+  form,
+  onChange,
+  original,
+  showLevel,
+  media,
+  extra,
+  submitLabel,
+  onSubmit,
+  children,
+}: ListingFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
   const action = useAction();
   const choice = levelChoice(useOfferedLevels(), form.level, showLevel);
@@ -51,19 +76,26 @@ export function ListingForm({ form, onChange, original, showLevel, media, extra,
   return (
     <form class="form listing-form" onSubmit={submit} noValidate>
       <div class="listing-column">
-        <fieldset class="form-section"><legend>{t('goods.title')}</legend>{media}</fieldset>
+        <fieldset class="form-section">
+          <legend>{t('goods.title')}</legend>
+          {media}
+        </fieldset>
         <Details {...section} />
         {extra}
         <Pricing {...section} hasHiddenReserve={original?.reserve_met != null && original.reserve == null} />
       </div>
       <div class="listing-column">
         <Format {...section} />
-        <Options {...section}><LevelField {...choice} onChange={(level) => section.set({ level })} /></Options>
+        <Options {...section}>
+          <LevelField {...choice} onChange={(level) => section.set({ level })} />
+        </Options>
       </div>
       <div class="form-footer">
         <ErrorBanner text={action.error} />
         {children}
-        <button type="submit" class="button" disabled={action.isBusy}>{t(submitLabel)}</button>
+        <button type="submit" class="button" disabled={action.isBusy}>
+          {t(submitLabel)}
+        </button>
       </div>
     </form>
   );
@@ -74,10 +106,28 @@ function Details({ form, wrong, set }: SectionProps): VNode {
     <fieldset class="form-section">
       <legend>{t('studio.section.details')}</legend>
       <Field name="title" label="studio.field.title" error={wrong.title && 'studio.err.title'}>
-        {(control) => <input {...control} maxLength={TITLE_MAX} autocomplete="off" placeholder={t('studio.field.titleHint')} value={form.title} onInput={(event) => set({ title: event.currentTarget.value })} />}
+        {(control) => (
+          <input
+            {...control}
+            maxLength={TITLE_MAX}
+            autocomplete="off"
+            placeholder={t('studio.field.titleHint')}
+            value={form.title}
+            onInput={(event) => set({ title: event.currentTarget.value })}
+          />
+        )}
       </Field>
       <Field name="description" label="studio.field.description">
-        {(control) => <textarea {...control} rows={4} maxLength={DESCRIPTION_MAX} placeholder={t('studio.field.descriptionHint')} value={form.description} onInput={(event) => set({ description: event.currentTarget.value })} />}
+        {(control) => (
+          <textarea
+            {...control}
+            rows={4}
+            maxLength={DESCRIPTION_MAX}
+            placeholder={t('studio.field.descriptionHint')}
+            value={form.description}
+            onInput={(event) => set({ description: event.currentTarget.value })}
+          />
+        )}
       </Field>
     </fieldset>
   );
@@ -92,25 +142,63 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
     amountsByCurrency.set(currency, amountsOf(form));
     set(amountsByCurrency.get(next) ?? defaultAmounts(next));
   };
-  const reserveError = wrong.reserve ? 'studio.err.price' : hasHiddenReserve && form.reserve === '' ? 'studio.err.secret' : undefined;
+  const reserveError = wrong.reserve
+    ? 'studio.err.price'
+    : hasHiddenReserve && form.reserve === ''
+      ? 'studio.err.secret'
+      : undefined;
   return (
     <fieldset class="form-section">
       <legend>{t('studio.section.pricing')}</legend>
       <Field name="currency" label="studio.field.currency">
         {(control) => (
           <select {...control} value={currency} onChange={(event) => changeCurrency(event.currentTarget.value)}>
-            {[...new Set([...currencies, currency])].map((code) => <option key={code} value={code}>{code}</option>)}
+            {[...new Set([...currencies, currency])].map((code) => (
+              <option key={code} value={code}>
+                {code}
+              </option>
+            ))}
           </select>
         )}
       </Field>
       <div class="field-pair">
-        <AmountField name="start" label="studio.field.start" error={wrong.start && 'studio.err.price'} currency={currency} value={form.start} onInput={(start) => set({ start })} />
-        <AmountField name="step" label="studio.field.step" error={wrong.step && 'studio.err.step'} currency={currency} value={form.step} onInput={(step) => set({ step })} />
+        <AmountField
+          name="start"
+          label="studio.field.start"
+          error={wrong.start && 'studio.err.price'}
+          currency={currency}
+          value={form.start}
+          onInput={(start) => set({ start })}
+        />
+        <AmountField
+          name="step"
+          label="studio.field.step"
+          error={wrong.step && 'studio.err.step'}
+          currency={currency}
+          value={form.step}
+          onInput={(step) => set({ step })}
+        />
       </div>
       <Ladder rungs={form.ladder} wrong={wrong.ladder ?? false} onChange={(ladder) => set({ ladder })} />
       <div class="field-pair">
-        <AmountField name="reserve" label="studio.field.reserve" hint="studio.field.reserveHint" error={reserveError} currency={currency} value={form.reserve} onInput={(reserve) => set({ reserve })} />
-        <AmountField name="buyNow" label="studio.field.buyNow" hint="studio.field.buyNowHint" error={wrong.buyNow && 'studio.err.buyNow'} currency={currency} value={form.buyNow} onInput={(buyNow) => set({ buyNow })} />
+        <AmountField
+          name="reserve"
+          label="studio.field.reserve"
+          hint="studio.field.reserveHint"
+          error={reserveError}
+          currency={currency}
+          value={form.reserve}
+          onInput={(reserve) => set({ reserve })}
+        />
+        <AmountField
+          name="buyNow"
+          label="studio.field.buyNow"
+          hint="studio.field.buyNowHint"
+          error={wrong.buyNow && 'studio.err.buyNow'}
+          currency={currency}
+          value={form.buyNow}
+          onInput={(buyNow) => set({ buyNow })}
+        />
       </div>
     </fieldset>
   );
@@ -124,8 +212,17 @@ function Format({ form, set }: SectionProps): VNode {
       <div class="presets" role="radiogroup" aria-label={t('studio.field.preset')}>
         {[...(Object.keys(presets) as Preset[]), ...(form.rules ? ['own' as const] : [])].map((preset) => (
           <label key={preset} class="choice">
-            <input type="radio" name="preset" value={preset} checked={form.preset === preset} onChange={() => set({ preset })} />
-            <span>{t(`studio.preset.${preset}`)}<small>{t(`studio.preset.${preset}Text`)}</small></span>
+            <input
+              type="radio"
+              name="preset"
+              value={preset}
+              checked={form.preset === preset}
+              onChange={() => set({ preset })}
+            />
+            <span>
+              {t(`studio.preset.${preset}`)}
+              <small>{t(`studio.preset.${preset}Text`)}</small>
+            </span>
           </label>
         ))}
       </div>
@@ -139,7 +236,15 @@ function Options({ form, set, children }: SectionProps & { children: ComponentCh
       <legend>{t('studio.section.options')}</legend>
       {children}
       {OPTIONS.map(([field, name, label]) => (
-        <label key={field} class="check"><input type="checkbox" name={name} checked={form[field]} onChange={(event) => set({ [field]: event.currentTarget.checked })} />{t(label)}</label>
+        <label key={field} class="check">
+          <input
+            type="checkbox"
+            name={name}
+            checked={form[field]}
+            onChange={(event) => set({ [field]: event.currentTarget.checked })}
+          />
+          {t(label)}
+        </label>
       ))}
     </fieldset>
   );

@@ -13,7 +13,8 @@ import { GuardedButton } from '../kit/guarded';
 import { Picture } from '../picture';
 
 const POLL_MS = 1_000;
-const ACCEPTED = 'image/jpeg,image/png,image/gif,image/webp,image/avif,image/heic,image/heif,.heic,.heif,.hif,video/mp4,video/quicktime,video/webm,.mkv';
+const ACCEPTED =
+  'image/jpeg,image/png,image/gif,image/webp,image/avif,image/heic,image/heif,.heic,.heif,.hif,video/mp4,video/quicktime,video/webm,.mkv';
 
 function rejection(cause: string): string {
   const key = `goods.why.${cause}`;
@@ -39,9 +40,34 @@ function Tile({ name, onRemove, order, children }: TileProps): VNode {
       <div class="tile">
         {children}
         {order?.index === 0 && <span class="badge dark">{t('goods.cover')}</span>}
-        <GuardedButton meaning={order?.index} class="icon-button glass tile-remove" aria-label={t('goods.drop', { name })} onClick={onRemove}><Close /></GuardedButton>
-        {order && order.index > 0 && <button type="button" class="icon-button glass tile-earlier" aria-label={t('goods.up', { name })} onClick={() => order.move(-1)}><Back /></button>}
-        {order && order.index > 0 && order.index < order.count - 1 && <button type="button" class="icon-button glass tile-later" aria-label={t('goods.down', { name })} onClick={() => order.move(1)}><Forward /></button>}
+        <GuardedButton
+          meaning={order?.index}
+          class="icon-button glass tile-remove"
+          aria-label={t('goods.drop', { name })}
+          onClick={onRemove}
+        >
+          <Close />
+        </GuardedButton>
+        {order && order.index > 0 && (
+          <button
+            type="button"
+            class="icon-button glass tile-earlier"
+            aria-label={t('goods.up', { name })}
+            onClick={() => order.move(-1)}
+          >
+            <Back />
+          </button>
+        )}
+        {order && order.index > 0 && order.index < order.count - 1 && (
+          <button
+            type="button"
+            class="icon-button glass tile-later"
+            aria-label={t('goods.down', { name })}
+            onClick={() => order.move(1)}
+          >
+            <Forward />
+          </button>
+        )}
       </div>
       <p class="name hint truncate">{name}</p>
     </>
@@ -52,11 +78,18 @@ function AddTile({ onFiles }: { onFiles: (files: File[]) => void }): VNode {
   return (
     <li>
       <label class="tile tile-add">
-        <Photo />{t('goods.add')}
-        <input type="file" multiple accept={ACCEPTED} data-testid="add-goods" onChange={(event) => {
-          onFiles([...(event.currentTarget.files ?? [])]);
-          event.currentTarget.value = '';
-        }} />
+        <Photo />
+        {t('goods.add')}
+        <input
+          type="file"
+          multiple
+          accept={ACCEPTED}
+          data-testid="add-goods"
+          onChange={(event) => {
+            onFiles([...(event.currentTarget.files ?? [])]);
+            event.currentTarget.value = '';
+          }}
+        />
       </label>
     </li>
   );
@@ -78,7 +111,11 @@ export function MediaPicker({ files, onChange }: { files: readonly File[]; onCha
       <ul class="tiles">
         {files.map((file, index) => (
           <li key={index}>
-            <Tile name={file.name} onRemove={() => onChange(files.filter((one) => one !== file))} order={{ index, count: files.length, move: (by) => onChange(moveTo(files, file, index + by)) }}>
+            <Tile
+              name={file.name}
+              onRemove={() => onChange(files.filter((one) => one !== file))}
+              order={{ index, count: files.length, move: (by) => onChange(moveTo(files, file, index + by)) }}
+            >
               <FilePreview file={file} />
             </Tile>
           </li>
@@ -95,9 +132,25 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
   const [items = [], setItems] = useLooks(POLL_MS, (signal) => listGoods(owner, 'seller', signal), [owner]);
   const action = useAction();
   const pending = uploads.value.filter((one) => one.owner === owner);
-  const move = (item: string, index: number) => action.run(() => arrangeGoods(owner, moveTo(items.map(({ id }) => id), item, index)).then(setItems));
+  const move = (item: string, index: number) =>
+    action.run(() =>
+      arrangeGoods(
+        owner,
+        moveTo(
+          items.map(({ id }) => id),
+          item,
+          index,
+        ),
+      ).then(setItems),
+    );
   const errors = [
-    ...items.flatMap(({ name, work, why }) => (work === 'refused' ? [`${name}: ${rejection(why ?? '')}`] : work === 'given_up' ? [`${name}: ${t('goods.givenUp')}`] : [])),
+    ...items.flatMap(({ name, work, why }) =>
+      work === 'refused'
+        ? [`${name}: ${rejection(why ?? '')}`]
+        : work === 'given_up'
+          ? [`${name}: ${t('goods.givenUp')}`]
+          : [],
+    ),
     ...pending.flatMap(({ file, problem }) => (problem ? [`${file.name}: ${uploadError(problem)}`] : [])),
     ...(action.error ? [action.error] : []),
   ];
@@ -106,9 +159,15 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
       <ul class="tiles">
         {items.map((item, index) => (
           <li key={item.id} data-good={item.id} data-work={item.work}>
-            <Tile name={item.name} onRemove={() => action.run(() => dropGood(owner, item.id).then(setItems))} order={{ index, count: items.length, move: (by) => move(item.id, index + by) }}>
+            <Tile
+              name={item.name}
+              onRemove={() => action.run(() => dropGood(owner, item.id).then(setItems))}
+              order={{ index, count: items.length, move: (by) => move(item.id, index + by) }}
+            >
               {item.shown && <Picture good={item} sizes="120px" label="" />}
-              {(item.work === 'working' || item.work === 'waiting') && <progress value={item.done_ppm} max={1_000_000} aria-label={t('goods.working')} />}
+              {(item.work === 'working' || item.work === 'waiting') && (
+                <progress value={item.done_ppm} max={1_000_000} aria-label={t('goods.working')} />
+              )}
               {(item.work === 'refused' || item.work === 'given_up') && <Warning />}
             </Tile>
           </li>
@@ -116,13 +175,23 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
         {pending.map((one) => (
           <li key={one.id} data-sending={one.problem ? 'refused' : 'on'}>
             <Tile name={one.file.name} onRemove={() => removeUpload(one)}>
-              {one.problem ? <Warning /> : <progress value={one.sentBytes} max={one.file.size} aria-label={t('goods.sending')} />}
+              {one.problem ? (
+                <Warning />
+              ) : (
+                <progress value={one.sentBytes} max={one.file.size} aria-label={t('goods.sending')} />
+              )}
             </Tile>
           </li>
         ))}
-        {(canAdd || items.some(({ why }) => why === 'lost')) && <AddTile onFiles={(files) => void startUploads(owner, files)} />}
+        {(canAdd || items.some(({ why }) => why === 'lost')) && (
+          <AddTile onFiles={(files) => void startUploads(owner, files)} />
+        )}
       </ul>
-      {errors.map((error) => <p key={error} class="field-error" role="alert">{error}</p>)}
+      {errors.map((error) => (
+        <p key={error} class="field-error" role="alert">
+          {error}
+        </p>
+      ))}
       {(canAdd || items.length === 0) && <p class="hint">{t(canAdd ? 'goods.hint' : 'goods.none')}</p>}
     </div>
   );

@@ -26,7 +26,10 @@ const SALES_POLL_MS = 5_000;
 const KEY_STEPS: Record<string, number> = { ArrowUp: -1, ArrowDown: 1, Home: -Infinity, End: Infinity };
 
 /** Shows a new order at once, and sends the changes one at a time so that the last one wins. */
-function useOrder(room: ShowRoom, action: Action): { order: string[]; preview: (order: string[]) => void; save: (order: string[]) => void } {
+function useOrder(
+  room: ShowRoom,
+  action: Action,
+): { order: string[]; preview: (order: string[]) => void; save: (order: string[]) => void } {
   const [order, preview] = useState<string[]>([]);
   const lastRequest = useRef<Promise<unknown>>(Promise.resolve());
   const save = (next: string[]) => {
@@ -47,7 +50,11 @@ function followDrag(list: HTMLElement, onMove: (index: number) => void, onEnd: (
     abort.abort();
     onEnd();
   };
-  addEventListener('pointermove', ({ clientY }) => onMove([...list.children].filter((row) => row.getBoundingClientRect().bottom < clientY).length), { signal: abort.signal });
+  addEventListener(
+    'pointermove',
+    ({ clientY }) => onMove([...list.children].filter((row) => row.getBoundingClientRect().bottom < clientY).length),
+    { signal: abort.signal },
+  );
   addEventListener('pointerup', end, { signal: abort.signal });
   addEventListener('pointercancel', end, { signal: abort.signal });
 }
@@ -81,10 +88,15 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
   const drag = ({ auction }: Lot) => {
     let next: string[] | undefined;
     setDragged(auction);
-    if (list.current) followDrag(list.current, (index) => preview((next = moveTo(ids, auction, index))), () => {
-      setDragged(undefined);
-      if (next) save(next);
-    });
+    if (list.current)
+      followDrag(
+        list.current,
+        (index) => preview((next = moveTo(ids, auction, index))),
+        () => {
+          setDragged(undefined);
+          if (next) save(next);
+        },
+      );
   };
   return (
     <div class="queue" data-testid="queue">
@@ -95,18 +107,57 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
           const { auction, title } = lot;
           const toggle = lot.status === 'skipped' ? 'requeue' : 'skip';
           return (
-            <li key={auction} class={dragged === auction ? 'queue-row dragged' : 'queue-row'} data-lot={auction} data-status={lot.status}>
-              <button type="button" class="grip" aria-label={t('studio.lot.move', { title })} onPointerDown={(event) => event.button === 0 && drag(lot)} onKeyDown={(event) => {
-                const step = KEY_STEPS[event.key];
-                if (step === undefined) return;
-                event.preventDefault();
-                move(lot, index + step, event.currentTarget);
-              }} />
-              <button type="button" class="queue-lot" title={t('studio.edit')} data-action="edit" onClick={() => action.run(() => getAuction(auction, 'seller').then(setEditing))}>
-                <LotSummary lot={lot}><WaitingNote lot={lot} /></LotSummary>
+            <li
+              key={auction}
+              class={dragged === auction ? 'queue-row dragged' : 'queue-row'}
+              data-lot={auction}
+              data-status={lot.status}
+            >
+              <button
+                type="button"
+                class="grip"
+                aria-label={t('studio.lot.move', { title })}
+                onPointerDown={(event) => event.button === 0 && drag(lot)}
+                onKeyDown={(event) => {
+                  const step = KEY_STEPS[event.key];
+                  if (step === undefined) return;
+                  event.preventDefault();
+                  move(lot, index + step, event.currentTarget);
+                }}
+              />
+              <button
+                type="button"
+                class="queue-lot"
+                title={t('studio.edit')}
+                data-action="edit"
+                onClick={() => action.run(() => getAuction(auction, 'seller').then(setEditing))}
+              >
+                <LotSummary lot={lot}>
+                  <WaitingNote lot={lot} />
+                </LotSummary>
               </button>
-              {index > 0 && toggle === 'skip' && <GuardedButton meaning={index} class="icon-button" aria-label={t('studio.lot.first', { title })} title={t('studio.lot.first', { title })} data-action="first" onClick={(event) => move(lot, 0, event.currentTarget)}><Up /></GuardedButton>}
-              <GuardedButton meaning={`${toggle} ${index}`} class="icon-button" aria-label={t(`studio.lot.${toggle}`, { title })} title={t(`studio.lot.${toggle}`, { title })} data-action={toggle} onClick={() => change(() => changeLot(show.id, auction, toggle))}>{toggle === 'skip' ? <Skip /> : <Plus />}</GuardedButton>
+              {index > 0 && toggle === 'skip' && (
+                <GuardedButton
+                  meaning={index}
+                  class="icon-button"
+                  aria-label={t('studio.lot.first', { title })}
+                  title={t('studio.lot.first', { title })}
+                  data-action="first"
+                  onClick={(event) => move(lot, 0, event.currentTarget)}
+                >
+                  <Up />
+                </GuardedButton>
+              )}
+              <GuardedButton
+                meaning={`${toggle} ${index}`}
+                class="icon-button"
+                aria-label={t(`studio.lot.${toggle}`, { title })}
+                title={t(`studio.lot.${toggle}`, { title })}
+                data-action={toggle}
+                onClick={() => change(() => changeLot(show.id, auction, toggle))}
+              >
+                {toggle === 'skip' ? <Skip /> : <Plus />}
+              </GuardedButton>
             </li>
           );
         })}
@@ -117,25 +168,53 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
           const relist = () => changeLot(show.id, lot.auction, 'relist');
           const unpaid = sales.find((sale) => sale.auction === lot.auction && isAwaitingBuyer(sale));
           return (
-            <StartedLot key={lot.auction} lot={lot} index={index} onRelist={canRelist ? () => change(relist) : undefined}>
-              {unpaid && !lot.relisted_as && <UnpaidLot sale={unpaid} position={index} relist={async () => room.changed(await relist())} />}
+            <StartedLot
+              key={lot.auction}
+              lot={lot}
+              index={index}
+              onRelist={canRelist ? () => change(relist) : undefined}
+            >
+              {unpaid && !lot.relisted_as && (
+                <UnpaidLot sale={unpaid} position={index} relist={async () => room.changed(await relist())} />
+              )}
             </StartedLot>
           );
         })}
       </ol>
       {editing && ids.includes(editing.id) && (
-        <ListingEditor auction={editing} onSaved={() => undefined} onClose={() => setEditing(undefined)} note={<p class="hint">{t('prepare.preBidsNote')}</p>}>
-          <button type="button" class="button ghost-danger" data-action="remove" onClick={() => {
-            setEditing(undefined);
-            change(() => removeLot(show.id, editing.id));
-          }}>{t('studio.lot.remove')}</button>
-          <button type="button" class="button soft" data-action="duplicate" onClick={() => {
-            setEditing(undefined);
-            setDuplicated(editing);
-          }}>{t('prepare.duplicate')}</button>
+        <ListingEditor
+          auction={editing}
+          onSaved={() => undefined}
+          onClose={() => setEditing(undefined)}
+          note={<p class="hint">{t('prepare.preBidsNote')}</p>}
+        >
+          <button
+            type="button"
+            class="button ghost-danger"
+            data-action="remove"
+            onClick={() => {
+              setEditing(undefined);
+              change(() => removeLot(show.id, editing.id));
+            }}
+          >
+            {t('studio.lot.remove')}
+          </button>
+          <button
+            type="button"
+            class="button soft"
+            data-action="duplicate"
+            onClick={() => {
+              setEditing(undefined);
+              setDuplicated(editing);
+            }}
+          >
+            {t('prepare.duplicate')}
+          </button>
         </ListingEditor>
       )}
-      {duplicated && <AddLotDialog room={room} show={show} original={duplicated} onClose={() => setDuplicated(undefined)} />}
+      {duplicated && (
+        <AddLotDialog room={room} show={show} original={duplicated} onClose={() => setDuplicated(undefined)} />
+      )}
     </div>
   );
 }
@@ -143,8 +222,13 @@ export function LotQueue({ room, show }: { room: ShowRoom; show: Show }): VNode 
 function LotSummary({ lot, children }: { lot: Lot; children: ComponentChildren }): VNode {
   return (
     <>
-      <span class="thumb"><Cover id={lot.auction} known={lot.cover ?? null} /></span>
-      <span class="queue-text"><strong class="truncate">{lot.title}</strong><span class="truncate money">{children}</span></span>
+      <span class="thumb">
+        <Cover id={lot.auction} known={lot.cover ?? null} />
+      </span>
+      <span class="queue-text">
+        <strong class="truncate">{lot.title}</strong>
+        <span class="truncate money">{children}</span>
+      </span>
     </>
   );
 }
@@ -152,21 +236,52 @@ function LotSummary({ lot, children }: { lot: Lot; children: ComponentChildren }
 function WaitingNote({ lot }: { lot: Lot }): VNode {
   const own = uploads.value.filter(({ owner }) => owner === lot.auction);
   if (own.some(({ problem }) => problem)) return <span class="field-error">{t('goods.failed')}</span>;
-  return <>{own.length > 0 ? t('goods.sending') : lot.status === 'skipped' ? t('studio.lot.skipped') : termsLine(lot)}</>;
+  return (
+    <>{own.length > 0 ? t('goods.sending') : lot.status === 'skipped' ? t('studio.lot.skipped') : termsLine(lot)}</>
+  );
 }
 
-function StartedLot({ lot, index, onRelist, children }: { lot: Lot; index: number; onRelist: (() => void) | undefined; children: ComponentChildren }): VNode {
+function StartedLot({
+  lot,
+  index,
+  onRelist,
+  children,
+}: {
+  lot: Lot;
+  index: number;
+  onRelist: (() => void) | undefined;
+  children: ComponentChildren;
+}): VNode {
   const { outcome, winner } = lot;
   return (
     <li class="queue-row" data-lot={lot.auction} data-status={lot.status}>
       <div class="queue-lot">
         <LotSummary lot={lot}>
-          {winner ? <><b class="queue-sold">{money(lot.price ?? 0, lot.currency)}</b> · {lot.winner_name ?? personName(winner, undefined)}</> : outcome ? t(`outcome.${outcome}`) : termsLine(lot)}
+          {winner ? (
+            <>
+              <b class="queue-sold">{money(lot.price ?? 0, lot.currency)}</b> ·{' '}
+              {lot.winner_name ?? personName(winner, undefined)}
+            </>
+          ) : outcome ? (
+            t(`outcome.${outcome}`)
+          ) : (
+            termsLine(lot)
+          )}
         </LotSummary>
       </div>
       {!outcome && <span class="badge live">{t('phase.live')}</span>}
       {outcome && lot.relisted_as && <span class="badge">{t('studio.lot.relisted')}</span>}
-      {outcome && !lot.relisted_as && onRelist && <GuardedButton meaning={index} class="button small soft" aria-label={`${t('studio.again')}: ${lot.title}`} data-action="relist" onClick={onRelist}>{t('studio.again')}</GuardedButton>}
+      {outcome && !lot.relisted_as && onRelist && (
+        <GuardedButton
+          meaning={index}
+          class="button small soft"
+          aria-label={`${t('studio.again')}: ${lot.title}`}
+          data-action="relist"
+          onClick={onRelist}
+        >
+          {t('studio.again')}
+        </GuardedButton>
+      )}
       {children}
     </li>
   );

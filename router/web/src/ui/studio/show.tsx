@@ -28,12 +28,18 @@ import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
 import { LotQueue } from './queue';
 import { StartButton } from './start';
 
-interface ShowProps { room: ShowRoom; show: Show }
+interface ShowProps {
+  room: ShowRoom;
+  show: Show;
+}
 
 const ShowRecapPage = lazy(async () => (await withStrings(import('../sales/recap'), 'parcels')).ShowRecapPage);
 
 const soldCount = (show: Show): number => show.lots.filter(({ outcome }) => outcome === 'sold').length;
-const salesText = (show: Show): string => salesTotals(show.lots).map(([currency, minor]) => money(minor, currency)).join(' + ');
+const salesText = (show: Show): string =>
+  salesTotals(show.lots)
+    .map(([currency, minor]) => money(minor, currency))
+    .join(' + ');
 
 export function ShowStudio({ id }: { id: string }): VNode {
   const room = useMemo(() => new ShowRoom(id, 'seller'), [id]);
@@ -55,21 +61,69 @@ export function ShowStudio({ id }: { id: string }): VNode {
   if (isOver) return <ShowRecapPage show={show} viewers={totalViewers(room)} />;
   const add = () => setIsAdding(true);
   return (
-    <StudioFrame room={room} back={show.phase === 'upcoming' ? { path: href({ page: 'prepare', id }), label: t('prepare.title') } : undefined}
-      title={show.title} publicPath={href({ page: 'show', id })} isBroadcasting={isPublishing(broadcaster.onAir.value)}
-      data={{ 'data-show': show.phase, 'data-lot': show.current ?? undefined, 'data-phase': running?.phase, 'data-bids': running?.bids, 'data-stream': show.stream ? 'up' : 'down' }}
+    <StudioFrame
+      room={room}
+      back={show.phase === 'upcoming' ? { path: href({ page: 'prepare', id }), label: t('prepare.title') } : undefined}
+      title={show.title}
+      publicPath={href({ page: 'show', id })}
+      isBroadcasting={isPublishing(broadcaster.onAir.value)}
+      data={{
+        'data-show': show.phase,
+        'data-lot': show.current ?? undefined,
+        'data-phase': running?.phase,
+        'data-bids': running?.bids,
+        'data-stream': show.stream ? 'up' : 'down',
+      }}
       headerAction={<EndShow room={room} show={show} />}
-      camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={false} isPrivate={false} audience={t(show.phase === 'upcoming' ? 'studio.audience.upcoming' : show.stream ? 'studio.audience.public' : 'studio.audience.noVideo')} />}
-      panel={{ title: t('studio.lots'), count: upcoming(show).length, content: <Panel room={room} show={show} onAdd={add} /> }}>
-      {requests > 0 && <p class="banner" role="status">{tn('studio.requests', requests)}</p>}
-      {lot && running ? <RunningLot key={lot.id} room={lot} auction={running} cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null} />
-        : <BetweenLots room={room} show={show} broadcaster={broadcaster} onAdd={add} />}
+      camera={
+        <CameraStage
+          id={id}
+          title={show.title}
+          broadcaster={broadcaster}
+          hasStream={show.stream != null}
+          isOver={false}
+          isPrivate={false}
+          audience={t(
+            show.phase === 'upcoming'
+              ? 'studio.audience.upcoming'
+              : show.stream
+                ? 'studio.audience.public'
+                : 'studio.audience.noVideo',
+          )}
+        />
+      }
+      panel={{
+        title: t('studio.lots'),
+        count: upcoming(show).length,
+        content: <Panel room={room} show={show} onAdd={add} />,
+      }}
+    >
+      {requests > 0 && (
+        <p class="banner" role="status">
+          {tn('studio.requests', requests)}
+        </p>
+      )}
+      {lot && running ? (
+        <RunningLot
+          key={lot.id}
+          room={lot}
+          auction={running}
+          cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null}
+        />
+      ) : (
+        <BetweenLots room={room} show={show} broadcaster={broadcaster} onAdd={add} />
+      )}
       {isAdding && <AddLotDialog room={room} show={show} onClose={() => setIsAdding(false)} />}
     </StudioFrame>
   );
 }
 
-function BetweenLots({ room, show, broadcaster, onAdd }: ShowProps & { broadcaster: Broadcaster; onAdd: () => void }): VNode {
+function BetweenLots({
+  room,
+  show,
+  broadcaster,
+  onAdd,
+}: ShowProps & { broadcaster: Broadcaster; onAdd: () => void }): VNode {
   const action = useAction();
   const previous = lastClosed(show);
   const starting = show.lots.find(({ auction }) => auction === show.current);
@@ -78,20 +132,55 @@ function BetweenLots({ room, show, broadcaster, onAdd }: ShowProps & { broadcast
   return (
     <>
       {previous?.outcome && (
-        <LotResult outcome={previous.outcome} winner={previous.winner} winnerName={previous.winner_name} price={previous.price ?? 0} currency={previous.currency} detail={<p class="truncate">{previous.title}</p>}>
+        <LotResult
+          outcome={previous.outcome}
+          winner={previous.winner}
+          winnerName={previous.winner_name}
+          price={previous.price ?? 0}
+          currency={previous.currency}
+          detail={<p class="truncate">{previous.title}</p>}
+        >
           {previous.outcome !== 'sold' && !previous.relisted_as && (
-            <GuardedButton meaning={previous.auction} class="button small outline" disabled={action.isBusy} data-testid="relist-last" onClick={() => action.run(() => update(changeLot(show.id, previous.auction, 'relist')))}>{t('studio.again')}</GuardedButton>
+            <GuardedButton
+              meaning={previous.auction}
+              class="button small outline"
+              disabled={action.isBusy}
+              data-testid="relist-last"
+              onClick={() => action.run(() => update(changeLot(show.id, previous.auction, 'relist')))}
+            >
+              {t('studio.again')}
+            </GuardedButton>
           )}
         </LotResult>
       )}
       <ErrorBanner text={action.error} />
       {next && <SetupReminder currency={next.currency} />}
       <div class="desk-next">
-        {next ? <UpcomingLot lot={next} label={t('studio.upNext')} cover={<Cover id={next.auction} known={next.cover ?? null} />} /> : <p class="muted">{t(previous ? 'studio.queueDone' : 'studio.queueEmpty')}</p>}
         {next ? (
-          <StartButton lot={{ id: next.auction, title: next.title }} label={t(show.last ? 'studio.startNext' : 'studio.startFirst')} testId="next-lot" disabled={action.isBusy || starting !== undefined}
-            broadcaster={broadcaster} hasStream={show.stream != null} onStart={() => action.run(() => update(startNextLot(show)))} />
-        ) : <GuardedButton class="button big" data-testid="add-first" onClick={onAdd}><Plus />{t('studio.addLot')}</GuardedButton>}
+          <UpcomingLot
+            lot={next}
+            label={t('studio.upNext')}
+            cover={<Cover id={next.auction} known={next.cover ?? null} />}
+          />
+        ) : (
+          <p class="muted">{t(previous ? 'studio.queueDone' : 'studio.queueEmpty')}</p>
+        )}
+        {next ? (
+          <StartButton
+            lot={{ id: next.auction, title: next.title }}
+            label={t(show.last ? 'studio.startNext' : 'studio.startFirst')}
+            testId="next-lot"
+            disabled={action.isBusy || starting !== undefined}
+            broadcaster={broadcaster}
+            hasStream={show.stream != null}
+            onStart={() => action.run(() => update(startNextLot(show)))}
+          />
+        ) : (
+          <GuardedButton class="button big" data-testid="add-first" onClick={onAdd}>
+            <Plus />
+            {t('studio.addLot')}
+          </GuardedButton>
+        )}
       </div>
     </>
   );
@@ -102,9 +191,18 @@ function EndShow({ room, show }: ShowProps): VNode {
   const action = useAction();
   return (
     <>
-      <button type="button" class="button small outline" data-testid="end-show" onClick={() => setIsAsking(true)}>{t('studio.show.end')}</button>
+      <button type="button" class="button small outline" data-testid="end-show" onClick={() => setIsAsking(true)}>
+        {t('studio.show.end')}
+      </button>
       {isAsking && (
-        <Confirm danger title={t('studio.show.endTitle')} text={t('studio.show.endText')} yes={t('studio.show.end')} onYes={() => action.run(() => endShow(show.id).then((ended) => room.changed(ended)))} onNo={() => setIsAsking(false)}>
+        <Confirm
+          danger
+          title={t('studio.show.endTitle')}
+          text={t('studio.show.endText')}
+          yes={t('studio.show.end')}
+          onYes={() => action.run(() => endShow(show.id).then((ended) => room.changed(ended)))}
+          onNo={() => setIsAsking(false)}
+        >
           <ErrorBanner text={action.error} />
         </Confirm>
       )}
@@ -119,27 +217,53 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
   const auction = lot?.auction.value;
   return (
     <>
-      <Stats items={[
-        { label: t('studio.sales'), value: salesText(show) || '–', testId: 'sales' },
-        { label: t('outcome.sold'), value: `${soldCount(show)}/${show.lots.length}` },
-        { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
-      ]} />
+      <Stats
+        items={[
+          { label: t('studio.sales'), value: salesText(show) || '–', testId: 'sales' },
+          { label: t('outcome.sold'), value: `${soldCount(show)}/${show.lots.length}` },
+          { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
+        ]}
+      />
       {auction && <Commission lot={auction} />}
       {auction?.approval && auction.phase !== 'closed' && <Bidders auction={auction} />}
       <div class="panel-tabs">
         <div class="tabs">
-          {(['queue', 'bids'] as const).map((name) => <button key={name} type="button" aria-pressed={tab === name} data-tab={name} onClick={() => setTab(name)}>{t(`studio.${name}`)}</button>)}
+          {(['queue', 'bids'] as const).map((name) => (
+            <button key={name} type="button" aria-pressed={tab === name} data-tab={name} onClick={() => setTab(name)}>
+              {t(`studio.${name}`)}
+            </button>
+          ))}
         </div>
-        <button type="button" class="icon-button" aria-label={t('studio.show.edit')} title={t('studio.show.edit')} data-testid="edit-show" onClick={() => setIsEditing(true)}><Edit /></button>
-        <button type="button" class="button small" data-testid="add-lot" onClick={onAdd}><Plus />{t('studio.addLot')}</button>
+        <button
+          type="button"
+          class="icon-button"
+          aria-label={t('studio.show.edit')}
+          title={t('studio.show.edit')}
+          data-testid="edit-show"
+          onClick={() => setIsEditing(true)}
+        >
+          <Edit />
+        </button>
+        <button type="button" class="button small" data-testid="add-lot" onClick={onAdd}>
+          <Plus />
+          {t('studio.addLot')}
+        </button>
       </div>
-      {tab === 'queue' ? <LotQueue room={room} show={show} /> : (
+      {tab === 'queue' ? (
+        <LotQueue room={room} show={show} />
+      ) : (
         <>
           <Bidders auction={{ id: show.id, approval: false, currency: '', phase: 'live' }} />
-          {lot && auction ? <BidLog key={lot.id} auction={auction} events={lot.feed.value.events} me={show.seller} /> : <p class="empty">{t('studio.noBids')}</p>}
+          {lot && auction ? (
+            <BidLog key={lot.id} auction={auction} events={lot.feed.value.events} me={show.seller} />
+          ) : (
+            <p class="empty">{t('studio.noBids')}</p>
+          )}
         </>
       )}
-      {isEditing && <ShowEditor show={show} hasCover onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />}
+      {isEditing && (
+        <ShowEditor show={show} hasCover onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />
+      )}
     </>
   );
 }

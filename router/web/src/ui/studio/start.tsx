@@ -28,10 +28,26 @@ export function StartButton({ lot, label, testId, disabled, broadcaster, hasStre
   };
   return (
     <>
-      <GuardedButton meaning={lot.id} class="button big" disabled={disabled} data-testid={testId} onClick={() => (hasVideo ? start() : ask(lot.id))}><Gavel />{label}</GuardedButton>
+      <GuardedButton
+        meaning={lot.id}
+        class="button big"
+        disabled={disabled}
+        data-testid={testId}
+        onClick={() => (hasVideo ? start() : ask(lot.id))}
+      >
+        <Gavel />
+        {label}
+      </GuardedButton>
       {askingFor === lot.id && (
-        <Confirm title={t('studio.noVideo.title')} yes={t('studio.noVideo.yes')} onYes={start} onNo={() => ask(undefined)}>
-          <p class="muted" data-testid="no-video">{t('studio.noVideo.text', { title: lot.title })}</p>
+        <Confirm
+          title={t('studio.noVideo.title')}
+          yes={t('studio.noVideo.yes')}
+          onYes={start}
+          onNo={() => ask(undefined)}
+        >
+          <p class="muted" data-testid="no-video">
+            {t('studio.noVideo.text', { title: lot.title })}
+          </p>
         </Confirm>
       )}
     </>

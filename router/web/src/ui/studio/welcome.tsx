@@ -9,7 +9,9 @@ export function StudioWelcome(): VNode {
     <div class="studio-welcome">
       <h1 tabIndex={-1}>{t('studio.welcome', { site: site.value.name })}</h1>
       <p class="muted">{t('studio.intro')}</p>
-      <div class="panel"><SignIn hat="seller" label={t('studio.signin')} /></div>
+      <div class="panel">
+        <SignIn hat="seller" label={t('studio.signin')} />
+      </div>
     </div>
   );
 }

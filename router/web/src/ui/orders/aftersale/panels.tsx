@@ -19,7 +19,11 @@ export function AfterSalePanels({ order, hat }: { order: OrderPage; hat: Hat }):
   if (!summary) return null;
   return (
     <>
-      {summary.dispute && <p class="banner warn" data-testid="dispute"><DisputeLine dispute={summary.dispute} /></p>}
+      {summary.dispute && (
+        <p class="banner warn" data-testid="dispute">
+          <DisputeLine dispute={summary.dispute} />
+        </p>
+      )}
       {order.role === 'operator' && <Evidence auction={order.auction} />}
       <RatingPanel order={order} hat={hat} summary={summary} reload={reload} />
       <Thread order={order} hat={hat} summary={summary} reload={reload} />

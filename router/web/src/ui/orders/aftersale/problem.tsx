@@ -14,13 +14,19 @@ import { MAX_MESSAGE_LENGTH, SendError } from './thread';
 const ITEM_REASONS: ProblemReason[] = ['not_received', 'damaged', 'not_as_described', 'counterfeit'];
 const GENERAL_REASONS: ProblemReason[] = ['payment', 'other'];
 
-interface ProblemProps { order: OrderPage; hat: Hat; onReported: () => void }
+interface ProblemProps {
+  order: OrderPage;
+  hat: Hat;
+  onReported: () => void;
+}
 
 export function ProblemButton(props: ProblemProps): VNode {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class="button ghost" data-action="open_dispute" onClick={() => setOpen(true)}>{t('problem.title')}</button>
+      <button type="button" class="button ghost" data-action="open_dispute" onClick={() => setOpen(true)}>
+        {t('problem.title')}
+      </button>
       {isOpen && <ProblemDialog {...props} onClose={() => setOpen(false)} />}
     </>
   );
@@ -40,18 +46,36 @@ function ProblemDialog({ order, hat, onReported, onClose }: ProblemProps & { onC
       onClose();
     });
   };
-  const reasons = order.role === 'seller' || order.state === 'canceled' ? GENERAL_REASONS : [...ITEM_REASONS, ...GENERAL_REASONS];
+  const reasons =
+    order.role === 'seller' || order.state === 'canceled' ? GENERAL_REASONS : [...ITEM_REASONS, ...GENERAL_REASONS];
   return (
     <Dialog title={t('problem.title')} onClose={onClose} testId="problem">
       <p class="muted">{t('problem.intro', { title: order.title })}</p>
       <form class="stack" onSubmit={submit}>
         <fieldset class="plain-list">
           <legend class="quiet">{t('problem.why')}</legend>
-          {reasons.map((one) => <label key={one} class="choice"><input type="radio" name="reason" value={one} checked={reason === one} onChange={() => setReason(one)} />{t(`problem.reason.${one}`)}</label>)}
+          {reasons.map((one) => (
+            <label key={one} class="choice">
+              <input type="radio" name="reason" value={one} checked={reason === one} onChange={() => setReason(one)} />
+              {t(`problem.reason.${one}`)}
+            </label>
+          ))}
         </fieldset>
-        <label class="field">{t('problem.description')}<textarea name="description" rows={3} required maxLength={MAX_MESSAGE_LENGTH} value={description} onInput={(event) => setDescription(event.currentTarget.value)} /></label>
+        <label class="field">
+          {t('problem.description')}
+          <textarea
+            name="description"
+            rows={3}
+            required
+            maxLength={MAX_MESSAGE_LENGTH}
+            value={description}
+            onInput={(event) => setDescription(event.currentTarget.value)}
+          />
+        </label>
         <SendError problem={problem} />
-        <button type="submit" class="button big" disabled={!reason || !description.trim()} aria-disabled={isBusy}>{t('problem.send')}</button>
+        <button type="submit" class="button big" disabled={!reason || !description.trim()} aria-disabled={isBusy}>
+          {t('problem.send')}
+        </button>
       </form>
     </Dialog>
   );

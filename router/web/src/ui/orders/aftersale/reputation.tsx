@@ -18,7 +18,12 @@ export function SellerReputation({ seller }: { seller: string }): VNode | null {
   const { sold_count: sold, rating_count: count, average_rating: average } = reputation;
   return (
     <span class="reputation" data-testid="reputation">
-      {average != null && <span role="img" aria-label={t('rating.average', { average: average.toFixed(1), n: count })}><Star />{`${average.toFixed(1)} (${compact(count)})`}</span>}
+      {average != null && (
+        <span role="img" aria-label={t('rating.average', { average: average.toFixed(1), n: count })}>
+          <Star />
+          {`${average.toFixed(1)} (${compact(count)})`}
+        </span>
+      )}
       <span>{t('rating.sold', { n: compact(sold) })}</span>
     </span>
   );

@@ -14,20 +14,34 @@ import { ErrorLine } from '../../kit/states';
 
 export const MAX_MESSAGE_LENGTH = 2_000;
 
-interface ThreadProps { order: OrderPage; hat: Hat; summary: AfterSale; reload: () => void }
+interface ThreadProps {
+  order: OrderPage;
+  hat: Hat;
+  summary: AfterSale;
+  reload: () => void;
+}
 
 /** Loads the newest messages whenever a polled summary differs from them. The next poll repeats a request that fails. */
-function useMessages({ order, hat, summary }: ThreadProps): [OrderMessage[], (change: (loaded: OrderMessage[]) => OrderMessage[]) => void] {
+function useMessages({
+  order,
+  hat,
+  summary,
+}: ThreadProps): [OrderMessage[], (change: (loaded: OrderMessage[]) => OrderMessage[]) => void] {
   const [messages, setMessages] = useState<OrderMessage[]>([]);
   const last = messages.at(-1);
   useEffect(() => {
-    if ((last?.number ?? 0) === summary.message_count && last?.at_ms === (summary.last_message_ms ?? undefined)) return undefined;
+    if ((last?.number ?? 0) === summary.message_count && last?.at_ms === (summary.last_message_ms ?? undefined))
+      return undefined;
     let isCurrent = true;
-    listMessages(order, hat).then((newest) => isCurrent && setMessages((loaded) => mergeMessages(loaded, newest)), () => undefined);
+    listMessages(order, hat).then(
+      (newest) => isCurrent && setMessages((loaded) => mergeMessages(loaded, newest)),
+      () => undefined,
+    );
     return () => void (isCurrent = false);
   }, [summary]);
   useEffect(() => {
-    if (last && summary.unread_count > 0 && !document.hidden) markMessagesRead(order, hat, last.number).catch(() => undefined);
+    if (last && summary.unread_count > 0 && !document.hidden)
+      markMessagesRead(order, hat, last.number).catch(() => undefined);
   }, [summary, last?.number]);
   return [messages, setMessages];
 }
@@ -37,17 +51,26 @@ export function Thread(props: ThreadProps): VNode {
   const [messages, update] = useMessages(props);
   const earlier = useSingleAction();
   const first = messages[0]?.number ?? 1;
-  const loadEarlier = () => earlier.run(async () => {
-    const page = await listMessages(order, hat, first);
-    update((loaded) => (loaded[0]?.number === first ? [...page, ...loaded] : loaded));
-  });
+  const loadEarlier = () =>
+    earlier.run(async () => {
+      const page = await listMessages(order, hat, first);
+      update((loaded) => (loaded[0]?.number === first ? [...page, ...loaded] : loaded));
+    });
   return (
     <section class="panel stack" data-testid="thread">
       <h2 id="thread-title">{t('thread.title')}</h2>
       <div class="thread" role="log" aria-labelledby="thread-title" tabIndex={0} hidden={messages.length === 0}>
         <ol>
-          {first > 1 && <li class="thread-earlier"><button type="button" class="link" onClick={loadEarlier}>{t('thread.earlier')}</button></li>}
-          {messages.map((message) => <Bubble key={message.number} message={message} isOwn={message.by === order.role} />)}
+          {first > 1 && (
+            <li class="thread-earlier">
+              <button type="button" class="link" onClick={loadEarlier}>
+                {t('thread.earlier')}
+              </button>
+            </li>
+          )}
+          {messages.map((message) => (
+            <Bubble key={message.number} message={message} isOwn={message.by === order.role} />
+          ))}
         </ol>
       </div>
       <ErrorLine problem={earlier.problem} />
@@ -60,15 +83,27 @@ function Bubble({ message, isOwn }: { message: OrderMessage; isOwn: boolean }): 
   const { by, problem, text, at_ms: atMs } = message;
   return (
     <li class={isOwn ? 'own' : undefined} data-by={by}>
-      <p class="hint">{by === 'operator' && <Shield />}{`${t(`thread.by.${by}`)} · ${when(atMs)}`}</p>
-      <p class="bubble">{problem && <strong>{t('problem.reported', { reason: t(`problem.reason.${problem}`) })}</strong>}{text}</p>
+      <p class="hint">
+        {by === 'operator' && <Shield />}
+        {`${t(`thread.by.${by}`)} · ${when(atMs)}`}
+      </p>
+      <p class="bubble">
+        {problem && <strong>{t('problem.reported', { reason: t(`problem.reason.${problem}`) })}</strong>}
+        {text}
+      </p>
     </li>
   );
 }
 
 /** The general text for `limit` is about bids. */
 export const SendError = ({ problem }: { problem: Problem | undefined }): VNode =>
-  (problem?.code === 'limit' ? <p class="field-error" role="alert">{t('thread.full')}</p> : <ErrorLine problem={problem} />);
+  problem?.code === 'limit' ? (
+    <p class="field-error" role="alert">
+      {t('thread.full')}
+    </p>
+  ) : (
+    <ErrorLine problem={problem} />
+  );
 
 function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: () => void }): VNode {
   const [text, setText] = useState('');
@@ -88,8 +123,23 @@ function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: 
   return (
     <form class="composer-form" onSubmit={submit}>
       <div class="order-composer">
-        <textarea name="message" rows={2} maxLength={MAX_MESSAGE_LENGTH} aria-label={label} placeholder={label} value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        <button type="submit" class="icon-button soft" aria-label={t('thread.send')} aria-disabled={isBusy || !text.trim()}><Send /></button>
+        <textarea
+          name="message"
+          rows={2}
+          maxLength={MAX_MESSAGE_LENGTH}
+          aria-label={label}
+          placeholder={label}
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+        <button
+          type="submit"
+          class="icon-button soft"
+          aria-label={t('thread.send')}
+          aria-disabled={isBusy || !text.trim()}
+        >
+          <Send />
+        </button>
       </div>
       <SendError problem={problem} />
       <p class="hint">{t(order.role === 'operator' ? 'thread.hint.staff' : 'thread.hint')}</p>
