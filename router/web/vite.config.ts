@@ -9,7 +9,14 @@ const proxied = { target: backend, changeOrigin: true };
 export const BROWSERS = ['chrome111', 'edge111', 'firefox128', 'safari16', 'ios16'];
 
 export default defineConfig({
-  build: { target: BROWSERS, assetsInlineLimit: 0, modulePreload: { polyfill: false }, reportCompressedSize: false },
+  build: {
+    target: BROWSERS,
+    assetsInlineLimit: 0,
+    modulePreload: { polyfill: false },
+    reportCompressedSize: false,
+    // Every page loads the entry point's static imports, and they compress better as one file.
+    rolldownOptions: { output: { codeSplitting: { groups: [{ name: 'app', tags: ['$initial'] }] } } },
+  },
   test: { include: ['src/**/*.test.ts', 'dev/*.test.ts'] },
   server: {
     host: '127.0.0.1',
