@@ -173,7 +173,8 @@ export async function shot(page, name, options = {}) {
   await page.waitForSelector('[data-settling]', { state: 'detached' });
   await page.evaluate(() => window.scrollTo(0, 0));
   await page.screenshot({ path: join(ARTIFACTS, `${name}.png`), ...options });
-  const found = await page.evaluate(`(() => { ${axe.source}; return window.axe.run(document, { resultTypes: ['violations'] }); })()`);
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(`(() => { ${axe.source}; })()`);
+  const found = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }).then(({ violations }) => ({ violations })));
   const told = found.violations.map(({ id, help, nodes }) => `${id} (${help}): ${nodes.slice(0, 3).map((node) => node.html.slice(0, 160)).join(' | ')}`);
   assert.deepEqual(told, [], `${name}: axe`);
 }

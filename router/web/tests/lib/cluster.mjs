@@ -133,7 +133,7 @@ function handle(nodes, child, dir, name, initialNodes = 3) {
     async api(node, path, options = {}) {
       for (let attempt = 1; ; attempt += 1) {
         const response = await fetch(base(node) + path, options);
-        if (response.ok) return response.json();
+        if (response.ok) return response.status === 204 ? undefined : response.json();
         const text = await response.text();
         if (![503, 504].includes(response.status) || attempt >= 40) throw new Error(`${path}: ${response.status} ${text}`);
         await new Promise((done) => setTimeout(done, 250));
