@@ -40,7 +40,7 @@ export const parcels = {
   'tracking.help':
     'Fill in the shipping list, or use your carrier’s file. Each row needs a parcel’s reference or an ' +
     'order number, and a tracking number.',
-  'tracking.file': 'CSV or Excel file',
+  'tracking.file': 'Choose CSV or Excel file',
   'tracking.carrier': 'Carrier for rows that name none',
   'tracking.noColumn': 'No column is named “Tracking number”. Add that heading and choose the file again.',
   'tracking.noRows': 'The column of tracking numbers is empty.',
@@ -83,6 +83,5 @@ export const parcels = {
   'recap.viewParcels': 'View parcels',
   'recap.viewShow': 'View show page',
   'recap.results': 'Results',
-  'recap.notRun.one': '{n} lot didn’t run and is a draft again.',
-  'recap.notRun.other': '{n} lots didn’t run and are drafts again.',
+  'recap.notRun': 'Any lots that didn’t run are drafts again, ready for your next show.',
 } as const;

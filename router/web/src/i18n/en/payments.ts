@@ -135,7 +135,7 @@ export const payments = {
   'setup.shipping': 'Shipping fees',
   'setup.shipping.text': 'A lot’s fee is fixed when it starts. Without one, it ships free.',
   'setup.shipping.short': 'No {currency} shipping fee: this lot ships free',
-  'setup.unrated': 'You have lots in {currencies} but no shipping fee for them, so they ship free.',
+  'setup.unrated': 'Until you set a fee, lots priced in {currencies} ship free.',
   'unpaid.action': 'Cancel and run again',
   'unpaid.ask': 'Cancel this sale?',
   'unpaid.text': '{name} will no longer be able to pay for “{title}”, and it goes back into your queue.',

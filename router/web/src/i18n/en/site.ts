@@ -67,7 +67,7 @@ export const site = {
   'card.ended': 'Show ended',
 
   'search.label': 'Search',
-  'search.placeholder': 'Search shows, lots and sellers',
+  'search.placeholder': 'Shows, lots, sellers',
   'search.browse': 'All shows and auctions',
   'search.resultsFor': 'Results for “{text}”',
   'search.state.all': 'All',

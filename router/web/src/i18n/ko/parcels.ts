@@ -41,7 +41,7 @@ export const parcels: Record<keyof typeof en, string> = {
   'tracking.title': '운송장 일괄 등록',
   'tracking.help':
     '발송 목록에 운송장 번호를 채우거나 택배사에서 받은 파일을 올려 주세요. 행마다 포장 명세서 번호나 주문 번호, 그리고 운송장 번호가 있어야 해요.',
-  'tracking.file': 'CSV 또는 엑셀 파일',
+  'tracking.file': 'CSV·엑셀 파일 선택',
   'tracking.carrier': '택배사가 없는 행에 쓸 택배사',
   'tracking.noColumn': '‘운송장 번호’ 열이 없어요. 열 이름을 넣고 파일을 다시 선택해 주세요.',
   'tracking.noRows': '운송장 번호 열이 비어 있어요.',
@@ -82,6 +82,5 @@ export const parcels: Record<keyof typeof en, string> = {
   'recap.viewParcels': '배송 관리',
   'recap.viewShow': '라이브 페이지 보기',
   'recap.results': '상품별 결과',
-  'recap.notRun.one': '진행하지 않은 상품 {n}개는 임시 저장 상태로 돌아갔어요.',
-  'recap.notRun.other': '진행하지 않은 상품 {n}개는 임시 저장 상태로 돌아갔어요.',
+  'recap.notRun': '진행하지 않은 상품은 임시 저장되어 다음 라이브에 올릴 수 있어요.',
 };

@@ -31,7 +31,7 @@ import { Dialog } from '../kit/dialog';
 import { toast } from '../kit/toast';
 import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from '../studio/fields';
 import { useOfferedLevels } from '../studio/level';
-import { FileButton, PHOTO_ACCEPT } from './filebutton';
+import { FileButton, PHOTO_ACCEPT } from '../kit/filebutton';
 import { COLUMN_LABELS, type PreviewEntry, PreviewRows } from './previewrows';
 
 interface ImportProps {

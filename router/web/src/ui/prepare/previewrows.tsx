@@ -148,7 +148,7 @@ function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: Previ
               {message}
             </p>
           ))}
-          {checked.ok && !isShifted && <p class="hint money truncate">{summary(checked.body, checked.quantity)}</p>}
+          {checked.ok && !isShifted && <p class="hint money clamp">{summary(checked.body, checked.quantity)}</p>}
         </div>
       </div>
     </li>

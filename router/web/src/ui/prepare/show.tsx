@@ -26,7 +26,7 @@ import { ShowEditor } from '../studio/editors';
 import { ErrorBanner } from '../studio/fields';
 import { MediaEditor } from '../studio/media';
 import { LotQueue } from '../studio/queue';
-import { FileButton, PHOTO_ACCEPT } from './filebutton';
+import { FileButton, PHOTO_ACCEPT } from '../kit/filebutton';
 import { Moderators } from './moderators';
 
 const PhotoImport = lazy(async () => (await import('./import')).PhotoImport);
@@ -66,21 +66,22 @@ function Preparation({ room, show }: ShowProps): VNode {
   return (
     <div class="prepare" data-testid="prepare" data-lots={show.lots.length}>
       <Heading room={room} show={show} />
-      <section class="panel stack prepare-cover" aria-labelledby="cover-title" data-testid="show-cover">
-        <div>
-          <h2 id="cover-title">{t('goods.cover')}</h2>
-          <p class="muted small">{t('prepare.coverText')}</p>
-        </div>
-        <MediaEditor owner={show.id} />
-      </section>
-      <Lots room={room} show={show} />
+      {/* In one column, the checklist would be out of sight below a long queue. */}
       <div class="stack prepare-setup">
-        <SetupChecklist currencies={currencies} doneTitle={t('prepare.setup')} />
-        <section class="panel stack" aria-labelledby="moderators-title">
-          <h2 id="moderators-title">{t('moderators.title')}</h2>
-          <Moderators room={room} previous={shows?.find((other) => other.created_at_ms < show.created_at_ms)?.id} />
+        <section class="panel stack" aria-labelledby="cover-title" data-testid="show-cover">
+          <div>
+            <h2 id="cover-title">{t('goods.cover')}</h2>
+            <p class="muted small">{t('prepare.coverText')}</p>
+          </div>
+          <MediaEditor owner={show.id} />
         </section>
+        <SetupChecklist currencies={currencies} doneTitle={t('prepare.setup')} />
       </div>
+      <Lots room={room} show={show} />
+      <section class="panel stack prepare-moderators" aria-labelledby="moderators-title">
+        <h2 id="moderators-title">{t('moderators.title')}</h2>
+        <Moderators room={room} previous={shows?.find((other) => other.created_at_ms < show.created_at_ms)?.id} />
+      </section>
     </div>
   );
 }

@@ -14,7 +14,9 @@ import type { Problem } from '../../core/types';
 import { reason, t, tn } from '../../i18n';
 import { problemOf, Refused } from '../../net/api';
 import { loadParcels, shipParcel } from '../../net/parcels';
+import { List } from '../icons';
 import { Sheet } from '../kit/dialog';
+import { FileButton } from '../kit/filebutton';
 import { GuardedButton } from '../kit/guarded';
 import { partyName } from '../kit/names';
 import { tableErrorText } from '../kit/tableerror';
@@ -48,8 +50,7 @@ export function TrackingImport({ onShipped, onClose }: { onShipped: () => void; 
   const [loaded, setLoaded] = useState<LoadedFile | string | undefined>(undefined);
   const [isLoading, setLoading] = useState(false);
   const latest = useRef<File | undefined>(undefined);
-  const choose = async (input: HTMLInputElement) => {
-    const file = input.files?.[0];
+  const choose = async ([file]: File[]) => {
     if (!file) return;
     latest.current = file;
     setLoaded(undefined);
@@ -62,16 +63,13 @@ export function TrackingImport({ onShipped, onClose }: { onShipped: () => void; 
   return (
     <Sheet title={t('tracking.title')} class="tracking-import" testId="tracking-import" onClose={onClose}>
       <p class="muted">{t('tracking.help')}</p>
-      <label class="field">
-        {t('tracking.file')}
-        {/* Clearing the value lets the seller choose the same file again after correcting it. */}
-        <input
-          type="file"
-          accept={TABLE_ACCEPT}
-          onClick={(event) => (event.currentTarget.value = '')}
-          onChange={(event) => void choose(event.currentTarget)}
-        />
-      </label>
+      <div class="lever-row">
+        <FileButton accept={TABLE_ACCEPT} testId="tracking-file" onFiles={(files) => void choose(files)}>
+          <List />
+          {t('tracking.file')}
+        </FileButton>
+        <p class="hint">{latest.current?.name}</p>
+      </div>
       {isLoading && (
         <p role="status">
           <span class="spinner" aria-hidden="true" />

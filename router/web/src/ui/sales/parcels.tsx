@@ -174,7 +174,7 @@ function Tools({ show, toShip, onShipped }: { show: string; toShip: number; onSh
   const { isBusy, problem, run } = useSingleAction();
   const download = () => run(async () => saveFile('shipping-list.xlsx', await exportShippingList(scopeOf(show))));
   return (
-    <div class="lever-row">
+    <div class="lever-row parcel-tools">
       {toShip > 0 && (
         <>
           <a class="button" href={salesHref({ show, slips: 'all' })} data-testid="open-slips">

@@ -1,5 +1,5 @@
 /** What the seller sees when a show has ended: its money, its buyers, its parcels and the result of each lot. */
-import type { VNode } from 'preact';
+import { Fragment, type VNode } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { orderHref } from '../../core/order';
 import type { RecapLot } from '../../core/recap';
@@ -45,7 +45,14 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
         </h1>
         <p class="muted">{t('recap.ended', { when: when(show.ended_at_ms ?? show.created_at_ms) })}</p>
       </div>
-      <p class="recap-summary money">{summary.filter(Boolean).join(' · ')}</p>
+      <p class="recap-summary money">
+        {summary.filter(Boolean).map((part, index) => (
+          <Fragment key={part}>
+            {index > 0 && ' · '}
+            <span>{part}</span>
+          </Fragment>
+        ))}
+      </p>
       {recap && <SalesFigures totals={recap.totals} buyers={recap.buyers} parcelsToShip={recap.parcels_to_ship} />}
       <div class="lever-row">
         {sold.length + sales.size > 0 && (
@@ -70,7 +77,7 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
           <LotResult key={lot.auction} lot={lot} sale={sales.get(lot.auction)} />
         ))}
       </ol>
-      {lots.length > closed.length && <p class="hint">{tn('recap.notRun', lots.length - closed.length)}</p>}
+      <p class="hint">{t('recap.notRun')}</p>
     </div>
   );
 }
@@ -84,7 +91,7 @@ function LotResult({ lot, sale }: { lot: Lot; sale: RecapLot | undefined }): VNo
         <Cover id={auction} known={lot.cover ?? null} />
       </span>
       <div class="item-text">
-        <a class="item-link truncate" href={target}>
+        <a class="item-link clamp" href={target}>
           {lot.title}
         </a>
         {winner && (

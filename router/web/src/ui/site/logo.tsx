@@ -67,11 +67,11 @@ export function LogoPanel(): VNode {
           data-testid="logo-file"
           onChange={(event) => upload(event.currentTarget)}
         />
-        <button type="button" class="button soft" aria-disabled={isBusy} onClick={() => picker.current?.click()}>
+        <button type="button" class="button small soft" aria-disabled={isBusy} onClick={() => picker.current?.click()}>
           {t('siteadmin.logo.upload')}
         </button>
         {site.value.logo_url && (
-          <GuardedButton class="button ghost-danger" onClick={() => run(() => removeLogo().then(applySite))}>
+          <GuardedButton class="button small ghost-danger" onClick={() => run(() => removeLogo().then(applySite))}>
             {t('siteadmin.logo.remove')}
           </GuardedButton>
         )}
