@@ -54,9 +54,22 @@ test('a hundred lots are imported after a row is corrected in the preview', OPTI
   await b.fits(page);
 
   // The next show starts in the seller's currency, although the page is in English.
-  await studio.prepareShow(cluster, seller, 'Saturday teaware');
+  const nextShow = await studio.prepareShow(cluster, seller, 'Saturday teaware');
   await page.click(b.at('add-lot'));
   assert.equal(await page.inputValue('#f-start'), '10,000');
+
+  // The lots that the first show did not run move to the next one together.
+  const headers = await act.asSeller(seller);
+  await cluster.api(act.node(cluster, 1), `/api/v1/shows/${show}/end`, { method: 'POST', headers, body: '{}' });
+  await page.click('[data-mode=drafts]');
+  await page.waitForSelector(`${b.at('add-all-drafts')}:has-text("100")`);
+  await b.shot(page, 'prepare-drafts-en-390');
+  await page.click(b.at('add-all-drafts'));
+  await page.waitForSelector(`${b.at('prepare')}[data-lots="100"]`, { timeout: 90_000 });
+  assert.deepEqual(
+    (await lotsOf(nextShow)).map(({ title }) => title),
+    rows.map((_, index) => `찻잔 ${index + 1}`),
+  );
   assert.deepEqual(seller.errors, []);
   await seller.context.close();
 });

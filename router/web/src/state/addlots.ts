@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Body } from '../core/draft';
 import { type Item, planLots } from '../core/import/plan';
-import { LotSubmission, type SubmissionPorts } from '../core/import/submit';
+import { BATCH_LOTS, LotSubmission, type SubmissionPorts } from '../core/import/submit';
 import { deleteAuction, problemOf } from '../net/api';
 import { addLots, createDraft } from '../net/studio';
 import { rememberCurrency } from './currency';
@@ -29,6 +29,14 @@ const portsOf = (room: ShowRoom): SubmissionPorts<File> => ({
   queue: async (lots) => room.changed(await withinRateLimit(() => addLots(room.id, lots))),
   upload: enqueueUploads,
 });
+
+/** Appends existing drafts to the show's queue, in this order. */
+export async function queueDrafts(room: ShowRoom, drafts: readonly { id: string }[]): Promise<void> {
+  const lots = drafts.map(({ id }) => ({ auction: id }));
+  for (let start = 0; start < lots.length; start += BATCH_LOTS) {
+    await portsOf(room).queue(lots.slice(start, start + BATCH_LOTS));
+  }
+}
 
 /** The server refuses to delete a draft that did reach the show. */
 function discard(submission: LotSubmission<File> | undefined): void {

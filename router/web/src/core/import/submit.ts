@@ -4,7 +4,7 @@ import { freshId } from '../names';
 import type { PlannedLot } from './plan';
 
 /** Half the server's limit, so that progress is visible. */
-const BATCH_LOTS = 25;
+export const BATCH_LOTS = 25;
 /** Concurrent requests, which leave one of a browser's six connections to the rest of the page. */
 const CONCURRENT_DRAFTS = 5;
 

@@ -228,6 +228,7 @@ export const studio = {
   'studio.add.inherited': '{format} · {step} increments. Change these under Full listing.',
   'studio.add.submit': 'Add to queue',
   'studio.add.one': 'Add',
+  'studio.add.all': 'Add all {n} drafts',
   'studio.add.noDrafts': 'You have no drafts to add.',
   'studio.lot.none': 'Lots run in the order they appear here. You can add and reorder them while you’re live.',
   'studio.lot.move': 'Reorder {title}: drag, or use the up and down arrow keys',

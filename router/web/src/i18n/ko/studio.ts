@@ -229,6 +229,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.add.inherited': '{format} · 입찰 단위 {step}. 상세 등록에서 바꿀 수 있어요.',
   'studio.add.submit': '라이브에 추가',
   'studio.add.one': '추가',
+  'studio.add.all': '{n}개 모두 추가',
   'studio.add.noDrafts': '불러올 임시 저장 상품이 없어요.',
   'studio.lot.none': '추가한 순서대로 경매가 진행돼요. 방송 중에도 상품을 추가하거나 순서를 바꿀 수 있어요.',
   'studio.lot.move': '{title} 순서 변경: 드래그하거나 위아래 방향키를 누르세요',

@@ -7,11 +7,11 @@ import { fitsNumber, parseQuantity } from '../../core/import/plan';
 import { parseMoney } from '../../core/money';
 import type { Show } from '../../core/show';
 import type { Auction } from '../../core/types';
-import { money, t } from '../../i18n';
+import { locale, money, t } from '../../i18n';
 import { listAuctions } from '../../net/api';
 import { addLot, listOwnShows } from '../../net/studio';
 import { useAction } from '../../state/action';
-import { useLotAdder } from '../../state/addlots';
+import { queueDrafts, useLotAdder } from '../../state/addlots';
 import { type ListingDraft, useListingDraft } from '../../state/listing';
 import { useLooks } from '../../state/looks';
 import type { ShowRoom } from '../../state/show';
@@ -226,7 +226,8 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
         listOwnShows(signal),
       ]);
       const taken = new Set(shows.flatMap(({ lots }) => lots.map(({ auction }) => auction)));
-      return items.filter(({ id }) => !taken.has(id));
+      const byTitle = new Intl.Collator(locale.peek(), { numeric: true });
+      return items.filter(({ id }) => !taken.has(id)).sort((a, b) => byTitle.compare(a.title, b.title));
     },
     [show.id],
   );
@@ -239,9 +240,20 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
       <SkeletonRows />
     );
   const available = drafts.filter(({ id }) => !show.lots.some(({ auction }) => auction === id));
+  const addable = available.filter((listing) => isAtLeast(levelOf(listing), show.bidder_level));
   return (
     <div class="queue">
       <ErrorBanner text={action.error} />
+      {addable.length > 1 && (
+        <GuardedButton
+          class="button big soft"
+          data-testid="add-all-drafts"
+          aria-disabled={action.isBusy}
+          onClick={() => action.isBusy || action.run(() => queueDrafts(room, addable))}
+        >
+          {t('studio.add.all', { n: addable.length })}
+        </GuardedButton>
+      )}
       {available.length === 0 && <p class="empty">{t('studio.add.noDrafts')}</p>}
       <ul>
         {available.map((listing, index) => (
@@ -255,7 +267,7 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
                 <span class="truncate">{termsLine(listing)}</span>
               </span>
             </div>
-            {isAtLeast(levelOf(listing), show.bidder_level) ? (
+            {addable.includes(listing) ? (
               <GuardedButton
                 meaning={index}
                 class="button small soft"
