@@ -112,6 +112,7 @@ fn postprocess(api: &mut Value) {
         "ExternalPayment",
         "AuctionEdit",
         "NewOffer",
+        "NewPreBid",
         "ReadPosition",
     ] {
         mark_unsigned(&mut api["components"]["schemas"][request]);

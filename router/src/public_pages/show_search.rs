@@ -85,6 +85,7 @@ pub(crate) struct ShowSearchResults {
     /// In the order of their shows and queues. Only the first matching copy of an item is listed.
     lots: Vec<QueuedLotCard>,
     /// The number of matching lots, which may be more than are listed.
+    #[schema(value_type = u64)]
     lot_count: usize,
     /// Live and scheduled auctions that need their description to match. `GET /api/v1/search` finds the others.
     auctions: Vec<AuctionBody>,

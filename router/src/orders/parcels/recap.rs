@@ -41,10 +41,13 @@ pub(crate) struct ShowRecap {
     lots: Vec<RecapLot>,
     totals: Vec<RecapTotal>,
     /// The number of buyers, without those whose orders were all canceled.
+    #[schema(value_type = u64)]
     buyers: usize,
     /// The number of parcels. A buyer's lots that await checkout count as one.
+    #[schema(value_type = u64)]
     parcels: usize,
     /// The number of parcels with a paid lot that has not shipped.
+    #[schema(value_type = u64)]
     parcels_to_ship: usize,
 }
 
