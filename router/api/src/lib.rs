@@ -14,6 +14,7 @@ mod event;
 mod moderation;
 mod order;
 mod show;
+pub mod webhook;
 
 pub use account::{Session, User};
 pub use auction::{Auction, BidderLevel, Reserve, Rush, SoftClose, StreamLocation};

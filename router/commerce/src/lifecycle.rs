@@ -12,10 +12,9 @@ use crate::{
     webhooks::{self, WebhookEvent},
 };
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Id, Outcome, Phase};
+use auction::{AuctionId, AuctionView, Id, Phase};
 use marketplace::outbox::{AUCTION_CLOSED, AUCTION_OPENED, AUCTION_QUEUE};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 pub(crate) fn register(registry: &mut Registry) {
     registry.job::<AuctionOpened>().job::<AuctionClosed>();
@@ -28,16 +27,6 @@ async fn read_auction(cx: &Context, id: &Id) -> Result<Option<AuctionView>> {
         return Ok(None);
     };
     cx.ports.cluster.auction(&auction, Consistency::Linearizable).await
-}
-
-fn webhook_data(view: &AuctionView) -> Value {
-    let definition = &view.definition;
-    json!({
-        "auction": view.id,
-        "title": definition.title,
-        "seller": definition.seller,
-        "currency": definition.terms.currency,
-    })
 }
 
 /// Schedules the deliveries of an auction's event. A repeat delivers it again under the same id.
@@ -74,7 +63,8 @@ async fn announce_start(cx: &Context, view: &AuctionView) -> Result<()> {
         return Ok(());
     };
     let occurrence = format!("{} {opened_ms}", view.id);
-    let event = WebhookEvent::new("auction.started", &occurrence, &webhook_data(view), opened_ms);
+    let data = webhooks::auction_started_data(view);
+    let event = WebhookEvent::new("auction.started", &occurrence, &data, opened_ms);
     publish(cx, &view.id, event).await
 }
 
@@ -82,13 +72,7 @@ async fn announce_close(cx: &Context, view: &AuctionView) -> Result<()> {
     let Phase::Closed(outcome) = view.phase else {
         return Ok(());
     };
-    let (mut data, winner) = (
-        webhook_data(view),
-        view.leader.as_ref().filter(|_| outcome == Outcome::Sold),
-    );
-    data["outcome"] = json!(outcome.as_str());
-    data["winner"] = json!(winner);
-    data["price"] = json!(winner.map(|_| view.price));
+    let data = webhooks::auction_closed_data(view, outcome);
     let occurrence = format!("{} {}", view.id, hex::encode(view.hash));
     publish(
         cx,

@@ -10,6 +10,7 @@ mod openapi;
 mod problem_catalog;
 mod routes;
 mod tags;
+mod webhooks;
 
 use crate::{
     app_state::AppState,

@@ -1,7 +1,8 @@
 //! Generates the OpenAPI document from the annotations of the handlers in the route table.
 
-use super::{asyncapi::ClientFrame, deprecated, routes::RouteTable, tags};
+use super::{asyncapi::ClientFrame, deprecated, routes::RouteTable, tags, webhooks};
 use crate::frames::ServerFrame;
+use ::api::webhook::{AuctionClosedData, AuctionStartedData, OrderEventData};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use utoipa::{
@@ -12,7 +13,7 @@ use utoipa::{
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Rushroom", description = "Live auctions in which bids shorten the countdown. docs/api/websocket.md describes the WebSocket API."),
-    components(schemas(ServerFrame, ClientFrame)),
+    components(schemas(ServerFrame, ClientFrame, AuctionStartedData, AuctionClosedData, OrderEventData)),
     modifiers(&Bearer)
 )]
 struct Api;
@@ -294,6 +295,7 @@ pub(super) fn document() -> Value {
         require_fields(&mut api["components"]["schemas"][response]);
     }
     tags::document(&mut api);
+    webhooks::document(&mut api);
     deprecated::document_routes(&mut api["paths"]);
     inline_join_variant(&mut api["components"]["schemas"]);
     postprocess(&mut api);
@@ -441,11 +443,13 @@ mod tests {
             .as_object()
             .unwrap()
             .values()
+            .chain(api["webhooks"].as_object().unwrap().values())
             .flat_map(|item| item.as_object().unwrap().values());
         let mut names: Vec<&str> = operations
             .map(|operation| operation["operationId"].as_str().unwrap())
             .collect();
         assert!(names.contains(&"getAuctionEvents"), "{names:?}");
+        assert!(names.contains(&"onOrderCheckedOut"), "{names:?}");
         let all = names.len();
         names.sort_unstable();
         names.dedup();

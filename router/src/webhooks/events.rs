@@ -3,9 +3,12 @@
 //! Payloads list their fields one by one and carry no address, name or note.
 
 use crate::fulfillment::Lot;
-use auction::{AuctionView, Outcome, Phase};
-use commerce::{orders::model::LineState, webhooks::WebhookEvent};
-use serde_json::json;
+use api::webhook::OrderEventData;
+use auction::{AuctionView, Phase};
+use commerce::{
+    orders::model::LineState,
+    webhooks::{WebhookEvent, auction_closed_data, auction_started_data},
+};
 
 /// Tells the close of an auction that a restore has rewound, and its orders, from those that the restore discarded. For
 /// any other auction it is empty, so the ids are those of release 0.2.0.
@@ -22,22 +25,18 @@ pub(super) fn auction_events(view: &AuctionView, now_ms: u64) -> Vec<WebhookEven
         // An auction that is canceled before its start has one event.
         Phase::Closed(outcome) => (view.seq > 1, Some(outcome)),
     };
-    let (id, definition) = (view.id.as_str(), &view.definition);
-    let mut data = json!({
-        "auction": id,
-        "title": definition.title,
-        "seller": definition.seller.as_str(),
-        "currency": definition.terms.currency.as_str(),
-    });
+    let id = view.id.as_str();
     let mut events = Vec::new();
     if has_started {
-        events.push(WebhookEvent::new("auction.started", id, &data, now_ms));
+        events.push(WebhookEvent::new(
+            "auction.started",
+            id,
+            &auction_started_data(view),
+            now_ms,
+        ));
     }
     if let Some(outcome) = outcome {
-        let winner = view.leader.as_ref().filter(|_| outcome == Outcome::Sold);
-        data["outcome"] = json!(outcome.as_str());
-        data["winner"] = json!(winner.map(String::from));
-        data["price"] = json!(winner.map(|_| view.price));
+        let data = auction_closed_data(view, outcome);
         let occurrence = format!("{id}{}", restore_suffix(view));
         events.push(WebhookEvent::new("auction.closed", &occurrence, &data, now_ms));
     }
@@ -46,19 +45,23 @@ pub(super) fn auction_events(view: &AuctionView, now_ms: u64) -> Vec<WebhookEven
 
 pub(super) fn order_events(view: &AuctionView, lot: &Lot, now_ms: u64) -> Vec<WebhookEvent> {
     let (order, fulfillment, status) = (&lot.order, &lot.fulfillment, lot.status());
-    let data = json!({
-        "auction": lot.auction.as_str(),
-        "number": lot.number(),
-        "offer": order.offer,
-        "status": status,
-        "seller": order.seller.as_str(),
-        "buyer": order.buyer.as_str(),
-        "currency": order.currency.as_str(),
-        "amount": order.amount,
-        "shipping_fee": fulfillment.shipping_fee,
-        "total": lot.total(),
-        "combined": fulfillment.combined,
-    });
+    let data = OrderEventData {
+        auction: lot.auction.as_str().to_owned(),
+        number: lot.number(),
+        offer: order.offer,
+        status: status.as_str().to_owned(),
+        state: None,
+        seller: order.seller.as_str().to_owned(),
+        buyer: order.buyer.as_str().to_owned(),
+        currency: order.currency.as_str().to_owned(),
+        amount: order.amount,
+        shipping_fee: fulfillment.shipping_fee,
+        total: lot.total(),
+        refunded: None,
+        amount_due: None,
+        combined: fulfillment.combined.clone(),
+        sequence: None,
+    };
     let is_paid = matches!(status, LineState::Paid | LineState::Shipped | LineState::Delivered);
     let once = |has_happened: bool| has_happened.then_some(0);
     // A checkout or a report can be repeated, so its time is part of the id.
@@ -120,6 +123,15 @@ mod tests {
             });
         }
         shard.view(&auction).unwrap()
+    }
+
+    #[test]
+    fn a_close_has_the_body_of_release_0_2_0() {
+        let body = concat!(
+            r#"{"data":{"auction":"jar","currency":"KRW","outcome":"cancelled","price":null,"seller":"sue","#,
+            r#""title":"A jar","winner":null},"timestamp":"1970-01-01T00:00:00Z","type":"auction.closed"}"#
+        );
+        assert_eq!(auction_events(&closed_auction(), 0)[1].body, body);
     }
 
     #[test]

@@ -19,7 +19,7 @@ static FRAMES: LazyLock<HashMap<&str, Validator>> = LazyLock::new(|| {
         .into()
 });
 
-fn forbid_unknown_fields(schema: &mut Value) {
+pub(crate) fn forbid_unknown_fields(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             if fields.get("properties").is_some_and(Value::is_object) {

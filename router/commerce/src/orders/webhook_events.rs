@@ -2,8 +2,8 @@
 
 use super::model::{Event, EventKind, Line, LineState, Order};
 use crate::{ids::base32, webhooks::WebhookEvent};
+use api::webhook::{ORDER_EVENT_TYPES, OrderEventData};
 use auction::AuctionId;
-use serde_json::{Value, json};
 
 /// The order number that people quote, such as `7K3M-9QXA-2B`. Each offer of a lot has its own.
 #[must_use]
@@ -74,24 +74,25 @@ impl Order {
     }
 }
 
-fn webhook_data(order: &Order, at: usize) -> Value {
+fn webhook_data(order: &Order, at: usize, sequence: u64) -> OrderEventData {
     let line = &order.lines[at];
-    json!({
-        "auction": line.auction,
-        "number": order_number(&line.auction, line.offer),
-        "offer": line.offer,
-        "status": first_api_status(line),
-        "state": line.state,
-        "seller": order.seller,
-        "buyer": line.buyer,
-        "currency": order.currency,
-        "amount": line.price,
-        "shipping_fee": line.shipping_fee,
-        "total": line.total(),
-        "refunded": line.refunded(),
-        "amount_due": order.amount_due(at),
-        "combined": order.combined_with(at),
-    })
+    OrderEventData {
+        auction: line.auction.as_str().to_owned(),
+        number: order_number(&line.auction, line.offer),
+        offer: line.offer,
+        status: first_api_status(line).as_str().to_owned(),
+        state: Some(line.state.as_str().to_owned()),
+        seller: order.seller.as_str().to_owned(),
+        buyer: line.buyer.as_str().to_owned(),
+        currency: order.currency.as_str().to_owned(),
+        amount: line.price,
+        shipping_fee: line.shipping_fee,
+        total: line.total(),
+        refunded: Some(line.refunded()),
+        amount_due: Some(order.amount_due(at)),
+        combined: order.combined_with(at).into_iter().map(str::to_owned).collect(),
+        sequence: Some(sequence),
+    }
 }
 
 /// `sequence` is the event's number in the seller's partition. It does not repeat, even after a restore.
@@ -99,10 +100,13 @@ pub(super) fn order_webhooks(order: &Order, event: &Event, sequence: u64) -> Vec
     let Some(kind) = webhook_type(event.kind) else {
         return Vec::new();
     };
+    debug_assert!(
+        ORDER_EVENT_TYPES.iter().any(|(listed, _)| *listed == kind),
+        "{kind} is missing from the API description"
+    );
     let webhook = |at: &usize| {
         let occurrence = format!("{} {sequence} {}", order.lines[*at].key(), event.at_ms);
-        let mut data = webhook_data(order, *at);
-        data["sequence"] = json!(sequence);
+        let data = webhook_data(order, *at, sequence);
         WebhookEvent::new(kind, &occurrence, &data, event.at_ms)
     };
     event.lines.iter().map(webhook).collect()

@@ -13,9 +13,11 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
+use api::webhook::{AuctionClosedData, AuctionStartedData};
 use async_trait::async_trait;
+use auction::{AuctionView, Outcome};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Retry delays as multiples of the first. From 5 seconds, this is the specification's schedule of about three days.
@@ -39,12 +41,40 @@ pub struct WebhookEvent {
 impl WebhookEvent {
     /// `occurrence` must tell this event from every other of its type, including those before a restore.
     #[must_use]
-    pub fn new(kind: &str, occurrence: &str, data: &Value, at_ms: u64) -> WebhookEvent {
+    pub fn new(kind: &str, occurrence: &str, data: &impl Serialize, at_ms: u64) -> WebhookEvent {
         let timestamp = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string();
         WebhookEvent {
             id: format!("msg_{}", short_hash(&format!("{kind} {occurrence}"), 16)),
             body: json!({"type": kind, "timestamp": timestamp, "data": data}).to_string(),
         }
+    }
+}
+
+/// The data of an auction's `auction.started` event.
+#[must_use]
+pub fn auction_started_data(view: &AuctionView) -> AuctionStartedData {
+    let definition = &view.definition;
+    AuctionStartedData {
+        auction: view.id.as_str().to_owned(),
+        title: definition.title.clone(),
+        seller: definition.seller.as_str().to_owned(),
+        currency: definition.terms.currency.as_str().to_owned(),
+    }
+}
+
+/// The data of an auction's `auction.closed` event.
+#[must_use]
+pub fn auction_closed_data(view: &AuctionView, outcome: Outcome) -> AuctionClosedData {
+    let started = auction_started_data(view);
+    let winner = view.leader.as_ref().filter(|_| outcome == Outcome::Sold);
+    AuctionClosedData {
+        auction: started.auction,
+        title: started.title,
+        seller: started.seller,
+        currency: started.currency,
+        outcome: outcome.as_str().to_owned(),
+        winner: winner.map(String::from),
+        price: winner.map(|_| view.price),
     }
 }
 

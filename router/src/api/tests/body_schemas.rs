@@ -83,7 +83,8 @@ fn untyped_places(api: &Value) -> BTreeSet<String> {
         visited: BTreeSet::new(),
         found: BTreeSet::new(),
     };
-    for (path, item) in api["paths"].as_object().into_iter().flatten() {
+    let sections = [api["paths"].as_object(), api["webhooks"].as_object()];
+    for (path, item) in sections.into_iter().flatten().flatten() {
         for (method, operation) in item.as_object().into_iter().flatten() {
             finder.operation(&format!("{method} {path}"), operation);
         }

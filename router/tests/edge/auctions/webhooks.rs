@@ -1,6 +1,7 @@
-//! Webhooks, against a receiver on loopback: signatures, retries with stable ids, and no redirects.
+//! Webhooks, against a receiver on loopback: signatures, schemas, retries with stable ids, and no redirects.
 
 use super::checkout::{STREET, Shop};
+use crate::frame_schemas::forbid_unknown_fields;
 use axum::{
     Router,
     http::{HeaderMap, StatusCode, Uri},
@@ -9,7 +10,7 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use parking_lot::Mutex;
 use ring::hmac;
 use router::{WebhookConfig, WebhookEndpoint};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -40,6 +41,20 @@ async fn start_receiver() -> (String, mpsc::UnboundedReceiver<(Uri, HeaderMap, S
     (url, requests)
 }
 
+/// Panics unless a delivery has the headers and exactly the fields that the OpenAPI document gives its type.
+fn check_description(api: &Value, headers: &HeaderMap, event: &Value) {
+    let operation = &api["webhooks"][event["type"].as_str().unwrap()]["post"];
+    for parameter in operation["parameters"].as_array().unwrap() {
+        assert!(headers.contains_key(parameter["name"].as_str().unwrap()), "{parameter}");
+    }
+    let body = &operation["requestBody"]["content"]["application/json"]["schema"];
+    let mut schema = json!({"$ref": body["$ref"], "components": api["components"]});
+    forbid_unknown_fields(&mut schema);
+    if let Err(why) = jsonschema::validator_for(&schema).unwrap().validate(event) {
+        panic!("the webhook does not match its schema: {why}\n{event}");
+    }
+}
+
 #[tokio::test]
 async fn every_event_is_signed_and_retried_under_the_same_id() {
     check_deliveries(5).await;
@@ -68,6 +83,7 @@ async fn check_deliveries(version: u32) {
 
     let expected = "auction.closed auction.started order.checked_out order.created order.delivered order.paid \
         order.payment_reported order.shipped";
+    let api: Value = serde_json::from_str(&router::openapi()).unwrap();
     let mut attempts: BTreeMap<String, Vec<String>> = BTreeMap::new();
     while attempts.values().filter(|ids| ids.len() >= 2).count() < 8 {
         let request = timeout(timing::limit(Duration::from_secs(20)), requests.recv()).await;
@@ -80,6 +96,7 @@ async fn check_deliveries(version: u32) {
         assert!(!body.contains(STREET) && !body.contains("김민지"), "{body}");
         let event: Value = serde_json::from_str(&body).unwrap();
         assert_eq!(event["data"]["auction"], "jar");
+        check_description(&api, &headers, &event);
         let kind = event["type"].as_str().unwrap().to_owned();
         attempts.entry(kind).or_default().push(header("webhook-id"));
     }
