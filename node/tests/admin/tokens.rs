@@ -66,6 +66,8 @@ async fn check_scopes(http: &Http, cluster: &Cluster) {
             let (status, reply) = http.call(&cluster.nodes[1], &token, route, body).await;
             let is_expected = status != 401 && (status != 403) == is_allowed;
             assert!(is_expected, "{scope} on {route}: {status} {reply}");
+            let blames_token = reply["title"] == "This API token is not allowed to do this.";
+            assert_eq!(blames_token, !is_allowed, "{scope} on {route}: {reply}");
         }
     }
     let every_scope = ROUTES.map(|(scope, ..)| scope).join(",");

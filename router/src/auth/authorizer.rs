@@ -172,8 +172,7 @@ impl Authorizer {
         let (token, record) = self.api_tokens.verify(token, peer).await?;
         let is_accepted = |scope: &String| accepted.contains(&scope.as_str());
         if !record.scopes.iter().any(is_accepted) {
-            let detail = format!("the API token lacks the scope {narrowest}");
-            return Err(Problem::reason(Reason::Auth).with_detail(detail));
+            return Err(Problem::missing_scope(narrowest));
         }
         self.require_usable_scope(record, accepted).await?;
         let is_read = READ_SCOPES.contains(narrowest);

@@ -101,6 +101,15 @@ impl Problem {
         problem
     }
 
+    /// 403: an API token lacks a scope. The usual title asks the user to sign in, which would not help.
+    pub(crate) fn missing_scope(scope: &str) -> Problem {
+        Problem {
+            title: "This API token is not allowed to do this.",
+            ko: "이 API 토큰에는 권한이 없습니다.",
+            ..Problem::reason(Reason::Auth).with_detail(format!("the API token lacks the scope {scope}"))
+        }
+    }
+
     /// 429, with `Retry-After`.
     pub(crate) fn rate(wait_ms: u64) -> Problem {
         Problem {
