@@ -10,10 +10,12 @@ use crate::{
     fulfillment::address::ShippingAddress,
     http::{
         AuctionPath, IdempotencyKey, Json,
-        problem::Problem,
+        problem::{EdgeCode, Problem},
         query,
         text::{invalid, text_line},
     },
+    ports::Freshness,
+    routing::RouteError,
 };
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
@@ -223,15 +225,32 @@ pub(crate) async fn mark_paid(
         OrderRef { auction, offer },
         text_line("reference", &reference, 200, false)?,
     );
-    let mut page = if state.is_legacy() {
-        Box::pin(state.legacy_mark_paid(&target, &user, &reference, amount)).await?
-    } else {
+    let pay = async {
+        if state.is_legacy() {
+            return Box::pin(state.legacy_mark_paid(&target, &user, &reference, amount)).await;
+        }
         let action = Action::MarkPaid { reference, amount };
         let mut view = state.apply(&target, &user, action, &IdempotencyKey(None)).await?;
         view.order.guest_name.clear();
-        state.page(&view).await
+        Ok::<_, Problem>(state.page(&view).await)
+    };
+    let mut page = match Box::pin(pay).await {
+        Ok(page) => page,
+        Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),
     };
     // An API token with this scope must not read the buyer's personal data.
     page.details.remove_personal_data();
     Ok(axum::Json(page))
+}
+
+/// Replaces `not_sold` with `not_found` if the auction does not exist. This cannot be checked before the action,
+/// because an order outlives an auction that a recovery has lost.
+async fn distinguish_unknown_auction(state: &OrdersState, auction: &Id, problem: Problem) -> Problem {
+    if problem.code != Problem::edge(EdgeCode::NotSold).code {
+        return problem;
+    }
+    match state.routes.read(auction, Freshness::Linearizable).await {
+        Err(RouteError::NotFound) => Problem::reason(Reason::NotFound),
+        _ => problem,
+    }
 }

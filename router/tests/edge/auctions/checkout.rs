@@ -420,6 +420,10 @@ async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount(vers
         assert_eq!(body.get("code").unwrap_or(&body["status"]), expected, "{body}");
         assert!(body["address"].is_null() && body["payment_note"].is_null(), "{body}");
     }
+    let (_, unknown) = shop
+        .send(Method::POST, "admin/orders/none/mark-paid", operator, json!({}))
+        .await;
+    assert_eq!(unknown["code"], "not_found", "{unknown}");
 }
 
 /// 51 sales are one more than a page of the export.
