@@ -144,7 +144,7 @@ pub struct Rush {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SoftClose {
-    /// A bid with at most this much time left extends the auction.
+    /// A bid that leaves less than this much time extends the auction.
     #[cfg_attr(feature = "openapi", schema(minimum = 1_000, maximum = 3_600_000))]
     pub window_ms: u64,
     /// Time left after an extension. At least `window_ms`.

@@ -49,7 +49,8 @@ pub enum OrderAction {
         #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 720))]
         hours: u32,
     },
-    /// The seller offers the item to the next bidder, at that bidder's highest bid.
+    /// The seller offers the item to the next bidder, at the price that this bidder would have paid without the earlier
+    /// buyers. Below cluster version 6, the price is that bidder's highest bid.
     #[serde(deserialize_with = "no_fields")]
     Offer,
     /// The seller ends an offer that was not paid in time.
