@@ -7,7 +7,8 @@ use proto::cluster::v1::BackupHealth;
 use raft_store::Host;
 use tokio::sync::watch;
 
-/// The age above which a backup is stale. `RushroomBackupStale` in `docs/ops/alerts.yml` has the same threshold.
+/// The age above which a backup is stale. `RushroomBackupStale` in `node/deploy/monitoring/alerts.yml` has the same
+/// threshold.
 const STALE_AFTER_MS: u64 = 30_000;
 /// With a long `backup.interval_ms`, a backup is stale only after this many intervals.
 const STALE_AFTER_INTERVALS: u64 = 3;
