@@ -19,7 +19,7 @@ demo: demo-build ## run a local cluster of three nodes in two regions, with live
 demo-full: demo-build ## run the demo with Redis, Cassandra, an S3 server and an OIDC provider (installs them if missing)
 	.ci/full out/services $(TARGET)/demo/rushroom demo $(ARGS)
 
-test: ## run the default suite: web, lint, unit, compat, e2e, sim, smoke (ARGS: the stages to run)
+test: ## run the default suite: web, lint, unit, compat, guides, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)
 
 test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, deploy, install (ARGS: stages)
@@ -50,7 +50,7 @@ dist: build ## package a stripped tarball and a Debian package in out/dist
 lint: ## run the format checks and linters
 	.ci/stages lint $(ARGS)
 
-fix: ## format the Rust code
+fix: ## format the Rust, TypeScript, JavaScript and Python code
 	$(CARGO) fmt --all $(ARGS)
 	.ci/lint-scripts --format
 
