@@ -22,6 +22,8 @@ const OPTIONAL: Record<string, string[]> = {
   'api.Notification': ['src/net/push.ts', 'src/ui/platform.ts'],
   'api.Push': ['src/net/push.ts'],
   'api.ServiceWorkerRegistration.pushManager': ['src/net/push.ts'],
+  // Setting it has no effect in Firefox, which scales the image with its default filter.
+  'api.CanvasRenderingContext2D.imageSmoothingQuality': ['src/ui/account/images.tsx', 'src/ui/site/logo.tsx'],
   // The build adds the prefixed property.
   'css.properties.backdrop-filter': ['src/styles/'],
   // The rule also sets the prefixed property.
