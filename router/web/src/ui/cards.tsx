@@ -28,7 +28,7 @@ interface CardSectionProps {
 export function CardSection({ title, all, layout, children }: CardSectionProps): VNode | null {
   if (children.length === 0) return null;
   return (
-    <section class="group" data-layout={layout}>
+    <section class="group" data-layout={layout} style={{ '--cards': children.length }}>
       <div class="group-head">
         <h2>{title}</h2>
         {all && <a class="back" href={all.href} data-testid={all.testId}>{t('home.seeAll')}<span class="quiet">: {title}</span><Forward /></a>}

@@ -13,7 +13,7 @@ export function ListingSections({ listing, linked = false }: { listing: Listing;
   scheduled.sort((a, b) => (a.auction.start_at_ms ?? 0) - (b.auction.start_at_ms ?? 0));
   const all = (state: string, testId: string) => linked && { href: `/search?state=${state}`, testId };
   return (
-    <>
+    <div class="sections">
       {listing.isPartial && (
         <p class="banner warn" role="status">
           {t('home.partial')}
@@ -36,6 +36,6 @@ export function ListingSections({ listing, linked = false }: { listing: Listing;
       <CardSection title={t('home.ended')} all={all('closed', 'all-ended')} layout="minor">
         {[...shows('ended'), ...auctionCards(listing.ended)]}
       </CardSection>
-    </>
+    </div>
   );
 }

@@ -3,7 +3,7 @@ import type { moderation as en } from '../en/moderation';
 
 export const moderation: Record<keyof typeof en, string> = {
   'moderators.title': '채팅 매니저',
-  'moderators.name': '매니저의 사용자 이름 또는 프로필 링크',
+  'moderators.name': '매니저의 아이디 또는 프로필 링크',
   'moderators.hint': '매니저는 메시지 고정·삭제, 채팅 금지, 금칙어 등록을 할 수 있어요. 경매는 진행할 수 없어요.',
   'moderators.add': '추가',
   'moderators.appoint': '{name}님을 매니저로 지정',

@@ -13,6 +13,7 @@ import { CountdownView } from '../countdown';
 import { Cover } from '../cover';
 import { Check, Up } from '../icons';
 import { Avatar } from '../kit/avatar';
+import { userName } from '../kit/names';
 import { personName } from '../log';
 import { BidForm } from './bidform';
 import { useBidFeedback } from './feedback';
@@ -112,7 +113,7 @@ function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
         ) : is === 'outbid' ? (
           <Up />
         ) : (
-          leader && <Avatar id={leader} name={name} size={20} />
+          leader && <Avatar id={leader} name={userName(leader)} size={20} />
         )}
         <span class="truncate">
           {is === 'leading'

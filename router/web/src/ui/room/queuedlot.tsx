@@ -47,9 +47,9 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
               {` · ${ahead === 0 ? t('show.upNext') : tn('lot.ahead', ahead)}`}
             </p>
             <p class="queued-lot-price money">{t('show.startsAt', { amount: money(auction.start_price, currency) })}</p>
-            <TermsLine terms={terms} />
           </div>
           {users.bidder.value?.id !== show.seller && <RemindButton lot={id} />}
+          <TermsLine terms={terms} />
         </div>
       </section>
       <PreBidSection auction={auction} onRefused={reload} />
