@@ -142,6 +142,14 @@ class Metrics(unittest.TestCase):
         self.assertEqual(self.breaks('for name in [NEW, OLD] { counter!(name, "shard" => s).increment(1); }'), [])
         self.assertEqual(self.breaks('const ALIASES: Table = &[(OLD, NEW)]; counter!(NEW, "shard" => s);'), [])
 
+    def test_table_row_counts_only_with_the_released_name_and_an_emission(self):
+        row = 'ROW: Counter = "rushroom_new"{}, "help";'
+        emission = 'counter!(ROW, "shard" => s);'
+        removed = ["metric rushroom_old: removed"]
+        self.assertEqual(self.breaks(row.format(' or "rushroom_old"') + emission), [])
+        self.assertEqual(self.breaks(row.format("") + emission), removed)
+        self.assertEqual(self.breaks(row.format(' or "rushroom_old"')), removed)
+
 
 class Grpc(unittest.TestCase):
     def breaks(self, *replacements):

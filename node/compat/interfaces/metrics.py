@@ -18,6 +18,8 @@ from .snapshot import Json
 
 NAME = r'(?:"rushroom_\w+"|[\w:]+)'
 EMISSION = re.compile(rf"\b(counter|gauge|histogram)!\(\s*({NAME})([^;]*?)(?=;|\b(?:counter|gauge|histogram)!|\Z)")
+# A row of `metric_table::declare!`: the constant, the recorded name, and the other names that it is exported under.
+TABLE_ROW = re.compile(r'(\w+): (?:Counter|Gauge|Histogram) =\s*"(rushroom_\w+)"((?:\s+(?:as|or) "\w+")*)')
 
 
 def declared(root: Path) -> Json:
@@ -31,9 +33,12 @@ def declared(root: Path) -> Json:
 def parse_source(code: str) -> Json:
     """Finds the emitted metrics, named by a literal, a constant, or a loop over an array of those.
 
-    A tuple of two metric names declares an alias: the name that is not emitted directly is exported like the other.
+    An alias counts only if its metric is emitted. It is declared in the metric's table row or, in release 0.2.0, by a
+    tuple of the two names.
     """
+    rows = TABLE_ROW.findall(code)
     constants = dict(re.findall(r'const (\w+): &str =\s*"(rushroom_\w+)"', code))
+    constants |= {constant: name for constant, name, _ in rows}
 
     def names(text: str) -> list[str]:
         words = [constants.get(word, word) for word in re.findall(r"\w+", text)]
@@ -50,6 +55,9 @@ def parse_source(code: str) -> Json:
         emitted = [name for name in names(pair) if name in metrics]
         if len(emitted) == 1:
             metrics |= dict.fromkeys(names(pair), metrics[emitted[0]])
+    for _, name, aliases in rows:
+        if name in metrics:
+            metrics |= dict.fromkeys(names(aliases), metrics[name])
     return metrics
 
 

@@ -407,8 +407,8 @@ test('a pre-bid shows although its response was an error, and is outbid when the
 test('the winner checks out in a sheet, which has the address for the next win', OPTIONS, async () => {
   const { show, lots, page, context, errors, loads } = await queue('Sunday ceramics', ['Vase', 'Bowl']);
   const sheet = b.at('checkout-sheet');
-  const win = async (after) => {
-    await post(`/shows/${show.id}/next`, { after });
+  const win = async (previous) => {
+    await post(`/shows/${show.id}/next`, { after: previous });
     await page.click(b.at('buy-now'));
     await page.click(b.at('yes'));
     await page.click(`${b.at('celebration')} ${b.at('checkout')}`);

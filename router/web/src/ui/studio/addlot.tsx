@@ -227,7 +227,7 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
       ]);
       const taken = new Set(shows.flatMap(({ lots }) => lots.map(({ auction }) => auction)));
       const byTitle = new Intl.Collator(locale.peek(), { numeric: true });
-      return items.filter(({ id }) => !taken.has(id)).sort((a, b) => byTitle.compare(a.title, b.title));
+      return items.filter(({ id }) => !taken.has(id)).toSorted((a, b) => byTitle.compare(a.title, b.title));
     },
     [show.id],
   );
