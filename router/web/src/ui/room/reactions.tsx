@@ -26,14 +26,12 @@ export function Reactions({ room }: { room: Channel }): VNode {
   const [floaters, setFloaters] = useState<Floater[]>([]);
   const [taps, setTaps] = useState(0);
   const launch = (kinds: Feeling[]) => {
-    const burst = kinds
-      .slice(0, BURST_MAX)
-      .map((kind, index) => ({
-        key: (nextKey.current += 1),
-        emoji: EMOJI[kind],
-        drift: Math.random(),
-        delayMs: index * 120,
-      }));
+    const burst = kinds.slice(0, BURST_MAX).map((kind, index) => ({
+      key: (nextKey.current += 1),
+      emoji: EMOJI[kind],
+      drift: Math.random(),
+      delayMs: index * 120,
+    }));
     if (burst.length === 0) return;
     setFloaters((shown) => [...shown, ...burst].slice(-3 * BURST_MAX));
     window.setTimeout(() => setFloaters((shown) => shown.filter((one) => !burst.includes(one))), FLOAT_MS);
