@@ -46,6 +46,24 @@ async fn wait_for_agreement(cluster: &TestCluster, shard: ShardId) {
         .await;
 }
 
+/// Reads an auction's bid count linearizably. Leadership transfers continue after the last move, so a shard can be
+/// between two leaders.
+async fn count_bids(cluster: &TestCluster, shard: ShardId, auction: &AuctionId) -> u64 {
+    let deadline = Instant::now() + crate::common::TIMEOUT;
+    loop {
+        for running in cluster.running.values() {
+            match running.host.read(shard, auction, ReadConsistency::Linearizable).await {
+                Ok(view) => return view.bids,
+                Err(error) => assert!(
+                    Instant::now() < deadline,
+                    "no leader of {shard:?} serves reads: {error:?}"
+                ),
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Background bidders. Each retries a bid on every host with the same id until it gets a verdict. No bid may fail or be
 /// lost.
 struct Bidders {
@@ -98,13 +116,8 @@ impl Bidders {
         self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks {
             let (auction, shard, bids, worst) = task.await.unwrap();
-            let leader = cluster.leader_of(shard).unwrap();
-            let view = cluster.running[&leader]
-                .host
-                .read(shard, &auction, ReadConsistency::Linearizable)
-                .await
-                .unwrap();
-            assert_eq!(view.bids, bids, "bids of {auction} in {shard:?}");
+            let stored = count_bids(cluster, shard, &auction).await;
+            assert_eq!(stored, bids, "bids of {auction} in {shard:?}");
             eprintln!("{shard:?}: {bids} bids, the slowest took {worst:?}");
             wait_for_agreement(cluster, shard).await;
         }
