@@ -19,7 +19,7 @@ pub use marketplace::{
 };
 pub use payments::{CardLedger, CardOrder, CardPlan, CardSale, ProviderCharge, ProviderFaults, ProviderTransfer};
 pub use readiness::{Isolation, ReadinessProbe};
-pub use regions::{ClockFrame, LastBid, QuietPeriod, RegionLink, RegionLoss, RegionSetup};
+pub use regions::{ClockFrame, LastBid, QuietPeriod, RegionLink, RegionLoss, RegionSetup, SlowFsync};
 
 use serde::{Deserialize, Serialize};
 use std::{io::Write, path::Path};

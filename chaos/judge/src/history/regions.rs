@@ -55,7 +55,7 @@ impl RegionLink {
     }
 }
 
-/// An interval without faults, and how the nodes' counters grew in it.
+/// An interval without injected faults, and how the nodes' counters grew in it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct QuietPeriod {
@@ -67,6 +67,56 @@ pub struct QuietPeriod {
     pub campaigns: u64,
     /// Failovers of a relay to its standby during the period.
     pub relay_failovers: u64,
+    /// The slow fsyncs of a probe on the nodes' disk, in order of time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub slow_fsyncs: Vec<SlowFsync>,
+}
+
+impl QuietPeriod {
+    /// The length of the period, less the time that slow fsyncs affected.
+    pub fn fault_free(&self) -> Nanos {
+        let (mut affected, mut counted_until) = (0, self.t);
+        for fsync in &self.slow_fsyncs {
+            let end = fsync.affects_until().min(self.until);
+            affected += (end - fsync.t.max(counted_until)).max(0);
+            counted_until = counted_until.max(end);
+        }
+        self.until - self.t - affected
+    }
+
+    /// The total length of the slow fsyncs that affect any time from `from` to `to`.
+    pub fn disk_delay(&self, from: Nanos, to: Nanos) -> Nanos {
+        let overlapping = self
+            .slow_fsyncs
+            .iter()
+            .filter(|it| it.t <= to && from <= it.affects_until());
+        overlapping.map(|fsync| fsync.until - fsync.t).sum()
+    }
+}
+
+/// An fsync by the harness that took long enough to stall a shard's clock.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct SlowFsync {
+    /// Time just before the write.
+    pub t: Nanos,
+    /// Time just after the fsync returned.
+    pub until: Nanos,
+}
+
+impl SlowFsync {
+    /// A commit on a LAN stalls the clock once it takes the lead (200 ms) less the time between ticks (100 ms).
+    const LENGTH_MIN: Nanos = 100_000_000;
+    /// Time for the delayed entries to commit, and for the most distant viewer to learn of that.
+    const RECOVERY: Nanos = 500_000_000;
+
+    /// Returns `None` if the fsync was too short to stall a clock.
+    pub fn new(t: Nanos, until: Nanos) -> Option<Self> {
+        (until - t >= Self::LENGTH_MIN).then_some(Self { t, until })
+    }
+
+    fn affects_until(&self) -> Nanos {
+        self.until + Self::RECOVERY
+    }
 }
 
 /// A `clock` frame that a viewer of the show received.

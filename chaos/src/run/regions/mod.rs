@@ -1,6 +1,7 @@
 //! What a plan with `[regions]` adds to a run: the placement policy, one show that carries the checked auctions and
 //! the video, and a quiet period before the faults.
 
+mod disk_probe;
 mod last_bids;
 mod quiet;
 mod show;

@@ -1,18 +1,18 @@
 //! The quiet period: counts elections and relay failovers, and records the show's `clock` frames in every region.
 
-use super::{HostedShow, last_bids};
+use super::{HostedShow, disk_probe::DiskProbe, last_bids};
 use crate::run::{Recorder, plan::Regions, testbed::Testbed};
 use anyhow::{Context as _, Result};
 use client::{Socket, SocketEvent, SocketOptions};
 use harness::clock;
-use judge::history::{ClockFrame, QuietPeriod, Record};
-use std::{sync::Arc, time::Duration};
+use judge::history::{ClockFrame, Nanos, QuietPeriod, Record};
+use std::{cell::Cell, sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 
 const CAMPAIGNS: &str = "rushroom_raft_campaigns_total";
 const RELAY_FAILOVERS: &str = "rushroom_media_parent_failovers_total";
 
-/// Lasts for `quiet_seconds`, or until the last-moment bids are done if they take longer.
+/// Lasts until it has `quiet_seconds` of fault-free time, and the last-moment bids are done.
 pub(crate) async fn quiet_period(
     regions: &Regions,
     testbed: &Testbed,
@@ -26,22 +26,40 @@ pub(crate) async fn quiet_period(
         let region = testbed.topology.region_of(id).unwrap_or_default().into();
         viewers.spawn(watch_clock(testbed.url(id)?, region, show.id.clone(), recorder.clone()));
     }
+    let probe = DiskProbe::create(&testbed.options.dir)?;
     let before = read_counters(testbed).await?;
-    let t = clock::now();
-    let (bids, ()) = tokio::join!(
-        last_bids::run(regions.last_bids, testbed, recorder, seed),
-        tokio::time::sleep(Duration::from_secs(regions.quiet_seconds))
-    );
-    let until = clock::now();
+    let is_bidding = Cell::new(true);
+    let bid = async {
+        let result = last_bids::run(regions.last_bids, testbed, recorder, seed).await;
+        is_bidding.set(false);
+        result
+    };
+    let planned = regions.quiet_seconds as Nanos * 1_000_000_000;
+    let (period, bids) = tokio::join!(wait_fault_free(planned, &probe, &is_bidding), bid);
     let after = read_counters(testbed).await?;
     let growth = |n: usize| after[n].checked_sub(before[n]).context("a node's counter went back");
     recorder.write(&Record::QuietPeriod(QuietPeriod {
-        t,
-        until,
         campaigns: growth(0)?,
         relay_failovers: growth(1)?,
+        ..period?
     }));
     bids.context("the last-moment bids")
+}
+
+/// Probes the disk for `planned` time, and makes up for slow fsyncs with at most half as much again.
+async fn wait_fault_free(planned: Nanos, probe: &DiskProbe, is_bidding: &Cell<bool>) -> Result<QuietPeriod> {
+    let mut period = QuietPeriod {
+        t: clock::now(),
+        ..QuietPeriod::default()
+    };
+    loop {
+        period.slow_fsyncs.extend(probe.sample().await?);
+        period.until = clock::now();
+        let is_long_enough = period.fault_free() >= planned || period.until - period.t >= planned * 3 / 2;
+        if is_long_enough && !is_bidding.get() {
+            return Ok(period);
+        }
+    }
 }
 
 async fn watch_clock(edge: String, region: String, show: String, recorder: Arc<Recorder>) {

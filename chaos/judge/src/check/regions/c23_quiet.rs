@@ -1,7 +1,10 @@
 //! C23: without a fault, distance causes no election attempt, no reported stall and no relay failover.
 //!
-//! The result is unknown unless the period lasted as long as planned, and every region followed the show's clock and
-//! video through its own nodes for all of it.
+//! A measured slow fsync is a fault: it explains a stall at that time which is no longer than itself, and its time does
+//! not count as fault-free. It explains no election attempt and no relay failover.
+//!
+//! The result is unknown unless the fault-free time is as long as planned, and every region followed the show's clock
+//! and video through its own nodes for the whole period.
 
 use super::super::{CheckResult, ms};
 use crate::{
@@ -16,7 +19,6 @@ pub(super) fn check(index: &HistoryIndex<'_>, setup: &RegionSetup, out: &mut Che
     let Some((quiet, at)) = index.regions.quiet else {
         return out.unknown("the run has no quiet period".into());
     };
-    let is_within = |t: Nanos| (quiet.t..=quiet.until).contains(&t);
     if quiet.campaigns > 0 {
         out.fail(
             format!("{} election attempts without a fault", quiet.campaigns),
@@ -29,7 +31,17 @@ pub(super) fn check(index: &HistoryIndex<'_>, setup: &RegionSetup, out: &mut Che
             vec![at],
         );
     }
-    let mut stall_frames = 0;
+    out.figure("quiet_s", ms(quiet.until - quiet.t) / 1e3);
+    out.figure("fault_free_s", ms(quiet.fault_free()) / 1e3);
+    out.figure("election_attempts", quiet.campaigns as f64);
+    out.figure("relay_failovers", quiet.relay_failovers as f64);
+    check_stalls(index, quiet, out);
+    check_coverage(index, setup, quiet, out);
+}
+
+fn check_stalls(index: &HistoryIndex<'_>, quiet: &QuietPeriod, out: &mut CheckResult) {
+    let is_within = |t: Nanos| (quiet.t..=quiet.until).contains(&t);
+    let (mut stall_frames, mut disk_stall_frames) = (0, 0);
     for (frame, at) in index
         .regions
         .clock_frames
@@ -37,8 +49,13 @@ pub(super) fn check(index: &HistoryIndex<'_>, setup: &RegionSetup, out: &mut Che
         .filter(|(frame, _)| is_within(frame.t))
     {
         out.judged += 1;
-        if frame.held {
-            stall_frames += 1;
+        if !frame.held {
+            continue;
+        }
+        stall_frames += 1;
+        if quiet.disk_delay(frame.t, frame.t) > 0 {
+            disk_stall_frames += 1;
+        } else {
             out.fail(
                 format!("a viewer in {} received a stall frame", frame.region),
                 vec![*at],
@@ -46,19 +63,24 @@ pub(super) fn check(index: &HistoryIndex<'_>, setup: &RegionSetup, out: &mut Che
         }
     }
     for (stall, at) in index.stalls.iter().filter(|(stall, _)| is_within(stall.t)) {
-        let message = format!("shard {} stalled for {} ms without a fault", stall.shard, stall.dms);
-        out.fail(message, vec![*at]);
+        // A stall is observed after its end.
+        let length = stall.dms as Nanos * 1_000_000;
+        if quiet.disk_delay(stall.t - length, stall.t) < length.max(1) {
+            let message = format!("shard {} stalled for {} ms without a fault", stall.shard, stall.dms);
+            out.fail(message, vec![*at]);
+        }
     }
-    out.figure("quiet_s", ms(quiet.until - quiet.t) / 1e3);
-    out.figure("election_attempts", quiet.campaigns as f64);
     out.figure("stall_frames", f64::from(stall_frames));
-    out.figure("relay_failovers", quiet.relay_failovers as f64);
-    check_coverage(index, setup, quiet, out);
+    out.figure("disk_stall_frames", f64::from(disk_stall_frames));
+    out.figure("slow_fsyncs", quiet.slow_fsyncs.len() as f64);
 }
 
 fn check_coverage(index: &HistoryIndex<'_>, setup: &RegionSetup, quiet: &QuietPeriod, out: &mut CheckResult) {
-    if ms(quiet.until - quiet.t) < setup.quiet_ms as f64 {
-        out.unknown(format!("the quiet period was shorter than {} ms", setup.quiet_ms));
+    if ms(quiet.fault_free()) < setup.quiet_ms as f64 {
+        out.unknown(format!(
+            "less than {} ms of the quiet period were fault-free",
+            setup.quiet_ms
+        ));
     }
     for (region, nodes) in &setup.nodes {
         let clock_frames = index.regions.clock_frames.iter();

@@ -163,3 +163,59 @@ fn a_run_that_did_too_little_is_undecided() {
         expect(mutate(&pattern, seconds, &change), id, Status::Unknown);
     }
 }
+
+/// The correct run with one more record, and with slow fsyncs from 7 s to 7.2 s and from 7.3 s to 7.4 s. With the
+/// recovery after them, they affect 900 ms.
+fn run_on_slow_disk(quiet_ms: i64, record: Value) -> Vec<Value> {
+    let slow_fsyncs = [(7_000, 7_200), (7_300, 7_400)].map(|(t, until)| json!({"t": t * MS, "until": until * MS}));
+    let change = json!({"until": quiet_ms * MS, "slow_fsyncs": slow_fsyncs});
+    let mut records = mutate(&json!({"k": "quiet"}), 0..1, &change);
+    records.push(record);
+    records
+}
+
+fn stall_frame(t_ms: i64) -> Value {
+    json!({"k": "clock", "t": t_ms * MS, "region": "c", "held": true})
+}
+
+fn stall(t_ms: i64, length_ms: u64) -> Value {
+    json!({"k": "held", "t": t_ms * MS, "dms": length_ms})
+}
+
+#[test]
+fn slow_fsyncs_explain_a_stall_of_their_time_and_length() {
+    for record in [stall_frame(7_000), stall_frame(7_900), stall(7_500, 300)] {
+        let [quiet, ..] = check(run_on_slow_disk(30_900, record));
+        assert_eq!(quiet.status(), Status::Pass, "{quiet:#?}");
+    }
+    let [quiet, ..] = check(run_on_slow_disk(30_900, stall_frame(7_100)));
+    for figure in [
+        ("fault_free_s", 30.0),
+        ("stall_frames", 1.0),
+        ("disk_stall_frames", 1.0),
+    ] {
+        assert!(quiet.figures.contains(&(figure.0.into(), figure.1)), "{quiet:#?}");
+    }
+}
+
+#[test]
+fn slow_fsyncs_explain_no_other_stall_and_no_election() {
+    for record in [
+        stall_frame(6_999),
+        stall_frame(7_901),
+        stall(7_500, 301),
+        stall(9_000, 90),
+    ] {
+        expect(run_on_slow_disk(30_900, record), "C23", Status::Fail);
+    }
+    for counter in ["campaigns", "relay_failovers"] {
+        let mut records = run_on_slow_disk(30_900, stall_frame(7_100));
+        records.iter_mut().find(|it| it["k"] == "quiet").unwrap()[counter] = 1.into();
+        expect(records, "C23", Status::Fail);
+    }
+}
+
+#[test]
+fn the_time_of_slow_fsyncs_does_not_count_as_quiet() {
+    expect(run_on_slow_disk(30_899, stall_frame(7_100)), "C23", Status::Unknown);
+}
