@@ -1,10 +1,10 @@
 //! C23: without a fault, distance causes no election attempt, no reported stall and no relay failover.
 //!
-//! A measured slow fsync is a fault: it explains a stall at that time which is no longer than itself, and its time does
-//! not count as fault-free. It explains no election attempt and no relay failover.
+//! A run with a stall never passes. If measured slow fsyncs at that time are long enough to explain it, the result is
+//! unknown instead of a failure. They explain no election attempt and no relay failover.
 //!
-//! The result is unknown unless the fault-free time is as long as planned, and every region followed the show's clock
-//! and video through its own nodes for the whole period.
+//! The result is also unknown unless the time without slow fsyncs is as long as planned, and every region followed the
+//! show's clock and video through its own nodes for the whole period.
 
 use super::super::{CheckResult, ms};
 use crate::{
@@ -68,7 +68,17 @@ fn check_stalls(index: &HistoryIndex<'_>, quiet: &QuietPeriod, out: &mut CheckRe
         if quiet.disk_delay(stall.t - length, stall.t) < length.max(1) {
             let message = format!("shard {} stalled for {} ms without a fault", stall.shard, stall.dms);
             out.fail(message, vec![*at]);
+        } else {
+            out.unknown(format!(
+                "shard {} stalled for {} ms during slow fsyncs",
+                stall.shard, stall.dms
+            ));
         }
+    }
+    if disk_stall_frames > 0 {
+        out.unknown(format!(
+            "viewers received {disk_stall_frames} stall frames during slow fsyncs"
+        ));
     }
     out.figure("stall_frames", f64::from(stall_frames));
     out.figure("disk_stall_frames", f64::from(disk_stall_frames));

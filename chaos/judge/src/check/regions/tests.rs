@@ -183,10 +183,9 @@ fn stall(t_ms: i64, length_ms: u64) -> Value {
 }
 
 #[test]
-fn slow_fsyncs_explain_a_stall_of_their_time_and_length() {
+fn a_stall_during_slow_fsyncs_is_undecided() {
     for record in [stall_frame(7_000), stall_frame(7_900), stall(7_500, 300)] {
-        let [quiet, ..] = check(run_on_slow_disk(30_900, record));
-        assert_eq!(quiet.status(), Status::Pass, "{quiet:#?}");
+        expect(run_on_slow_disk(30_900, record), "C23", Status::Unknown);
     }
     let [quiet, ..] = check(run_on_slow_disk(30_900, stall_frame(7_100)));
     for figure in [
@@ -217,5 +216,8 @@ fn slow_fsyncs_explain_no_other_stall_and_no_election() {
 
 #[test]
 fn the_time_of_slow_fsyncs_does_not_count_as_quiet() {
-    expect(run_on_slow_disk(30_899, stall_frame(7_100)), "C23", Status::Unknown);
+    let frame = json!({"k": "clock", "t": 7_100 * MS, "region": "c"});
+    let [quiet, ..] = check(run_on_slow_disk(30_900, frame.clone()));
+    assert_eq!(quiet.status(), Status::Pass, "{quiet:#?}");
+    expect(run_on_slow_disk(30_899, frame), "C23", Status::Unknown);
 }
