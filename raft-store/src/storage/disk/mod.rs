@@ -18,6 +18,7 @@ pub(crate) mod faulty;
 #[cfg(feature = "sim")]
 pub(crate) mod slow;
 
+use rustix::{fs::FallocateFlags, io::Errno};
 use std::{
     fs::{File, OpenOptions},
     io,
@@ -53,6 +54,11 @@ pub(crate) trait DiskFile: Send + 'static {
     fn len(&self) -> io::Result<u64>;
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()>;
     fn set_len(&self, len: u64) -> io::Result<()>;
+    /// Grows the file to `len` with zeros, and reserves their blocks, so that writing there needs no free space. The
+    /// default suits a simulated disk, which has no sparse files.
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.set_len(len)
+    }
     /// Makes earlier writes durable. Never retry it: after an error the contents on disk are unknown.
     fn sync(&self) -> io::Result<()>;
 }
@@ -210,6 +216,14 @@ impl DiskFile for AnyFile {
         }
     }
 
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        match self {
+            AnyFile::Os(file) => file.allocate(len),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.allocate(len),
+        }
+    }
+
     fn sync(&self) -> io::Result<()> {
         match self {
             AnyFile::Os(file) => DiskFile::sync(file),
@@ -287,7 +301,47 @@ impl DiskFile for File {
         File::set_len(self, len)
     }
 
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        match rustix::io::retry_on_intr(|| rustix::fs::fallocate(self, FallocateFlags::empty(), 0, len)) {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => append_zeros(self, len),
+            result => Ok(result?),
+        }
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
+    }
+}
+
+/// Grows a file to `len` on a file system without `fallocate`.
+fn append_zeros(file: &impl DiskFile, len: u64) -> io::Result<()> {
+    let zeros = vec![0; 1 << 20];
+    for at in (file.len()?..len).step_by(zeros.len()) {
+        file.write_at(&zeros[..zeros.len().min((len - at) as usize)], at)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::MetadataExt as _;
+
+    #[test]
+    fn allocation_reserves_blocks_and_keeps_the_contents() {
+        const LEN: u64 = (2 << 20) + 7;
+        let dir = tempfile::tempdir().unwrap();
+        let methods: [fn(&File, u64) -> io::Result<()>; 2] = [DiskFile::allocate, append_zeros];
+        for allocate in methods {
+            let path = dir.path().join("file");
+            let file = OsDisk.create(&path).unwrap();
+            DiskFile::write_at(&file, b"head", 0).unwrap();
+            allocate(&file, LEN).unwrap();
+            file.sync().unwrap();
+            assert!(file.metadata().unwrap().blocks() * 512 >= LEN, "the file is sparse");
+            let contents = OsDisk.read(&path).unwrap();
+            assert_eq!((contents.len() as u64, &contents[..4]), (LEN, &b"head"[..]));
+            assert!(contents[4..].iter().all(|byte| *byte == 0));
+        }
     }
 }

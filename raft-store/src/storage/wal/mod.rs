@@ -88,7 +88,7 @@ pub struct WalOptions {
     pub batch_bytes: usize,
     /// Bytes between tallies (per-group record counts). Corruption after the last tally cannot be attributed to groups.
     pub tally_bytes: u64,
-    /// Zero-fill the next segment in the background, so that commits never grow a file.
+    /// Allocate the next segment in the background and zero-fill ahead of writes, so that commits never grow a file.
     pub preallocate: bool,
     /// Spare segments kept for when the disk is full. Requires `preallocate`.
     pub reserve_segments: usize,

@@ -1,13 +1,18 @@
 //! WAL segment files: naming, creation, background preallocation and a reserve for a full disk.
 //!
 //! ```text
-//!   next-N.tmp  zero-filled, fsynced ──.
+//!   next-N.tmp  allocated, fsynced ────.
 //!                                      ├─> header, fsync ──> wal-M.seg, directory fsynced
 //!   reserve-N.tmp, if the disk is full ┘
 //! ```
 //!
 //! A file with a segment's name always has a complete header. The allocator thread keeps one file ready, refills the
 //! reserve and polls free space once a second. On a full disk it retries at each poll and after each segment deletion.
+//!
+//! **Zero-filling is incremental.** The first write to an allocated block changes the file's metadata, which makes its
+//! fsync slower. Zero-filling a whole segment avoids that, but delays the commits that share the disk with it for as
+//! long as a clock stall takes. So a new file gets one chunk of zeros, and the batch that enters a further chunk fills
+//! the rest of it (`Segment::padding`).
 //!
 //! **An I/O error during preallocation** does not stop the WAL, because the file holds no acknowledged data. The file
 //! is deleted without another fsync, and the next poll starts a new one. Until one succeeds the disk counts as degraded
@@ -32,14 +37,28 @@ use std::{
 
 /// Interval between free space polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Chunk size for zero-filling. The allocator checks for shutdown between chunks.
-const ZERO_FILL_CHUNK: usize = 1 << 20;
+/// The unit of zero-filling. Writing one takes about a millisecond.
+pub(super) const ZERO_FILL_CHUNK: u64 = 256 * 1024;
 
 /// An open segment.
 pub(super) struct Segment<F> {
     pub(super) header: SegmentHeader,
     pub(super) file: F,
     pub(super) capacity: u64,
+}
+
+impl<F> Segment<F> {
+    /// How many zeros to append to a batch of `len` bytes at `offset`: the rest of its last chunk, if it is the first
+    /// batch there.
+    pub(super) fn padding(&self, offset: u64, len: u64) -> u64 {
+        let chunk_end = |at: u64| at.next_multiple_of(ZERO_FILL_CHUNK).min(self.capacity);
+        let end = offset + len;
+        if chunk_end(end) > chunk_end(offset) {
+            chunk_end(end).saturating_sub(end)
+        } else {
+            0
+        }
+    }
 }
 
 pub(super) fn path(dir: &Path, seq: u64) -> PathBuf {
@@ -316,15 +335,11 @@ impl<D: Disk> FilePool<D> {
     fn create_zeroed(&self, path: &Path, bytes: u64) -> io::Result<D::File> {
         let file = self.disk.create(path)?;
         if self.options.preallocate {
-            let zeros = vec![0; ZERO_FILL_CHUNK.min(bytes as usize)];
-            let mut at = 0;
-            while at < bytes && !self.state.lock().stop {
-                let n = (bytes - at).min(ZERO_FILL_CHUNK as u64);
-                file.write_at(&zeros[..n as usize], at)?;
-                at += n;
-            }
+            file.write_at(&vec![0; ZERO_FILL_CHUNK.min(bytes) as usize], 0)?;
+            file.allocate(bytes)?;
+        } else {
+            file.set_len(bytes)?;
         }
-        file.set_len(bytes)?;
         file.sync()?;
         Ok(file)
     }

@@ -319,7 +319,11 @@ impl<D: Disk> WalWriter<D> {
             };
             record.encode(&mut self.buffer, self.offset as usize, format, meta);
         }
-        let started = Instant::now();
+        let (started, len) = (Instant::now(), self.buffer.len() as u64);
+        if self.options.preallocate {
+            let padding = self.current.padding(self.offset, len);
+            self.buffer.resize((len + padding) as usize, 0);
+        }
         self.current.file.write_at(&self.buffer, self.offset)?;
         if !mutants::is_enabled(WalMutant::AckBeforeFsync) {
             let synced = self.current.file.sync();
@@ -329,14 +333,14 @@ impl<D: Disk> WalWriter<D> {
                 synced?;
             }
         }
-        crate::metrics::fsync(started.elapsed().as_secs_f64(), records.len(), self.buffer.len() as u64);
+        crate::metrics::fsync(started.elapsed().as_secs_f64(), records.len(), len);
         #[cfg(feature = "sim")]
         crate::testing::count_io(|io| {
             io.fsyncs += 1;
-            io.wal_bytes += self.buffer.len() as u64;
+            io.wal_bytes += len;
         });
-        self.disk_status.record_sync(self.buffer.len() as u64);
-        self.offset += self.buffer.len() as u64;
+        self.disk_status.record_sync(len);
+        self.offset += len;
         self.batch += 1;
         if records.iter().any(|record| record.kind == RecordKind::Tally) {
             // A checkpoint's copies follow its tally, so they need another tally after them.

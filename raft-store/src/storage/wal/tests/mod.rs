@@ -7,6 +7,7 @@ mod disk_faults;
 mod model;
 mod mutants;
 mod verdicts;
+mod zero_fill;
 
 use super::{
     RecordKind, Wal, WalError, WalOptions, WalRecord, WriteOp,
