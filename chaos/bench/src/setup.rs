@@ -15,6 +15,8 @@ use tokio::task::JoinSet;
 
 /// Clients that are set up concurrently.
 pub(crate) const SETUP_CONCURRENCY: usize = 32;
+/// A node is ready once its shards have leaders, which takes minutes with a thousand shards on two cores.
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The median. For an even count it is the mean of the middle two, so that neither half is ignored.
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
@@ -67,7 +69,9 @@ pub(crate) async fn start_cluster_with_variables(
     };
     let mut cluster = Cluster::start_with_variables(&binary, &options, variables)?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
-    cluster.all_ready().await?;
+    for node in 1..=3 {
+        cluster.ready(node, READY_TIMEOUT).await?;
+    }
     Ok((dir, cluster, api))
 }
 
