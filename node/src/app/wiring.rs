@@ -25,7 +25,7 @@ use crate::tasks::archiver::Archiver;
 use crate::tasks::media_backup::MediaBackup;
 use crate::tasks::settings_monitor::SettingsMonitor;
 use crate::tasks::stream_sync::StreamSync;
-use crate::tasks::{join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
+use crate::tasks::{edge_distance, join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
 use crate::tls::{self, Certificates, Incoming, Tls};
 use anyhow::{Context as _, Result};
 use placement::{NodeId, ShardId};
@@ -145,6 +145,7 @@ impl Parts<'_> {
         let (config, shards, archive) = (self.config, &self.shards, &self.services.archive);
         tasks.spawn(hub.clone().run(self.own.clone(), shards.peers.clone()));
         tasks.spawn(shards.leaders.clone().run(host.clone(), self.on_leader_change()));
+        tasks.spawn(edge_distance::run(shards.me, host.clone(), hub.roster()));
         tasks.spawn(local_clocks::run(
             shards.me,
             shards.local.clone(),

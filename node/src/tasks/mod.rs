@@ -2,6 +2,7 @@
 
 pub(crate) mod archiver;
 pub(crate) mod backup;
+pub(crate) mod edge_distance;
 pub(crate) mod join;
 pub(crate) mod load_report;
 pub(crate) mod local_clocks;

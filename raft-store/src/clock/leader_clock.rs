@@ -79,7 +79,7 @@ pub struct ClockOptions {
     pub max_stall_percent: u64,
     /// Whether the lead may exceed `max_lead_ms`, for a distant quorum or for sparse ticks.
     pub adapt_lead: bool,
-    /// Whether the grace period grows with the round trip to the quorum.
+    /// Whether the grace period grows with the round trips to the quorum and to the edges.
     pub adapt_grace: bool,
     /// Whether a shard ticks less often while all its timers are far away. Requires `adapt_lead`.
     pub sparse_ticks: bool,
@@ -104,11 +104,21 @@ impl ClockOptions {
             self.slow_commit_ms += allowance_ms;
         }
         if self.adapt_grace {
-            // An edge must learn of the new leader and resend, and may be farther away than the quorum.
+            // An edge must learn of the new leader and resend.
             self.grace_ms += 2 * allowance_ms;
         }
         // A leadership transfer itself stalls the clock for about four round trips, so it must save more than that.
         self.max_stall_percent += 4 * allowance_ms * 100 / self.stall_window_ms.max(1);
+        self
+    }
+
+    /// The options of a leader whose farthest edge is `beyond_quorum_ms` further away and back than its quorum. That
+    /// edge needs one round trip to learn of a new leader epoch and resend, and a second one if it is redirected.
+    #[must_use]
+    pub fn with_distant_edges(mut self, beyond_quorum_ms: u64) -> Self {
+        if self.adapt_grace {
+            self.grace_ms += 2 * beyond_quorum_ms;
+        }
         self
     }
 }
@@ -542,13 +552,13 @@ mod tests {
 
     #[test]
     fn distance_changes_neither_a_lan_nor_what_the_operator_set() {
-        assert_eq!(O.at_distance(0), O);
+        assert_eq!(O.at_distance(0).with_distant_edges(0), O);
         let fixed = ClockOptions {
             adapt_lead: false,
             adapt_grace: false,
             ..O
         };
-        let distant = fixed.at_distance(250);
+        let distant = fixed.at_distance(250).with_distant_edges(100);
         assert_eq!((distant.max_lead_ms, distant.grace_ms), (O.max_lead_ms, O.grace_ms));
     }
 

@@ -83,7 +83,7 @@ use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
 use std::{
     collections::BTreeMap,
     io,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 use tokio::sync::{mpsc, oneshot, watch};
@@ -462,6 +462,10 @@ impl ReplicatedLog for Group {
 
     fn peer_allowance_ms(&self) -> u64 {
         Group::peer_allowance_ms(self)
+    }
+
+    fn edge_round_trip_ms(&self) -> u64 {
+        self.peers.edge_round_trip_ms.load(Ordering::Relaxed)
     }
 
     fn find_cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {

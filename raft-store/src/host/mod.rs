@@ -57,7 +57,10 @@ use proto::raft::v1::raft_server::RaftServer;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fs::File,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 use tokio::{sync::watch, task::JoinSet};
@@ -480,6 +483,13 @@ impl Host {
         let mut estimates = peers.round_trips.estimates();
         estimates.retain(|node, _| !peers.is_lost(*node));
         estimates
+    }
+
+    /// Sets the round trip to the farthest edge, or 0 on a LAN. The grace period of later leader epochs follows it.
+    pub fn set_edge_round_trip_ms(&self, round_trip_ms: u32) {
+        let capped_ms = u64::from(round_trip_ms).min(placement::rtt::ALLOWANCE_MAX_MS);
+        let peers = &self.inner.context.peers;
+        peers.edge_round_trip_ms.store(capped_ms, Ordering::Relaxed);
     }
 
     /// A counter that increments whenever a local replica sees a leadership change.

@@ -150,18 +150,14 @@ async fn start_epoch(
     }
     let top_age_ms = u64::try_from(shared.log.top_received_at().elapsed().as_millis()).unwrap_or(u64::MAX);
     let allowance_ms = shared.log.quorum_allowance_ms();
+    let beyond_quorum_ms = shared.log.edge_round_trip_ms().saturating_sub(allowance_ms);
+    let mut options = shared.options;
+    options.clock = options.clock.with_distant_edges(beyond_quorum_ms);
     let state = shared.log.state().read();
     if state.shard.epoch() != id || state.shard.next_entry_seq() != 1 {
         return Err(EpochEnd::Failed);
     }
-    let mut leader = LeaderState::start(
-        shared.options,
-        allowance_ms,
-        id,
-        shared.mono(),
-        &state.shard,
-        top_age_ms,
-    );
+    let mut leader = LeaderState::start(options, allowance_ms, id, shared.mono(), &state.shard, top_age_ms);
     let (stalled_at, counted) = *shared.counted_stall.lock();
     if stalled_at == state.shard.time() {
         leader.discount_stall(counted);
@@ -344,9 +340,14 @@ impl<'a> LeaderLoop<'a> {
         let flow = leader.complete(mono, completed.n, outcome, &mut self.out);
         if flow == EpochFlow::End {
             let (shard, n) = (self.shared.shard.0, completed.n);
-            // A rejection is the normal result of a leadership transfer that overtakes a proposal.
+            // A rejection is the normal result of a leadership transfer that overtakes a proposal. Slow fsyncs on the
+            // followers cause one too, because they delay the acknowledgements that renew the lease.
             if matches!(outcome, ProposalOutcome::NotLogged(_)) {
-                tracing::info!(shard, n, "a proposal was rejected: this replica no longer leads");
+                tracing::info!(
+                    shard,
+                    n,
+                    "a proposal was rejected: this replica has lost its leadership or its lease"
+                );
             } else {
                 tracing::warn!(shard, n, ?outcome, "a proposal failed; ending the leader epoch");
             }

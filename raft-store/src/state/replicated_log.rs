@@ -80,6 +80,11 @@ pub trait ReplicatedLog: Send + Sync + 'static {
         0
     }
 
+    /// The round trip between this replica and the farthest edge. 0 on a LAN.
+    fn edge_round_trip_ms(&self) -> u64 {
+        0
+    }
+
     /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
     /// hold the state lock.
     fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {

@@ -40,6 +40,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     error::Error,
     io,
+    sync::atomic::AtomicU64,
     time::{Duration, Instant},
 };
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -121,6 +122,8 @@ pub(crate) struct PeerConnections {
     /// The rate limiter for all outgoing snapshots.
     pub(crate) snapshot_limiter: SnapshotRateLimiter,
     pub(crate) round_trips: RoundTrips,
+    /// The round trip to the farthest edge. Edges are not Raft peers, so the host's owner sets it.
+    pub(crate) edge_round_trip_ms: AtomicU64,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,
     heartbeats: Mutex<BTreeMap<NodeId, mpsc::Sender<NodeHeartbeat>>>,
@@ -139,6 +142,7 @@ impl PeerConnections {
             options,
             connector,
             round_trips: RoundTrips::default(),
+            edge_round_trip_ms: AtomicU64::new(0),
             addresses: RwLock::default(),
             links: Mutex::default(),
             heartbeats: Mutex::default(),

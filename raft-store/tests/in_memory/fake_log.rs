@@ -61,6 +61,8 @@ pub(crate) struct FakeLog {
     pub(crate) encoded: Mutex<Vec<Bytes>>,
     /// The result of `ReplicatedLog::top_received_at`. `None` means now.
     pub(crate) received_at: Mutex<Option<Instant>>,
+    /// The result of `ReplicatedLog::edge_round_trip_ms`.
+    pub(crate) edge_round_trip_ms: AtomicU64,
 }
 
 impl FakeLog {
@@ -73,6 +75,7 @@ impl FakeLog {
             feed: EventFeed::new(1),
             fault: Mutex::new(None),
             proposals: AtomicU64::new(0),
+            edge_round_trip_ms: AtomicU64::new(0),
             wall: AtomicU64::new(1_000_000),
             walls: Mutex::default(),
             encoded: Mutex::default(),
@@ -188,6 +191,10 @@ impl ReplicatedLog for FakeLog {
 
     fn top_received_at(&self) -> Instant {
         self.received_at.lock().unwrap_or_else(Instant::now)
+    }
+
+    fn edge_round_trip_ms(&self) -> u64 {
+        self.edge_round_trip_ms.load(Ordering::Relaxed)
     }
 }
 

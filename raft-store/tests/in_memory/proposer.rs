@@ -181,6 +181,28 @@ async fn rejected_proposal_starts_a_new_leader_epoch() {
     }
 }
 
+/// The leader rejects a bid in an auction's last 50 ms, and an edge that is 240 ms away resends it.
+#[tokio::test(start_paused = true)]
+async fn grace_period_lasts_until_a_distant_edge_has_resent() {
+    const ROUND_TRIP_MS: u64 = 240;
+    for (known_round_trip_ms, counts) in [(ROUND_TRIP_MS, true), (0, false)] {
+        let (log, proposer) = live().await;
+        log.edge_round_trip_ms.store(known_round_trip_ms, Ordering::Relaxed);
+        let lamp = id("lamp");
+        let ends_at = log.state().read().shard.view(&lamp).unwrap().ends_at.unwrap();
+        while ends_at.since(proposer.reading().unwrap().now) > 50 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        *log.fault.lock() = Some(Fault::Reject);
+        let first = proposer.submit(bid(&lamp, "ann", "b1", 150)).await;
+        assert!(!matches!(first, Reply::Verdict(_)), "{first:?}");
+        // The rejection and the retry take one round trip, and a redirect takes another.
+        tokio::time::sleep(Duration::from_millis(2 * ROUND_TRIP_MS)).await;
+        let verdict = submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150)).await;
+        assert_eq!(verdict.outcome.is_ok(), counts, "{verdict:?}");
+    }
+}
+
 /// Consecutive leader epochs that end before the clock advances all measure their stall from the same
 /// `top_received_at`. The outage must be counted once, not once per epoch.
 #[tokio::test(start_paused = true)]
