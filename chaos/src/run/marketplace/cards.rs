@@ -190,6 +190,9 @@ impl CardSales {
     pub(crate) async fn finish(self) -> Result<()> {
         let (sold, shop) = (self.task.await?, &self.shop);
         shop.services.heal();
+        // A bank takes weeks to decide a chargeback, and a run takes milliseconds. A refund that the provider refused
+        // in between would get that refusal again for as long as its idempotency key is kept.
+        shop.services.stripe.expire_keys();
         shop.users.onboard_late_sellers(&shop.services, &shop.client).await?;
         books::record(shop).await.context("reading the books")?;
         sold

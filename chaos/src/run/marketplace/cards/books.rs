@@ -71,8 +71,13 @@ async fn check_settled(shop: &Shop) -> Result<()> {
 
 /// An interrupted sale stays in escrow, so the ledger of its seller does not show whether the other sales have settled.
 async fn check_orders_settled(shop: &Shop, token: &str) -> Result<()> {
+    let charges: Vec<_> = shop.services.stripe.books().charges.iter().map(charge).collect();
     for order in items(&read_pages(&shop.client, token, "me/sales?limit=50").await?).map(order) {
-        let is_settled = order.paid_out.is_some() || ["canceled", "refunded"].contains(&order.state.as_str());
+        // Each sale has its own total.
+        let own_charges = charges.iter().filter(|charge| charge.amount == order.total);
+        let refunded: i64 = own_charges.flat_map(|charge| &charge.refunds).sum();
+        let is_ended = ["canceled", "refunded"].contains(&order.state.as_str());
+        let is_settled = is_ended || (order.paid_out.is_some() && refunded >= order.refunded);
         let is_interrupted = shop.interrupted.iter().any(|number| auction_id(*number) == order.a);
         ensure!(is_settled || is_interrupted, "{} is {}", order.a, order.state);
     }
