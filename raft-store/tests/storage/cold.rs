@@ -2,7 +2,9 @@
 //! replicas and backups, and a replica with corrupt records is replaced.
 
 use crate::common::{TIMEOUT, TestCluster, bid, command, definition, id, open_auction};
-use auction::{Action, AuctionId, AuctionView, Event, FeedItem, FeedPosition, Outcome, Phase, Reason, Reply, verify};
+use auction::{
+    Action, AuctionId, AuctionView, Event, EventKind, FeedItem, FeedPosition, Outcome, Phase, Reason, Reply, verify,
+};
 use futures_util::StreamExt;
 use placement::{NodeId, ShardId};
 use raft_store::{Host, RaftOptions, ReadConsistency, ReadError, RecoveryError, RestoreSource};
@@ -374,16 +376,21 @@ async fn restore_and_unsafe_recovery_keep_cold_auctions() {
     paged_out(&cluster, &[1, 2, 3], 30).await;
     let known = all(host(&cluster, 1), 30).await;
     let leader = cluster.leader_of(SHARD).unwrap();
-    let (proven, backup) = loop {
+    let (proven, backup, live_events) = loop {
         let (proven, backup) = host(&cluster, leader).backup(SHARD).await.unwrap();
+        let live_events = host(&cluster, leader).events(SHARD, &live, 0, usize::MAX).await;
         // Tick entries keep advancing the log, so retry until the backup and the digest have the same index.
         let (index, digest) = host(&cluster, leader).digest(SHARD).unwrap();
         if index == proven.index {
             assert_eq!(proven.digest, digest);
-            break (proven, backup);
+            break (proven, backup, live_events.unwrap());
         }
     };
-    assert_eq!((proven.auctions, proven.events), (31, 30 * (BIDS + 2) + 2));
+    // A busy machine can stall the clock, which adds an event to each live auction.
+    let events = known.iter().flat_map(|(_, events)| events).chain(&live_events);
+    let stalls = events.filter(|event| matches!(event.kind, EventKind::ClockStall { .. }));
+    let expected_events = 30 * (BIDS + 2) + 2 + stalls.count() as u64;
+    assert_eq!((proven.auctions, proven.events), (31, expected_events));
     // Restore from the backup.
     assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()));
     let one = host(&cluster, 1).clone();
