@@ -1,7 +1,7 @@
 //! The bounds of G4 and G5 (`docs/guarantees.md`) with the default options, for the checkers of test runs.
 //!
 //! `q` is the quorum allowance in milliseconds: the upper estimate of the round trip from a shard's leader to a
-//! majority of its voters. It is 0 on a LAN.
+//! majority of its voters. It is 0 on a LAN. The bounds on a close's delay assume that no edge's round trip exceeds it.
 
 use super::ClockOptions;
 

@@ -112,8 +112,8 @@ impl ClockOptions {
         self
     }
 
-    /// The options of a leader whose farthest edge is `beyond_quorum_ms` further away and back than its quorum. That
-    /// edge needs one round trip to learn of a new leader epoch and resend, and a second one if it is redirected.
+    /// Extends the grace period for an edge whose round trip exceeds the quorum's by `beyond_quorum_ms`. That edge
+    /// needs one round trip to learn of a new leader epoch and resend, and a second one if it is redirected.
     #[must_use]
     pub fn with_distant_edges(mut self, beyond_quorum_ms: u64) -> Self {
         if self.adapt_grace {

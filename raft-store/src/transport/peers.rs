@@ -122,7 +122,7 @@ pub(crate) struct PeerConnections {
     /// The rate limiter for all outgoing snapshots.
     pub(crate) snapshot_limiter: SnapshotRateLimiter,
     pub(crate) round_trips: RoundTrips,
-    /// The round trip to the farthest edge. Edges are not Raft peers, so the host's owner sets it.
+    /// The round trip to the farthest edge. Edges are not Raft peers, so `Host::set_edge_round_trip_ms` sets it.
     pub(crate) edge_round_trip_ms: AtomicU64,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,

@@ -190,8 +190,8 @@ impl CardSales {
     pub(crate) async fn finish(self) -> Result<()> {
         let (sold, shop) = (self.task.await?, &self.shop);
         shop.services.heal();
-        // A bank takes weeks to decide a chargeback, and a run takes milliseconds. A refund that the provider refused
-        // in between would get that refusal again for as long as its idempotency key is kept.
+        // The provider refuses a refund while a chargeback is open, and replays that refusal until the idempotency key
+        // expires. A real chargeback outlasts the key, but this run decides its chargebacks within milliseconds.
         shop.services.stripe.expire_keys();
         shop.users.onboard_late_sellers(&shop.services, &shop.client).await?;
         books::record(shop).await.context("reading the books")?;

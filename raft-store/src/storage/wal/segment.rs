@@ -10,9 +10,9 @@
 //! reserve and polls free space once a second. On a full disk it retries at each poll and after each segment deletion.
 //!
 //! **Zero-filling is incremental.** The first write to an allocated block changes the file's metadata, which makes its
-//! fsync slower. Zero-filling a whole segment avoids that, but delays the commits that share the disk with it for as
-//! long as a clock stall takes. So a new file gets one chunk of zeros, and the batch that enters a further chunk fills
-//! the rest of it (`Segment::padding`).
+//! fsync slower. Zero-filling a whole segment avoids that, but delays commits on the same disk for long enough to
+//! stall the clock. So only a new file's first chunk is zero-filled, and the first batch to reach a later chunk fills
+//! the rest of that chunk (`Segment::padding`).
 //!
 //! **An I/O error during preallocation** does not stop the WAL, because the file holds no acknowledged data. The file
 //! is deleted without another fsync, and the next poll starts a new one. Until one succeeds the disk counts as degraded
