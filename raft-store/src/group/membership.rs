@@ -32,7 +32,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a leadership transfer on a LAN.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a transfer waits for its preferred target to catch up.
+/// How much longer than for the fastest voter a transfer waits for its preferred target while admission is paused.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(10);
 /// Maximum lag in entries of a transfer candidate. It allows for the entries in flight on a busy shard.
 const MAX_CANDIDATE_LAG: u64 = 64;
@@ -161,10 +161,17 @@ impl Group {
         if !self.has_eligible_voter(&is_eligible) {
             return Err(GroupOpError::NoEligibleVoter);
         }
+        let preferred = preferred.filter(|target| is_eligible(*target));
+        let requested_at = self.last_log_index();
+        // Bids continue during this wait. It shows that the target is replicating, however slowly.
+        if let Some(target) = preferred.filter(|target| self.has_eligible_voter(|node| node == *target)) {
+            let caught_up = || self.caught_up_voter(requested_at, |_, node| node == target);
+            self.wait_for_voter(self.transfer_timeout(), caught_up).await;
+        }
         if let Some(proposer) = proposer {
             proposer.pause_and_drain().await;
         }
-        let done = match self.choose_successor(preferred, is_eligible).await {
+        let done = match self.choose_successor(preferred, requested_at, is_eligible).await {
             Some(target) => self.start_transfer(target).await,
             None => Err(GroupOpError::NoCaughtUpVoter),
         };
@@ -176,41 +183,55 @@ impl Group {
 
     /// Chooses the successor. Admission is paused, so lagging voters catch up within moments. Without that wait, all of
     /// a node's leaderships would go to its fastest peer.
-    async fn choose_successor(&self, preferred: Option<NodeId>, is_eligible: impl Fn(NodeId) -> bool) -> Option<u64> {
+    ///
+    /// Record writes are not paused, so the end of the log may keep moving. Voters are therefore compared with a fixed
+    /// index: the end of the log now or, for `preferred`, at least `requested_at`, where it ended before the pause.
+    async fn choose_successor(
+        &self,
+        preferred: Option<NodeId>,
+        requested_at: u64,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Option<u64> {
         if !self.has_eligible_voter(&is_eligible) {
             return None;
         }
         // A previous target that failed to take over is the last choice.
         let previous_target = self.transfer_target();
-        let preferred = preferred.filter(|target| is_eligible(*target));
-        let best = || {
-            let is_preferred = |node| preferred.is_none_or(|target| target == node);
-            self.caught_up_voter(|voter, node| {
-                is_preferred(node) && Some(voter) != previous_target && is_eligible(node)
-            })
-        };
-        // Until one voter has the whole log, its last entry cannot commit, so this wait delays nothing. It matters
-        // right after an election, and when a follower's fsync is slow.
-        self.wait_for_voter(self.transfer_timeout(), || self.caught_up_voter(|_, _| true))
-            .await;
-        self.wait_for_voter(CATCH_UP_TIMEOUT, best)
+        let is_candidate = |voter, node| Some(voter) != previous_target && is_eligible(node);
+        let is_preferred = |voter, node| preferred.is_none_or(|target| target == node) && is_candidate(voter, node);
+        let drained_at = self.last_log_index();
+        // Until one voter has that entry, it cannot commit, so this wait delays nothing. It matters right after an
+        // election, and when a follower's fsync is slow.
+        self.wait_for_voter(self.transfer_timeout(), || {
+            self.caught_up_voter(drained_at, |_, _| true)
+        })
+        .await;
+        self.wait_for_voter(CATCH_UP_TIMEOUT, || self.caught_up_voter(drained_at, is_preferred))
             .await
-            .or_else(|| self.caught_up_voter(|voter, node| Some(voter) != previous_target && is_eligible(node)))
-            .or_else(|| self.caught_up_voter(|_, node| is_eligible(node)))
+            .or_else(|| preferred.and_then(|_| self.caught_up_voter(requested_at, is_preferred)))
+            .or_else(|| self.caught_up_voter(drained_at, is_candidate))
+            .or_else(|| self.caught_up_voter(drained_at, |_, node| is_eligible(node)))
     }
 
-    /// Waits until `find` returns a voter. It is called again whenever replication progresses.
+    /// Waits until `find` returns a voter, or this replica stops leading. `find` is called again whenever replication
+    /// progresses.
     async fn wait_for_voter(&self, timeout: Duration, find: impl Fn() -> Option<u64>) -> Option<u64> {
-        let mut data = self.raft.data_metrics();
+        // `find` reads this channel. openraft updates its narrower ones first, so waking on those could miss a change.
+        let mut metrics = self.raft.metrics();
         let found = async {
             loop {
-                if let Some(voter) = find() {
-                    return Some(voter);
+                let voter = find();
+                if voter.is_some() || !metrics.borrow_watched().state.is_leader() {
+                    return voter;
                 }
-                data.changed().await.ok()?;
+                metrics.changed().await.ok()?;
             }
         };
         tokio::time::timeout(timeout, found).await.ok().flatten()
+    }
+
+    fn last_log_index(&self) -> u64 {
+        self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0)
     }
 
     /// Whether a node's replica lags by at most `max_candidate_lag` entries, and no membership change is in progress.
@@ -319,13 +340,22 @@ impl Group {
         sets.map(|set| set.iter().filter_map(with_node).collect()).collect()
     }
 
-    /// An eligible voter that has the whole log. A distant voter only has to be nearly caught up, because the next tick
-    /// entry leaves before its acknowledgement arrives. It waits for the rest before it campaigns.
-    fn caught_up_voter(&self, is_eligible: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
-        let lag = lag(&self.raft.metrics().borrow_watched());
+    /// An eligible voter that has the log up to `index`, and lacks only entries in flight. It waits for those before it
+    /// campaigns. A distant voter need not have reached `index`, as its acknowledgement would take a round trip.
+    fn caught_up_voter(&self, index: u64, is_eligible: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
+        let (lag, appended_since) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (lag(&metrics), metrics.last_log_index.unwrap_or(0).saturating_sub(index))
+        };
         let is_caught_up = |voter: u64, node| {
             let is_distant = self.peers.round_trips.allowance_ms(node) > 0 && !self.peers.is_lost(node);
-            let max_lag = if is_distant { self.max_candidate_lag(node) } else { 0 };
+            let in_flight = self.max_candidate_lag(node);
+            let max_lag = if is_distant {
+                in_flight
+            } else {
+                in_flight.min(appended_since)
+            };
             voter != self.id && lag.get(&ReplicaId(voter)).is_some_and(|entries| *entries <= max_lag)
         };
         let mut voters = self.voters().into_iter().flatten();

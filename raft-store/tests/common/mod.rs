@@ -8,6 +8,7 @@ use placement::{
 use raft_store::{
     ChangeRequest, Connector, GroupStatus, Host, Options, RaftOptions, Role,
     clock::{self, NodeTime, skew},
+    health::DiskStallOptions,
     rebalance::reconciler::{MoveBreakpoint, PollIntervals},
     storage::wal,
 };
@@ -90,6 +91,8 @@ pub struct TestCluster {
     pub clocks: BTreeMap<u64, clock::ClockOptions>,
     /// Options of clock skew detection.
     pub skew: skew::SkewOptions,
+    /// When a slow disk makes a node give up its leaderships.
+    pub disk_stall: DiskStallOptions,
     pub partition: Arc<Partition>,
     listeners: BTreeMap<u64, std::net::TcpListener>,
 }
@@ -133,6 +136,7 @@ impl TestCluster {
             times: BTreeMap::new(),
             clocks: BTreeMap::new(),
             skew: skew::SkewOptions::default(),
+            disk_stall: DiskStallOptions::default(),
             partition: Arc::default(),
             listeners,
         }
@@ -188,6 +192,7 @@ impl TestCluster {
             time: self.times.get(&id).cloned().unwrap_or_default(),
             clock: self.clocks.get(&id).copied().unwrap_or_default(),
             skew: self.skew,
+            disk_stall: self.disk_stall,
             limits: self
                 .divergent_node
                 .filter(|divergent_node| divergent_node.0 == id)

@@ -1,7 +1,8 @@
-//! Elections, failover, quiescence, peer identity, clock skew and the outbox on real hosts.
+//! Elections, failover, leadership transfer, quiescence, peer identity, clock skew and the outbox on real hosts.
 
 pub(crate) mod clock_skew;
 pub(crate) mod failover;
+pub(crate) mod leader_transfer;
 pub(crate) mod outbox;
 pub(crate) mod peer_identity;
 pub(crate) mod quiescence;
