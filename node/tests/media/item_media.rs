@@ -199,7 +199,8 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
             cluster: &cluster,
             who: others.into_iter().next().unwrap(),
         };
-        assert_eq!(stranger.send(0, &at, 0, &video).await.status().as_u16(), 404);
+        // The node refuses without reading the body, so a large one could fail to be sent.
+        assert_eq!(stranger.send(0, &at, 0, &video[..64]).await.status().as_u16(), 404);
         assert_eq!(seller.send(0, &at, 0, &video).await.status().as_u16(), 204);
         let is_transcoding = |items: &[Value]| {
             items
