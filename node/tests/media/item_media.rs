@@ -192,14 +192,13 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
             (&json!("tea jar.jpg"), &json!(1_920))
         );
 
-        // Another user can neither see nor write to an unfinished upload.
+        // Another user cannot write to an unfinished upload. The body is small because the node does not read it.
         let (_, others) = create_users(&cluster.api(0), 1).await;
         let at = seller.create_upload(0, video.len()).await;
         let stranger = Seller {
             cluster: &cluster,
             who: others.into_iter().next().unwrap(),
         };
-        // The node refuses without reading the body, so a large one could fail to be sent.
         assert_eq!(stranger.send(0, &at, 0, &video[..64]).await.status().as_u16(), 404);
         assert_eq!(seller.send(0, &at, 0, &video).await.status().as_u16(), 204);
         let is_transcoding = |items: &[Value]| {
