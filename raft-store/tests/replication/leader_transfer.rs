@@ -11,7 +11,7 @@ const SHARD: ShardId = ShardId(1);
 /// How long a leader waits for a named target before it may choose another.
 const TARGET_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Writes records for as long as `host` leads. Unlike bids, they are not paused during a transfer.
+/// Writes records whenever `host` leads. Unlike bids, record writes are not paused during a transfer.
 async fn write_records(host: Host, partition: String) {
     for n in 0_u64.. {
         let write = RecordWrite {
@@ -41,7 +41,7 @@ async fn transfer_reaches_its_target_while_records_are_written() {
         ..RaftOptions::default()
     };
     let mut cluster = TestCluster::new(1, no_elections);
-    // A node with a stalled disk is no target at all.
+    // A slow fsync on a busy machine must not make the target ineligible to lead.
     cluster.disk_stall.after = TIMEOUT;
     cluster.start_all().await;
     let mut writers = JoinSet::new();
