@@ -7,7 +7,7 @@
 use client::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions, clock::CountdownDisplay};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use testkit::timing;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::{
@@ -414,4 +414,32 @@ async fn time_to_bid_uses_the_delay_that_the_current_edge_reported() {
             "{shown:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn an_event_is_never_timestamped_before_it_was_sent() {
+    let (edge, url) = Edge::start().await;
+    let (socket, mut notices) = Socket::open(SocketOptions {
+        nodes: vec![url],
+        notices_max: 1,
+        ..SocketOptions::default()
+    });
+    socket.join("lot").await;
+    let mut conn = edge.accept().await;
+    conn.0.get_ref().set_nodelay(true).unwrap();
+    notice(&mut notices, |n| matches!(n, SocketEvent::Joining { .. })).await;
+    conn.expect("join").await;
+    conn.snap(4).await;
+    for seq in 5..8 {
+        conn.event(seq).await;
+    }
+    // The socket has started on these messages, and is blocked on the full channel when the next one is sent.
+    notice(&mut notices, |n| matches!(n, SocketEvent::Snap { .. })).await;
+    let sent = Instant::now();
+    conn.event(8).await;
+    // Lets the runtime poll for I/O, so that the socket finds the new message without waiting.
+    tokio::task::yield_now().await;
+    let is_last = |n: &SocketEvent| matches!(n, SocketEvent::Event { event, .. } if event.seq == 8);
+    let last = notice(&mut notices, is_last).await;
+    assert!(matches!(last, SocketEvent::Event { at, .. } if at >= sent), "{last:?}");
 }

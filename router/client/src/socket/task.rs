@@ -224,7 +224,7 @@ impl Task {
             let ended = tokio::select! {
                 incoming = link.next() => {
                     last_read = Instant::now();
-                    self.on_incoming(incoming, last_read, &mut link).await
+                    self.on_incoming(incoming, &mut link).await
                 }
                 request = self.inbox.recv() => self.on_requests(request, &mut link).await,
                 () = &mut timer => None,
@@ -236,9 +236,11 @@ impl Task {
     }
 
     /// Handles a message and any others that have already arrived.
-    async fn on_incoming(&mut self, first: Incoming, at: Instant, link: &mut Link) -> Option<Disconnect> {
+    async fn on_incoming(&mut self, first: Incoming, link: &mut Link) -> Option<Disconnect> {
         let mut incoming = first;
         for n in 1..=BATCH_MAX {
+            // Handling a message can block, so the next one may have been sent after the first was read.
+            let at = Instant::now();
             match incoming {
                 Incoming::Frame(frame) => {
                     if !self.on_frame(*frame, at, link).await {
