@@ -2,14 +2,21 @@
 //!
 //! ```text
 //!   bid accepted --> already sent? --no--> queue --> the user's account, in its own shard
+//!   auction created -------------------------------> the seller's account --> response
 //! ```
 //!
-//! Updates are asynchronous and best effort: a full queue never delays or fails a bid. They are idempotent, and each
-//! edge deduplicates the ones it remembers. After `MAX_ATTEMPTS` failures an update is forgotten, so that the next bid
-//! sends it again.
+//! Updates for bids are asynchronous and best effort: a full queue never delays or fails a bid. They are idempotent,
+//! and each edge deduplicates the ones it remembers. After `MAX_ATTEMPTS` failures an update is forgotten, so that the
+//! next bid sends it again.
+//!
+//! Bans and erasures find a seller's auctions through the index, so a creation is acknowledged only once it is indexed.
 
 use super::AccountStore;
-use crate::{metrics, util::ids::is_registered};
+use crate::{
+    http::problem::{EdgeCode, Problem},
+    metrics,
+    util::ids::is_registered,
+};
 use auction::{AuctionId, Id};
 use marketplace::account::{AccountOp, Relations};
 use quick_cache::sync::Cache;
@@ -41,8 +48,35 @@ impl IndexQueue {
 }
 
 impl AccountStore {
-    /// Adds an auction to a user's index. Guests have no account and are skipped.
-    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, relation: Relations) {
+    /// Adds a newly created auction to its seller's index, and waits for the commit.
+    ///
+    /// The auction already exists, so a failure is reported as a timeout, and the client retries with the same key.
+    pub(crate) async fn index_sale(self: &Arc<Self>, seller: &Id, auction: &AuctionId) -> Result<(), Problem> {
+        if !is_registered(seller) || self.relate(seller, auction, Relations::SELLS).await {
+            return Ok(());
+        }
+        // The client may never retry.
+        self.enqueue(seller, auction, Relations::SELLS);
+        Err(Problem::edge(EdgeCode::Timeout))
+    }
+
+    /// Adds an auction to a bidder's index in the background.
+    pub(crate) fn index_bid(self: &Arc<Self>, bidder: &Id, auction: &AuctionId) {
+        self.enqueue(bidder, auction, Relations::BIDS);
+    }
+
+    /// Sends one update. Returns false if it should be retried.
+    async fn relate(&self, user: &Id, auction: &AuctionId, add: Relations) -> bool {
+        let (auction, drop) = (auction.clone(), Relations::default());
+        match self.command(user, AccountOp::Relate { auction, add, drop }).await {
+            Ok(_) => true,
+            // If the account was deleted in the meantime, there is nothing to retry.
+            Err(problem) => problem.status < 500,
+        }
+    }
+
+    /// Queues an update, unless it was sent before. Guests have no account and are skipped.
+    fn enqueue(self: &Arc<Self>, user: &Id, auction: &AuctionId, relation: Relations) {
         if !is_registered(user) {
             return;
         }
@@ -79,22 +113,12 @@ async fn send_updates(store: std::sync::Weak<AccountStore>, mut updates: mpsc::R
         let Some(store) = store.upgrade() else { return };
         let mut done = false;
         for attempt in 1..=MAX_ATTEMPTS {
-            let command = AccountOp::Relate {
-                auction: auction.clone(),
-                add,
-                drop: Relations::default(),
-            };
-            match store.command(&user, command).await {
-                Ok(_) => done = true,
-                // The account was deleted in the meantime, so there is nothing to retry.
-                Err(problem) if problem.status < 500 => done = true,
-                Err(_) => {
-                    metrics::index_update("again");
-                    tokio::time::sleep(Duration::from_millis(100 << attempt)).await;
-                    continue;
-                }
+            done = store.relate(&user, &auction, add).await;
+            if done {
+                break;
             }
-            break;
+            metrics::index_update("again");
+            tokio::time::sleep(Duration::from_millis(100 << attempt)).await;
         }
         metrics::index_update(if done { "said" } else { "lost" });
         if !done {

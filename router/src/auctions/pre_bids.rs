@@ -20,7 +20,6 @@ use auction::{
 };
 use axum::{extract::State, http::StatusCode};
 use commerce::orders::{guests::party_ids, terms::CapFees};
-use marketplace::account::Relations;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -97,7 +96,7 @@ pub(crate) async fn place(
     if verdict.outcome.is_err() {
         return Err(rejection(&verdict));
     }
-    state.accounts.index_auction(&user.id, &auction, Relations::BIDS);
+    state.accounts.index_bid(&user.id, &auction);
     let cap = CapFees {
         seller: view.definition.seller,
         auction: view.id,

@@ -18,7 +18,6 @@ use crate::{
     webhooks::Webhooks,
 };
 use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict, rules::RULES_V3};
-use marketplace::account;
 use placement::ShardId;
 use std::{sync::Arc, time::Instant};
 use tracing::{Instrument, Span};
@@ -106,7 +105,7 @@ impl CommandSubmitter {
     ) {
         let (outcome, code) = classify(verdict.as_ref());
         if outcome == BidOutcome::Accepted {
-            self.accounts.index_auction(bidder, auction, account::Relations::BIDS);
+            self.accounts.index_bid(bidder, auction);
         }
         span.record("outcome", code);
         self.count_bid(auction, outcome, code, started);
@@ -125,8 +124,7 @@ impl CommandSubmitter {
         let (outcome, code) = classify(Ok(&verdict));
         if outcome == BidOutcome::Accepted {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
-            self.accounts
-                .index_auction(&command.actor.id, &command.auction, account::Relations::BIDS);
+            self.accounts.index_bid(&command.actor.id, &command.auction);
         }
         self.count_bid(&command.auction, outcome, code, started);
         Some(verdict)

@@ -25,7 +25,6 @@ use commerce::{
     shows::{self, After, Lot, Show},
 };
 use futures_util::future::{join, try_join};
-use marketplace::account::Relations;
 use serde::{Deserialize, Deserializer};
 use std::sync::Arc;
 use utoipa::{
@@ -279,8 +278,7 @@ async fn create_draft(state: &ShowsState, id: &AuctionId, definition: Definition
         }
         Err(why) => return Err(why.into()),
     }
-    auctions.accounts.index_auction(&seller, id, Relations::SELLS);
-    Ok(())
+    auctions.accounts.index_sale(&seller, id).await
 }
 
 /// The precondition for starting a lot.

@@ -41,13 +41,6 @@ impl Shop {
         self
     }
 
-    /// Waits until the seller's account lists an auction, which the edge does in the background.
-    async fn wait_until_listed(&self, lot: &str) {
-        while !self.get("me/auctions", &self.seller).await.to_string().contains(lot) {
-            tokio::task::yield_now().await;
-        }
-    }
-
     async fn skip(&self, ms: u64) {
         self.edge.fake.skip_wall_time(ms);
         self.edge.fake.finish_jobs().await;
@@ -236,7 +229,6 @@ async fn a_seller_cannot_erase_an_account_with_open_sales() {
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     let erase = async || shop.send(Method::DELETE, "me", seller, json!({})).await.0;
     shop.edge.live(seller, "jar").await;
-    shop.wait_until_listed("jar").await;
     assert_eq!(erase().await, 409);
     shop.win("jar", ann).await;
     shop.check_out("jar", ann).await;
@@ -263,7 +255,6 @@ async fn a_banned_seller_stops_selling() {
     shop.act("reported", ann, "report_payment", "payment_reported").await;
     shop.ok(Method::POST, "auctions", seller, item("running")).await;
     shop.ok(Method::POST, "auctions/running/start", seller, json!({})).await;
-    shop.wait_until_listed("running").await;
     let (path, operator) = (format!("admin/users/{}", seller.id), shop.staff(Rights::OPERATOR));
     shop.ok(Method::PUT, &path, &operator, json!({"blocked": "fraud"}))
         .await;

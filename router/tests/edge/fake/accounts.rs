@@ -27,6 +27,7 @@ pub(crate) struct FakeAccounts {
     /// Every command received.
     commands: watch::Sender<Vec<AccountOp>>,
     is_unavailable: AtomicBool,
+    rejects_writes: AtomicBool,
 }
 
 impl FakeAccounts {
@@ -50,8 +51,14 @@ impl FakeAccounts {
         self.is_unavailable.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_unavailable(&self) -> bool {
-        self.is_unavailable.load(Ordering::Relaxed)
+    /// Fails only the writes, as if the shard had lost its quorum between a request's read and its write.
+    pub(crate) fn reject_writes(&self, reject: bool) {
+        self.rejects_writes.store(reject, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_unavailable_for(&self, command: &AccountOp) -> bool {
+        let is_write = !matches!(command, AccountOp::Read);
+        self.is_unavailable.load(Ordering::Relaxed) || (is_write && self.rejects_writes.load(Ordering::Relaxed))
     }
 
     /// Waits until some account has received this command.

@@ -219,7 +219,7 @@ impl Accounts for Fake {
     ) -> Result<AccountResult, PortError> {
         self.inner.lock().leads(node)?;
         self.traffic.count();
-        if self.accounts.is_unavailable() {
+        if self.accounts.is_unavailable_for(&command) {
             return Err(PortError::Unreachable(node.0));
         }
         if !matches!(command, AccountOp::Read) {

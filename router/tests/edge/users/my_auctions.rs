@@ -1,7 +1,10 @@
-//! Pagination of a user's own auctions.
+//! The list of a user's own auctions: when a new auction enters it, and pagination.
 
-use crate::harness::TestEdge;
+use crate::harness::{TestEdge, TestUser, item, options, send_json};
+use auction::Id;
+use marketplace::account::DEFAULT_RIGHTS;
 use reqwest::Method;
+use router::Options;
 use serde_json::json;
 
 #[tokio::test]
@@ -27,4 +30,32 @@ async fn a_cursor_survives_the_removal_of_its_auction() {
         cursor = page["next"].as_str().unwrap_or_default().into();
         watch(id, false).await;
     }
+}
+
+#[tokio::test]
+async fn a_creation_is_acknowledged_only_once_the_sellers_account_lists_it() {
+    let short_deadline = Options {
+        deadline_ms: 200,
+        ..options()
+    };
+    let kit = TestEdge::with(short_deadline).await;
+    let member = kit.member("sue");
+    let id = Id::parse(&member.id).unwrap();
+    let (token, _) = kit.edge.tokens().mint(&id, "sue", DEFAULT_RIGHTS).unwrap();
+    let sue = TestUser { token, ..member };
+    let create = async || {
+        let request = kit.http.post(kit.url("/api/v1/auctions")).bearer_auth(&sue.token);
+        send_json(request.header("idempotency-key", "k").json(&item("tea"))).await
+    };
+
+    kit.fake.accounts.reject_writes(true);
+    let (status, problem) = create().await;
+    assert_eq!(status, 504, "{problem}");
+
+    kit.fake.accounts.reject_writes(false);
+    let (status, created) = create().await;
+    assert_eq!(status, 201, "{created}");
+    let path = "/api/v1/me/auctions";
+    let (_, page) = kit.call(Method::GET, path, Some(&sue), json!({})).await;
+    assert_eq!(page["items"][0]["auction"]["id"], "tea", "{page}");
 }
