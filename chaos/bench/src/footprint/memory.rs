@@ -44,6 +44,7 @@ const WATCHED_EVERY: usize = 10;
 const START_PRICE: u64 = 100;
 const BUY_NOW_PRICE: u64 = 1_000;
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(60);
+const CHAT_RESEND_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs the benchmark and returns its figures.
 pub(crate) async fn memory(options: &MemoryOptions) -> Result<Value> {
@@ -79,6 +80,7 @@ pub(crate) async fn memory(options: &MemoryOptions) -> Result<Value> {
         figures["seconds"] = json!(seconds);
         before_mib = rss_mib;
     }
+    figures["chats_resent"] = json!(traders.iter().map(|traders| traders.chats_resent).sum::<usize>());
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     Ok(figures)
@@ -92,6 +94,7 @@ struct Traders {
     viewer: Socket,
     notices: SocketEvents,
     finished: usize,
+    chats_resent: usize,
 }
 
 impl Traders {
@@ -113,6 +116,7 @@ impl Traders {
             viewer,
             notices,
             finished: n,
+            chats_resent: 0,
         })
     }
 
@@ -154,16 +158,28 @@ impl Traders {
     }
 
     /// Joins the room, sends a chat message, waits for the response and leaves.
+    ///
+    /// A leader change may lose the message, so it is resent with the same id. A leader that already has it does not
+    /// broadcast it again, so a message that is lost between that leader and the viewer still fails the run.
     async fn watch(&mut self, id: &str) -> Result<()> {
         self.viewer.join(id).await;
-        self.viewer.chat(id, id, "Does the light meter work?").await;
         loop {
-            match self.notices.recv().await.context("the socket closed")? {
-                SocketEvent::Chat { a, .. } | SocketEvent::Problem { a: Some(a), .. } if a == id => break,
-                _ => {}
+            self.viewer.chat(id, id, "Does the light meter work?").await;
+            match tokio::time::timeout(CHAT_RESEND_INTERVAL, self.chat_response(id)).await {
+                Ok(response) => break response?,
+                Err(_) => self.chats_resent += 1,
             }
         }
         self.viewer.leave(id).await;
         Ok(())
+    }
+
+    async fn chat_response(&mut self, id: &str) -> Result<()> {
+        loop {
+            match self.notices.recv().await.context("the socket closed")? {
+                SocketEvent::Chat { a, .. } | SocketEvent::Problem { a: Some(a), .. } if a == id => return Ok(()),
+                _ => {}
+            }
+        }
     }
 }
