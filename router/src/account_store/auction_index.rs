@@ -51,7 +51,7 @@ impl AccountStore {
     /// Adds a newly created auction to its seller's index, and waits for the commit.
     ///
     /// The auction already exists, so a failure is reported as a timeout, and the client retries with the same key.
-    pub(crate) async fn index_sale(self: &Arc<Self>, seller: &Id, auction: &AuctionId) -> Result<(), Problem> {
+    pub(crate) async fn index_listing(self: &Arc<Self>, seller: &Id, auction: &AuctionId) -> Result<(), Problem> {
         if !is_registered(seller) || self.relate(seller, auction, Relations::SELLS).await {
             return Ok(());
         }

@@ -330,7 +330,7 @@ pub(crate) async fn create(
     };
     let definition = to_definition(&state, input, &user, None).await?;
     let verdict = submit_action(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
-    Box::pin(state.accounts.index_sale(&user.id, &auction)).await?;
+    Box::pin(state.accounts.index_listing(&user.id, &auction)).await?;
     let body = read_after(&state, &auction, &verdict).await?;
     let location = format!("/api/v1/auctions/{auction}");
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], axum::Json(body)).into_response())

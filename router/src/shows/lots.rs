@@ -278,7 +278,7 @@ async fn create_draft(state: &ShowsState, id: &AuctionId, definition: Definition
         }
         Err(why) => return Err(why.into()),
     }
-    auctions.accounts.index_sale(&seller, id).await
+    auctions.accounts.index_listing(&seller, id).await
 }
 
 /// The precondition for starting a lot.
