@@ -45,7 +45,7 @@ class Sources(InterfaceTest):
         self.assert_compatible("grpc", lambda released: grpc.breaks(released, current))
 
     def test_make_targets_alerts_variables_and_webhook_types(self):
-        current = sources.describe(REPOSITORY)
+        current = sources.describe(REPOSITORY, json.loads(output(binary(), "openapi")))
         self.assert_compatible("sources", lambda released: sources.breaks(released, current))
 
 

@@ -179,8 +179,9 @@ class SourceNames(unittest.TestCase):
     def test_removed_names(self):
         released = {"make target": ["test", "absent"], "alert": ["RushroomAbsent"], "variable": ["CHAOS_ABSENT"]}
         released["webhook type"] = ["order.paid", "order.absent"]
+        document = {"webhooks": {"order.paid": {}}}
         self.assertEqual(
-            sources.breaks(released, sources.describe(snapshot.REPOSITORY)),
+            sources.breaks(released, sources.describe(snapshot.REPOSITORY, document)),
             [
                 "make target absent: removed",
                 "alert RushroomAbsent: removed",

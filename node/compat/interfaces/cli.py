@@ -15,25 +15,37 @@ PROGRAMS = ("rushroom", "chaos", "chaos-sim")
 # Help text omits these. The recorder checks their number against the sources.
 HIDDEN_COMMANDS = {"rushroom admin": ["go"], "rushroom wal": ["bench"], "chaos bench": ["audience-load", "storm-load"]}
 HIDDEN_FLAGS = {"rushroom node": ["--die-with"]}
+AGE_RECIPIENT = "age1psf9n28sef2ek2u26vknlv8rck83n2q3cdwqkclxfge00w5mtyvql6z5kf"
 # The parser takes any text for these. A realistic value keeps passing if a later release validates them earlier.
 EXAMPLES = {
     "chaos alerts --only": "slow",
     "chaos bench media --only": "str0m",
     "chaos bench peers --only": "etcd",
     "chaos-sim --plant": "all",
+    "rushroom admin backup --encrypt-to": AGE_RECIPIENT,
     "rushroom admin backup --to": "file:///backups",
     "rushroom admin backup list #1": "file:///backups",
     "rushroom admin backup verify #1": "file:///backups",
     "rushroom admin node join #1": "id=4 zone=a region=local grpc=[::1]:9 http=http://[::1]:9 trunk=[::1]:9",
+    "rushroom admin payments reconcile --since": "30d",
+    "rushroom admin restore --at": "2026-01-31T09:00:00Z",
+    "rushroom admin restore --cluster": "8c1f6e0b57d2a943",
     "rushroom admin restore --from": "file:///backups",
     "rushroom admin token create --expires-in": "90d",
     "rushroom cluster add-host #1": "127.0.0.1",
+    "rushroom cluster init --backup-recipient": AGE_RECIPIENT,
+    "rushroom cluster init --backup-url": "file:///backups",
     "rushroom cluster init --hosts": "127.0.0.1",
+    "rushroom cluster init --item-store": "s3://items",
     "rushroom cluster init --set": "node.id=1",
     "rushroom cluster init --url": "https://auction.example.com",
+    "rushroom cluster renew --within": "30d",
     "rushroom config check --set": "node.id=1",
     "rushroom doctor --set": "node.id=1",
     "rushroom node --set": "node.id=1",
+    "rushroom stripe-test --account": "acct_1",
+    "rushroom stripe-test --country": "US",
+    "rushroom stripe-test --set": "node.id=1",
 }
 
 ENTRY = re.compile(

@@ -39,9 +39,10 @@ def describe(rushroom: Path, checkout: Path, programs: Sequence[str]) -> dict[st
     if (hidden := len(re.findall(r"\bhide = true", code))) != known:
         raise ValueError(f"the sources hide {hidden} commands and flags, but cli.py lists {known}")
     declared = metrics.declared(checkout)
-    if unparsed := set(re.findall(r'&str =\s*"(rushroom_\w+)"', code)) - declared.keys():
+    if unparsed := {name for _, name, _ in metrics.TABLE_ROW.findall(code)} - declared.keys():
         raise ValueError(f"metrics.py finds no call that emits {', '.join(sorted(unparsed))}")
-    http = openapi.describe(json.loads(output(rushroom, "openapi")))
+    document = json.loads(output(rushroom, "openapi"))
+    http = openapi.describe(document)
     with running_node() as base_url:
         time.sleep(SETTLE_S)
         served, exported = routes.describe(base_url, http), metrics.scrape(base_url)
@@ -53,7 +54,7 @@ def describe(rushroom: Path, checkout: Path, programs: Sequence[str]) -> dict[st
         "cli": cli.describe(rushroom.parent, programs),
         "metrics": {"declared": declared, "exported": exported},
         "grpc": grpc.describe(checkout),
-        "sources": sources.describe(checkout),
+        "sources": sources.describe(checkout, document),
     }
 
 

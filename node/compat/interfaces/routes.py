@@ -20,6 +20,7 @@ PAGES = [
     *("/", "/cluster", "/developers", "/me", "/purchases", "/sales", "/search", "/staff", "/studio"),
     *("/a/{auction}", "/checkout/{auction}", "/orders/{auction}", "/studio/{auction}"),
     *("/problems/{code}", "/s/{show}", "/studio/shows/{show}", "/u/{user}"),
+    *("/privacy", "/terms", "/studio/prepare/{show}"),
 ]
 
 

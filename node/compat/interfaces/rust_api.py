@@ -21,6 +21,7 @@ from .rust_syntax import Crate, tagged
 from .snapshot import REPOSITORY, Json
 
 FEATURE_MODULES = {"media"}
+CHECKS_PER_FILE = 50
 # Unstable traits, and auto traits that follow from private fields without being promised.
 IGNORED_TRAITS = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin", "UnwindSafe", "RefUnwindSafe"}
 
@@ -176,7 +177,7 @@ def _essence(code: str) -> str:
 
 
 def generate(crates: list[Crate], version: str, earlier: str) -> dict[str, str]:
-    """Returns the target's source files by name: one for each module of the crate, and two for the whole crate."""
+    """Returns the target's source files by name: the checks of each module, and those of the whole crate."""
     checks: dict[str, list[str]] = defaultdict(list)
     public = [(paths, crate, item_id) for crate in crates for item_id, paths in crate.paths.items()]
     for (path, *reexports), crate, item_id in sorted(public, key=lambda entry: entry[0]):
@@ -190,13 +191,15 @@ def generate(crates: list[Crate], version: str, earlier: str) -> dict[str, str]:
     known = _essence(earlier)
     checks = {name: new for name, items in checks.items() if (new := [i for i in items if _essence(i) not in known])}
     titles = {"reexports": "Re-exported paths", "trait_impls": "Trait implementations"}
-    files = {}
+    files, modules = {}, []
     for name, items in checks.items():
         title = titles.get(name, f"The items of `client::{name}`")
-        files[f"{name}.rs"] = f"//! {title} in {version}. Generated: see `main.rs`.\n\n" + "\n\n".join(items) + "\n"
-    modules = [
-        f'#[cfg(feature = "{name}")]\nmod {name};' if name in FEATURE_MODULES else f"mod {name};" for name in checks
-    ]
+        for part, start in enumerate(range(0, len(items), CHECKS_PER_FILE), 1):
+            module, code = f"{name}_{part}" if part > 1 else name, "\n\n".join(items[start : start + CHECKS_PER_FILE])
+            files[f"{module}.rs"] = f"//! {title} in {version}. Generated: see `main.rs`.\n\n{code}\n"
+            modules.append(
+                f'#[cfg(feature = "{name}")]\nmod {module};' if name in FEATURE_MODULES else f"mod {module};"
+            )
     return files | {"main.rs": MAIN.format(version=version, modules="\n".join(modules))}
 
 

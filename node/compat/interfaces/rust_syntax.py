@@ -69,6 +69,9 @@ class Crate:
         if foreign := self._in_dependency(item_id):
             foreign[0].paths.setdefault(foreign[1], []).append(path)
             return
+        if self.dependency and str(item_id) not in self.document["index"]:
+            self.dependency._reexport_module("::".join(self.document["paths"][str(item_id)]["path"]), path)
+            return
         kind, inner = tagged(self.item(item_id)["inner"])
         if kind != "module":
             self.paths.setdefault(item_id, []).append(path)
@@ -79,6 +82,16 @@ class Crate:
                 self._walk(use["id"], path if use["is_glob"] else f"{path}::{use['name']}")
             else:
                 self._walk(child_id, f"{path}::{child['name']}")
+
+    def _reexport_module(self, module: str, path: str) -> None:
+        """Gives each item of one of this crate's modules a path below `path`, where another crate re-exports it."""
+        pairs = [
+            (item, own) for item, paths in self.own_paths.items() for own in paths if own.startswith(f"{module}::")
+        ]
+        if not pairs:
+            raise ValueError(f"{path} re-exports {module}, which is not a public module of the dependency")
+        for item_id, own in pairs:
+            self.paths.setdefault(item_id, []).append(path + own.removeprefix(module))
 
     def name(self, item_id: int) -> str:
         if paths := self.paths.get(item_id) or self.own_paths.get(item_id):

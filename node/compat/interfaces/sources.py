@@ -1,4 +1,4 @@
-"""Names that only the source tree declares: make targets, alerts, directly read variables and webhook types."""
+"""Names that only the source tree declares (make targets, alerts and directly read variables), and webhook types."""
 
 import os
 import re
@@ -23,13 +23,12 @@ def rust_code(path: Path) -> str:
     return re.sub(r"^\s*//.*$", "", code, flags=re.MULTILINE)
 
 
-def describe(root: Path) -> Json:
+def describe(root: Path, openapi_document: Json) -> Json:
     rules = re.findall(r"^([a-z][\w -]*):(?!=)", (root / "Makefile").read_text(), re.MULTILINE)
     alert_rules = "".join(path.read_text() for path in files(root, "alerts.yml"))
-    programs = "".join(rust_code(path) for crate in ("node", "chaos") for path in files(root / crate, ".rs"))
-    webhooks = "".join(rust_code(path) for path in files(root / "router/src/webhooks", ".rs"))
+    programs = "".join(rust_code(path) for path in files(root, ".rs"))
     return {
-        "webhook type": sorted(set(re.findall(r'"([a-z]+\.[a-z_]+)"', webhooks))),
+        "webhook type": sorted(openapi_document["webhooks"]),
         "make target": sorted({target for rule in rules for target in rule.split()}),
         "alert": sorted(set(re.findall(r"^\s*- alert: (\w+)", alert_rules, re.MULTILINE))),
         "variable": sorted(set(re.findall(r'\b(?:var|var_os|try_from_env)\(\s*"((?:RUSHROOM|CHAOS)_\w+)"', programs))),
