@@ -63,19 +63,27 @@ def require_release(version: str, checkout: Path) -> None:
 
 
 def shifted_clock(offset_s: int) -> dict[str, str]:
-    """Returns the environment variables that move a process's wall clock, and no other clock, with libfaketime."""
-    if offset_s == 0:
-        return {}
+    """Returns the environment variables that move a process's wall clock by `offset_s`."""
+    return libfaketime() | {"FAKETIME": f"{offset_s:+}"} if offset_s else {}
+
+
+def libfaketime() -> dict[str, str]:
+    """Returns the environment variables that load libfaketime for the wall clock, and for no other clock."""
     patterns = ("lib*/faketime", "lib/*/faketime", "local/lib/faketime")
     found = [path for pattern in patterns for path in Path("/usr").glob(f"{pattern}/libfaketimeMT.so.1")]
     if not found:
         raise RuntimeError("libfaketime is missing: install the faketime package")
     return {
         "LD_PRELOAD": str(found[0]),
-        "FAKETIME": f"{offset_s:+}",
         "FAKETIME_DONT_FAKE_MONOTONIC": "1",
         "NO_FAKE_STAT": "1",
     }
+
+
+def remove_faketime_files(pid: int) -> None:
+    """libfaketime removes its shared memory only at a normal exit."""
+    for name in (f"faketime_shm_{pid}", f"sem.faketime_sem_{pid}"):
+        Path("/dev/shm", name).unlink(missing_ok=True)
 
 
 def wait_for(what: str, probe: Callable[[], T | None]) -> T:
@@ -229,10 +237,8 @@ class Cluster:
             process.kill()
         for process in processes:
             process.wait()
-            # libfaketime removes these only at a normal exit.
             if self.clock_offset_s:
-                for name in (f"faketime_shm_{process.pid}", f"sem.faketime_sem_{process.pid}"):
-                    Path("/dev/shm", name).unlink(missing_ok=True)
+                remove_faketime_files(process.pid)
 
     def _is_ready(self) -> bool:
         for node in self.nodes:

@@ -6,17 +6,25 @@ A failure here means that the build breaks existing installations. Fix the build
 import dataclasses
 import json
 import shutil
-import tempfile
-import unittest
-from pathlib import Path
 
-from cluster import NodeExited, request, run, wait_for
+from cluster import NodeExited, request, wait_for
 from stored import continuation, cql, webhooks
 from stored.client import Client
 from stored.exchange import EXPIRY_MARGIN_MS, check, compare, served_by
-from stored.fixtures import RELEASED, Fixture, releases, unpack
+from stored.fixtures import RELEASED, Fixture, releases
 from stored.marketplace import ADDRESS, SHIPPING_FEE
 from stored.scenario import BUY_NOW, HIDDEN_MAXIMUM, INCREMENT, PREFIXES, TERMS
+from stored.testing import StoredDataCase
+
+
+def releases_below_version_6():
+    return [RELEASED / version / "data" for version in ("0.1.0", "0.2.0")]
+
+
+def share_of(node, exchanges):
+    """A shard's leader serves its values whichever node is asked, so three nodes can divide those reads."""
+    divisible = [each for each in served_by(2, exchanges) if each.source == "shard"]
+    return divisible[node.id - 1 :: 3] + [each for each in exchanges if each not in divisible]
 
 
 def is_about_orders(exchange):
@@ -26,7 +34,7 @@ def is_about_orders(exchange):
 def at_version_6(fixture, exchange):
     """Applies the two results that cluster version 6 corrects to a recorded response."""
     value, ids = exchange.value, fixture.manifest.ids
-    if not isinstance(value, dict):
+    if fixture.manifest.cluster_version or not isinstance(value, dict):
         return exchange
     # A payment before checkout includes the base shipping fee.
     if value.get("status") == "awaiting_checkout" and "amount_due" in value:
@@ -41,31 +49,10 @@ def at_version_6(fixture, exchange):
     return dataclasses.replace(exchange, value=value)
 
 
-class StoredDataCase(unittest.TestCase):
-    maxDiff = None
-
-    def scratch(self):
-        return Path(self.enterContext(tempfile.TemporaryDirectory()))
-
-    def succeeds(self, *arguments):
-        result = run(*arguments)
-        self.assertEqual(result.returncode, 0, f"{arguments}\n{result.stdout}{result.stderr}")
-        return result.stdout
-
-    def fails(self, message, *arguments):
-        result = run(*arguments)
-        self.assertEqual(result.returncode, 1, f"{arguments}\n{result.stdout}{result.stderr}")
-        self.assertIn(message, result.stdout + result.stderr)
-
-    def backup(self, release):
-        directory = self.scratch()
-        unpack(release / "backup.tar.xz", directory)
-        return directory
-
-
 class ReleasedData(StoredDataCase):
     def test_one_node_data_directory(self):
-        for release in releases():
+        """Since 0.3.0, the single node is the `commerce` fixture, which `test_commerce_data.py` opens."""
+        for release in releases_below_version_6():
             with self.subTest(release.parent.name):
                 self.reopen(Fixture.load(release / "one-node"))
 
@@ -75,7 +62,7 @@ class ReleasedData(StoredDataCase):
                 self.reopen(Fixture.load(release / "three-nodes"))
 
     def test_orders_migrate_in_a_running_cluster(self):
-        for release in releases():
+        for release in releases_below_version_6():
             for name in ("one-node", "three-nodes"):
                 with self.subTest(f"{release.parent.name} {name}"):
                     self.upgrade(Fixture.load(release / name))
@@ -108,7 +95,7 @@ class ReleasedData(StoredDataCase):
             audit = [exchange for exchange in fixture.exchanges if "/admin/audit" in exchange.path]
             for group in (audit, [exchange for exchange in fixture.exchanges if exchange not in audit]):
                 for node in cluster.nodes:
-                    exchanges = served_by(node.id, group)
+                    exchanges = served_by(node.id, share_of(node, group) if fixture.manifest.cluster_version else group)
                     self.assertEqual(check(exchanges, node.http, fixture.manifest.tokens), [], node.log_tail())
             self.assert_continues(fixture, cluster, receiver)
 
@@ -131,8 +118,8 @@ class ReleasedData(StoredDataCase):
         selections = [["--all"]] if (backup / "cluster").exists() else each_shard
         cluster = fixture.empty_cluster(self.scratch(), 1)
         (node,) = cluster.nodes
-        # Released backups hold no item media, which their manual says to copy separately. Without it, photos are lost.
-        for old in fixture.cluster(self.scratch()).nodes:
+        # Backups before 0.3.0 hold no item media, which their manual says to copy separately.
+        for old in [] if fixture.manifest.cluster_version else fixture.cluster(self.scratch()).nodes:
             if (old.data / "items").exists():
                 shutil.copytree(old.data / "items", node.data / "items", dirs_exist_ok=True)
         with webhooks.Receiver() as receiver, cluster:
@@ -141,6 +128,7 @@ class ReleasedData(StoredDataCase):
                     "admin", "--node", node.grpc, "restore", "--from", backup.as_uri(), *shards, "--force", "test"
                 )
             in_backup = [at_version_6(fixture, each) for each in fixture.exchanges if each.source == "shard"]
+            in_backup += [each for each in fixture.exchanges if each.path.startswith("/goods/")]
             self.assertEqual(check(in_backup, node.http, fixture.manifest.tokens), [], node.log_tail())
             self.assert_continues(fixture, cluster, receiver)
 

@@ -35,6 +35,9 @@ class Marketplace:
             for exchange in self.fixture.exchanges
             if re.fullmatch(r"/api/v1/orders/[\w-]+", exchange.path) and exchange.value.get("role") == "buyer"
         ]
+        # The buyer of an earlier offer has nothing left to do.
+        replaced = {(order["auction"], order["offer"] - 1) for _, order in orders}
+        orders = [(buyer, order) for buyer, order in orders if (order["auction"], order["offer"]) not in replaced]
         if not orders:
             raise AssertionError(f"{self.fixture.path} has no orders")
         for prefix in PREFIXES:
@@ -63,7 +66,8 @@ class Marketplace:
         kept = {name: recorded[name] for name in ("number", "offer", "amount")}
         if "address" in recorded:
             kept = {name: recorded[name] for name in SETTLED_FIELDS if name in recorded}
-        is_overdue = auction.endswith("-overdue")
+        # From cluster version 6, an overdue order is canceled already.
+        is_overdue = auction.endswith("-overdue") and recorded["status"] != "canceled"
         if is_overdue:
             expect(auction, seller.post(f"orders/{auction}/actions", action="cancel"), status="canceled")
         if is_overdue or recorded["status"] == "canceled":
@@ -74,7 +78,9 @@ class Marketplace:
         if auction.startswith(f"{prefix}-order-"):
             self.advance_by_steps(auction, buyer, seller)
         else:
-            self.advance_by_actions(auction, buyer, seller)
+            # From cluster version 6, a lot keeps the fee that it opened with. This one predates its seller's rates.
+            is_free = self.fixture.manifest.cluster_version and auction == f"{prefix}-sold"
+            self.advance_by_actions(auction, buyer, seller, 0 if is_free else SHIPPING_FEE)
         expect(auction, buyer.get(f"orders/{auction}"), status="delivered", amount_due=0, **kept)
         expect(auction, seller.get(f"auctions/{auction}/order"), stage="settled", amount=kept["amount"])
 
@@ -88,13 +94,13 @@ class Marketplace:
             seller.post(path, step="settle")
 
     @staticmethod
-    def advance_by_actions(auction: str, buyer: Client, seller: Client) -> None:
+    def advance_by_actions(auction: str, buyer: Client, seller: Client, shipping_fee: int) -> None:
         path, actions = f"orders/{auction}", f"orders/{auction}/actions"
         order = buyer.get(path)
         if order["status"] == "awaiting_checkout":
             buyer.put(f"{path}/checkout", address=ADDRESS)
             order = buyer.get(path)
-            expect(auction, order, status="awaiting_payment", shipping_fee=SHIPPING_FEE)
+            expect(auction, order, status="awaiting_payment", shipping_fee=shipping_fee)
         if order["status"] == "awaiting_payment" and order["payment_mode"] == "direct":
             # A report replaces the note of a rejected one.
             order = buyer.post(actions, action="report_payment", note=order.get("payment_note", ""))

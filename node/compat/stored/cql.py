@@ -6,9 +6,11 @@ own. So the released steps must stay a prefix of the current ones, and later ste
 
 import re
 
+from interfaces import sources
+
 from stored.fixtures import REPOSITORY
 
-SCHEMA = REPOSITORY / "router/archive/src/schema.cql"
+(SCHEMA,) = sources.files(REPOSITORY, "schema.cql")
 DESTRUCTIVE = re.compile(r"\b(DROP|RENAME|TRUNCATE)\b|\bALTER \w+ TYPE\b", re.IGNORECASE)
 
 

@@ -5,6 +5,11 @@ one-node.jsonl, three-nodes.jsonl     a `Manifest`, then one `Exchange` a line; 
 backup.tar.xz                         a backup of the three-node cluster, which holds the same values
 export.jsonl                          the export of a sold auction, with its reserve and maxima revealed
 schema.cql                            the migration steps of the shared archive
+
+Since 0.3.0, these take the place of `one-node`:
+
+commerce.tar.xz, commerce.jsonl.xz    a node with card orders, every kind of record and a pending job of every type
+continuous-backup.tar.xz              the encrypted continuous backup of that node, with its item media
 """
 
 import dataclasses
@@ -52,6 +57,15 @@ class Manifest:
     shows: dict[str, str] = field(default_factory=dict)
     # The bodies of the webhooks that the receiver refused, by `webhook-id`.
     undelivered: dict[str, Any] = field(default_factory=dict)
+    # Recorded since release 0.3.0. The earlier fixtures are below version 6.
+    cluster_version: int | None = None
+    # Only the `commerce` fixture has the following.
+    # The pending jobs, as the fields of `record_store.Job`.
+    jobs: list[dict[str, Any]] = field(default_factory=list)
+    # The requests that changed the Stripe stand-in, as the fields of `stripe.Call`.
+    stripe_calls: list[dict[str, Any]] = field(default_factory=list)
+    # The test-only age identity that decrypts the continuous backup.
+    backup_identity: str | None = None
 
 
 @dataclass(frozen=True)

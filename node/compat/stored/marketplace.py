@@ -181,7 +181,7 @@ class MarketplaceScenario(Scenario):
                 client.post(actions, action=name)
 
     def read_order(self, auction: str, buyer: str = "winner", status: str | None = None) -> None:
-        """Reads an order through both APIs as each party, and as a bidder who is not or no longer its buyer."""
+        """Reads an order through both APIs as each party, and as the other bidder."""
         order = self.clients[buyer].get(f"orders/{auction}")
         if status not in (None, order["status"]):
             raise RuntimeError(f"the order of {auction} is {order['status']}, not {status}")
@@ -190,8 +190,11 @@ class MarketplaceScenario(Scenario):
             # This API does not know that an account has claimed a guest.
             if role != buyer or order["buyer"]["id"] == self.ids[buyer]:
                 self.read("shard", f"auctions/{auction}/order", role)
-        self.read("shard", f"orders/{auction}", "winner" if buyer == "rival" else "rival", 404)
-        if "checkout" in order["actions"]:
+        # After a second-chance offer, the winner still sees their own canceled order.
+        other, other_status = ("winner", 200) if buyer == "rival" else ("rival", 404)
+        self.read("shard", f"orders/{auction}", other, other_status)
+        # The overdue order has expired by the time that the values are read.
+        if "checkout" in order["actions"] and not auction.endswith("-overdue"):
             self.read("shard", f"orders/{auction}/quote", buyer)
 
     def checkouts(self) -> None:
@@ -225,6 +228,8 @@ class MarketplaceScenario(Scenario):
         for lot in lots:
             self.seller.post(f"{show}/next")
             self.buy(lot)
+            # A job creates the order, unless a request for it comes first.
+            self.seller.get(f"orders/{lot}")
 
     def waiting_shows(self) -> None:
         self.show("empty", [])

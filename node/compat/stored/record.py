@@ -2,6 +2,9 @@
 
 .ci/services/oidc install
 RUSHROOM_BIN=PATH PYTHONPATH=node/compat .ci/netns python3 -m stored.record VERSION CHECKOUT
+
+It needs age, curl, ffmpeg, libfaketime and Node.js. The release's `fake-stripe` must be in the same directory as
+`rushroom`, or be named by FAKE_STRIPE_BIN.
 """
 
 import argparse
@@ -14,14 +17,11 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from cluster import (
     SECRET,
     SHARDS,
-    Cluster,
     Node,
     binary,
     environment,
@@ -31,16 +31,21 @@ from cluster import (
     wait_for,
 )
 
-from stored import cql, record_kinds, signin, webhooks
+from stored import cql, signin, webhooks
 from stored.client import Client
-from stored.exchange import Exchange, compare, served_by
-from stored.fixtures import RELEASED, REPOSITORY, Fixture, Manifest, pack, restartable
+from stored.exchange import Exchange
+from stored.fixtures import RELEASED, REPOSITORY, Fixture, Manifest, pack
 from stored.marketplace import MarketplaceScenario
+from stored.record_commerce import CommerceRecorder
+from stored.record_kinds import Declared
+from stored.recorder import QUIET_PERIOD_S, Recorder, output
 from stored.scenario import PREFIXES, TERMS
 
 # The settings that the tests reopen the fixtures with.
 SETTINGS = {
     "cluster.shards": str(SHARDS),
+    "cluster.secret": SECRET,
+    "payments.provider": "direct",
     "admin.http": "true",
     "media.record": "true",
     "auth.session_days": "3650",
@@ -50,18 +55,12 @@ SETTINGS = {
 # Snapshot every second, and move closed auctions to cold storage at once. The log is purged only when a node has more
 # than four segments, so they are small.
 COMPACT_EAGERLY = {"raft.snapshot_after_bytes": "1", "raft.cold_after_ms": "100", "log.segment_bytes": str(64 << 10)}
-COMPACT_NEVER = {"raft.cold_after_ms": "0"}
-# Longer than the archive takes to write and sync a change.
-QUIET_PERIOD_S = 3
+# Scrubbing erased data takes snapshots too.
+COMPACT_NEVER = {"raft.cold_after_ms": "0", "log.erase_within_hours": "0"}
 # The values are read this much later, so that the shortest payment deadline has passed.
 TIME_SKIP_S = 2 * 3_600
-
-
-def output(*arguments: str | Path) -> str:
-    result = run(*arguments)
-    if result.returncode != 0:
-        raise RuntimeError(f"rushroom {arguments} exited with {result.returncode}: {result.stdout}{result.stderr}")
-    return result.stdout
+# Without the filter, each read of an address would change the list.
+AUDIT_LOG = Exchange("archive", "/api/v1/admin/audit?kind=action", "operator")
 
 
 def log_ranges(node: Node) -> dict[int, range]:
@@ -84,48 +83,13 @@ def cold_auctions(node: Node) -> int:
     return sum(int(float(line.split()[1])) for line in lines if line.startswith("rushroom_cold_auctions "))
 
 
-class Recorder:
-    """Records one cluster."""
+class MarketplaceRecorder(Recorder):
+    """Records the `three-nodes` fixture. It runs `MarketplaceScenario` twice: into the snapshots, and into the log."""
 
-    def __init__(self, directory: Path, size: int, provider: dict[str, str], kinds: set[str]) -> None:
-        self.directory = directory
-        self.kinds = kinds
-        # A single node generates its secret and stores it in the data directory.
-        settings = SETTINGS | {"cluster.secret": SECRET if size > 1 else ""}
-        settings["payments.provider"] = "direct" if size > 1 else "fake"
-        self.manifest = Manifest(size, settings, ids={}, tokens={}, refresh_keys={})
-        self.provider = provider
-        self.cluster = Cluster(directory, size)
-        self.url = self.cluster.nodes[0].http
-        self.exchanges: list[Exchange] = []
+    def __init__(self, directory: Path, provider: dict[str, str]) -> None:
+        super().__init__(directory, Manifest(3, dict(SETTINGS), ids={}, tokens={}, refresh_keys={}), provider)
 
-    def restart(self, settings: dict[str, str], clock_offset_s: int = 0) -> None:
-        self.cluster.kill()
-        self.cluster = restartable(
-            self.directory, self.manifest.size, self.manifest.settings | self.provider | settings
-        )
-        self.cluster.clock_offset_s = clock_offset_s
-        self.cluster.start()
-
-    def sign_in(self, name: str) -> tuple[str, Client]:
-        session = signin.sign_in(self.url, name)
-        self.manifest.refresh_keys[name] = session["key"]
-        return self.add_user(name, session)
-
-    def guest(self, name: str) -> tuple[str, Client]:
-        return self.add_user(name, request(f"{self.url}/api/v1/auth/guest", "POST", {"name": f"손님 {name}"}).json())
-
-    def add_user(self, name: str, session: dict[str, Any]) -> tuple[str, Client]:
-        secret = self.manifest.settings["cluster.secret"].encode()
-        token = signin.extend(session["token"], secret or (self.cluster.nodes[0].data / "secret").read_bytes())
-        self.manifest.ids[name] = session["user"]["id"]
-        self.manifest.tokens[name] = token
-        return session["user"]["id"], Client(self.url, token)
-
-    def admin(self, *arguments: str) -> str:
-        return output("admin", "--node", self.cluster.nodes[0].grpc, "--who", "recorder", *arguments)
-
-    def record(self, path: Path, before_kill: Callable[["Recorder"], None]) -> None:
+    def record(self, out: Path, recording: Path) -> None:
         with webhooks.Receiver(is_accepted) as receiver, contextlib.ExitStack() as stack:
             stack.callback(lambda: self.cluster.kill())
             self.restart(COMPACT_EAGERLY)
@@ -142,24 +106,24 @@ class Recorder:
             operator.post("admin/changes", change={"kind": "weight", "node": 1, "weight": 2})
             self.exchanges += [
                 Exchange("map", "/api/v1/cluster", "operator"),
-                Exchange("archive", "/api/v1/admin/audit", "operator"),
                 Exchange("archive", "/api/v1/auctions?state=live,scheduled,closed"),
             ]
             time.sleep(QUIET_PERIOD_S)
             self.restart(COMPACT_NEVER, TIME_SKIP_S)
             receiver.wait_until_quiet(QUIET_PERIOD_S)
-            before_kill(self)
+            add_recording(self, recording)
             self.read_values()
+            # The backup follows the reads, so that it has every recorded event. It adds to the audit log.
+            add_backup_and_export(self, out)
+            self.exchanges.append(self.read(AUDIT_LOG))
+            self.manifest = dataclasses.replace(self.manifest, cluster_version=self.cluster_version())
             undelivered = {sent.id: sent.event for sent in receiver.received if not is_accepted(sent.event)}
         for node, (old_snapshots, old_ranges) in zip(self.cluster.nodes, before, strict=True):
             require_log_beyond_snapshots(node, old_snapshots, old_ranges)
-            record_kinds.require_all(self.kinds, node.data)
-        # Only a direct payment is reported.
-        impossible = set() if self.manifest.settings["payments.provider"] == "direct" else {"order.payment_reported"}
-        if missing := webhooks.TYPES - impossible - {event["type"] for event in undelivered.values()}:
+        if missing := webhooks.TYPES - {event["type"] for event in undelivered.values()}:
             raise RuntimeError(f"no webhook of these types is pending: {sorted(missing)}")
         manifest = dataclasses.replace(self.manifest, stopped_at_s=int(self.cluster.now_s()), undelivered=undelivered)
-        Fixture(path, manifest, self.exchanges).save(self.directory)
+        Fixture(out / "three-nodes", manifest, self.exchanges).save(self.directory)
 
     def purge_logs(self, client: Client) -> None:
         """Edits a draft until every entry written so far is purged, so that the snapshots hold the only copy."""
@@ -176,35 +140,6 @@ class Recorder:
             return all(shard in new and new[shard].start >= old[shard].stop for old, new in ranges for shard in old)
 
         wait_for("the logs to be purged", edit_and_check)
-
-    def read(self, exchange: Exchange, url: str | None = None) -> Exchange:
-        """Waits while the shard has no leader, which happens when a busy machine causes a leadership transfer."""
-
-        def attempt() -> Exchange | None:
-            result = exchange.send(url or self.url, self.manifest.tokens)
-            return result if result.status != 503 else None
-
-        return wait_for(exchange.path, attempt)
-
-    def read_values(self) -> None:
-        """Reads every value from the first node, and requires all nodes to return the same a while later."""
-        time.sleep(QUIET_PERIOD_S)
-        planned, self.exchanges = self.exchanges, [self.read(exchange) for exchange in self.exchanges]
-        problems = [
-            f"{exchange.path} returned {exchange.status}"
-            for plan, exchange in zip(planned, self.exchanges, strict=True)
-            if exchange.status != plan.status
-        ]
-        time.sleep(QUIET_PERIOD_S)
-        for node in self.cluster.nodes:
-            problems += [
-                f"node {node.id}, {exchange.path}: {difference}"
-                for exchange in served_by(node.id, self.exchanges)
-                for again in [self.read(exchange, node.http)]
-                for difference in compare([exchange.status, exchange.value], [again.status, again.value])
-            ]
-        if problems:
-            raise RuntimeError("\n".join(["the values to record are not stable:", *problems]))
 
 
 def require_log_beyond_snapshots(node: Node, old_snapshots: dict[str, bytes], old_ranges: dict[int, range]) -> None:
@@ -273,18 +208,16 @@ def main() -> None:
         require_release(options.version, options.checkout)
     except ValueError as error:
         parser.error(str(error))
-    kinds = record_kinds.declared(options.checkout)
-    print(f"{len(kinds)} record kinds: {' '.join(sorted(kinds))}")
+    declared = Declared.read(options.checkout)
+    print(f"{len(declared.record_kinds)} record kinds and {len(declared.job_types)} job types")
 
     with tempfile.TemporaryDirectory() as name, signin.provider(Path(name)) as provider:
         scratch = Path(name)
         out = scratch / "out"
         out.mkdir()
         add_schema(out, options.checkout)
-        recording = record_video(scratch / "demo")
-        one, three = (Recorder(scratch / f"cluster{size}", size, provider, kinds) for size in (1, 3))
-        one.record(out / "one-node", lambda recorder: add_recording(recorder, recording))
-        three.record(out / "three-nodes", lambda recorder: add_backup_and_export(recorder, out))
+        CommerceRecorder(scratch / "commerce", provider, declared).record(out)
+        MarketplaceRecorder(scratch / "cluster", provider).record(out, record_video(scratch / "demo"))
         shutil.copytree(out, destination)
 
 

@@ -169,12 +169,12 @@ class Scenario:
             self.read("archive", f"auctions/{auction}/chat/{path}", "seller")
 
     def image(self, auction: str) -> None:
-        png, tus = _png(), {"Tus-Resumable": "1.0.0"}
+        content, tus = png(64), {"Tus-Resumable": "1.0.0"}
         path = f"auctions/{auction}/goods"
-        created = self.seller.send("POST", f"/api/v1/{path}", headers=tus | {"Upload-Length": str(len(png))})
+        created = self.seller.send("POST", f"/api/v1/{path}", headers=tus | {"Upload-Length": str(len(content))})
         upload = created.headers["Location"].rsplit("/", 1)[1]
         headers = tus | {"Upload-Offset": "0", "Content-Type": "application/offset+octet-stream"}
-        self.seller.send("PATCH", f"/api/v1/uploads/{upload}", png, headers)
+        self.seller.send("PATCH", f"/api/v1/uploads/{upload}", content, headers)
         (image,) = wait_for("the image", lambda: [i for i in self.seller.get(path)["items"] if i["work"] == "ready"])
         self.read("shard", path, "seller")
         for size in image["shown"]["sizes"]:
@@ -203,12 +203,12 @@ class Scenario:
         wait_for(f"{count} items in {path}", lambda: len(client.get(path)["items"]) == count)
 
 
-def _png() -> bytes:
-    """A 64 x 64 gradient."""
+def png(size: int) -> bytes:
+    """A square gradient."""
 
     def chunk(kind: bytes, data: bytes) -> bytes:
         return struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
 
-    pixels = b"".join(b"\0" + bytes([row * 4, 90, 120] * 64) for row in range(64))
-    header = struct.pack(">IIBBBBB", 64, 64, 8, 2, 0, 0, 0)
+    pixels = b"".join(b"\0" + bytes([row * 256 // size, 90, 120] * size) for row in range(size))
+    header = struct.pack(">IIBBBBB", size, size, 8, 2, 0, 0, 0)
     return b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", header) + chunk(b"IDAT", zlib.compress(pixels)) + chunk(b"IEND", b"")

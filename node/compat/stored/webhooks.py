@@ -21,6 +21,8 @@ Event = dict[str, Any]
 PORT = 18900
 KEY = b"a test-only webhook signing key."
 ENDPOINT = f"http://127.0.0.1:{PORT}/hook whsec_{base64.b64encode(KEY).decode()}"
+# Responds with 410, which disables it.
+GONE_ENDPOINT = ENDPOINT.replace("/hook", "/gone")
 ORDER_STEPS = ("created", "checked_out", "payment_reported", "paid", "shipped", "delivered", "canceled")
 TYPES = {"auction.started", "auction.closed", *(f"order.{step}" for step in ORDER_STEPS)}
 # Longer than a test runs, and shorter than the time for which a fixture was down.
@@ -75,8 +77,11 @@ class Receiver:
             def do_POST(self) -> None:
                 length = int(self.headers["Content-Length"])
                 body = self.rfile.read(length)
+                if self.path == "/gone":
+                    self.send_response_only(410)
+                    self.end_headers()
                 # The body is short if its node was killed.
-                if len(body) == length:
+                elif len(body) == length:
                     message_id, timestamp = self.headers["webhook-id"], self.headers["webhook-timestamp"]
                     delivery = Delivery(message_id, timestamp, self.headers["webhook-signature"], body)
                     received.append(delivery)

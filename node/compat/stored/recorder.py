@@ -1,0 +1,93 @@
+"""What the recorders of all fixtures share."""
+
+import json
+import time
+from pathlib import Path
+from typing import Any
+
+from cluster import Cluster, request, run, wait_for
+
+from stored import signin
+from stored.client import Client
+from stored.exchange import Exchange, compare, served_by
+from stored.fixtures import Manifest, restartable
+
+# Longer than the archive takes to write and sync a change.
+QUIET_PERIOD_S = 3
+
+
+def output(*arguments: str | Path) -> str:
+    result = run(*arguments)
+    if result.returncode != 0:
+        raise RuntimeError(f"rushroom {arguments} exited with {result.returncode}: {result.stdout}{result.stderr}")
+    return result.stdout
+
+
+class Recorder:
+    """Runs the cluster in `directory`, creates its users, and reads the values to record."""
+
+    def __init__(self, directory: Path, manifest: Manifest, provider: dict[str, str]) -> None:
+        self.directory = directory
+        self.manifest = manifest
+        self.provider = provider
+        self.cluster = Cluster(directory, manifest.size)
+        self.url = self.cluster.nodes[0].http
+        self.exchanges: list[Exchange] = []
+
+    def restart(self, settings: dict[str, str], clock_offset_s: int = 0) -> None:
+        self.cluster.kill()
+        self.cluster = restartable(
+            self.directory, self.manifest.size, self.manifest.settings | self.provider | settings
+        )
+        self.cluster.clock_offset_s = clock_offset_s
+        self.cluster.start()
+
+    def sign_in(self, name: str) -> tuple[str, Client]:
+        session = signin.sign_in(self.url, name)
+        self.manifest.refresh_keys[name] = session["key"]
+        return self.add_user(name, session)
+
+    def guest(self, name: str) -> tuple[str, Client]:
+        return self.add_user(name, request(f"{self.url}/api/v1/auth/guest", "POST", {"name": f"손님 {name}"}).json())
+
+    def add_user(self, name: str, session: dict[str, Any]) -> tuple[str, Client]:
+        secret = self.manifest.settings["cluster.secret"].encode()
+        token = signin.extend(session["token"], secret or (self.cluster.nodes[0].data / "secret").read_bytes())
+        self.manifest.ids[name] = session["user"]["id"]
+        self.manifest.tokens[name] = token
+        return session["user"]["id"], Client(self.url, token)
+
+    def admin(self, *arguments: str) -> str:
+        return output("admin", "--node", self.cluster.nodes[0].grpc, "--who", "recorder", *arguments)
+
+    def cluster_version(self) -> int:
+        return int(json.loads(self.admin("--json", "cluster", "version"))["cluster_version"])
+
+    def read(self, exchange: Exchange, url: str | None = None) -> Exchange:
+        """Waits while the shard has no leader, which happens when a busy machine causes a leadership transfer."""
+
+        def attempt() -> Exchange | None:
+            result = exchange.send(url or self.url, self.manifest.tokens)
+            return result if result.status != 503 else None
+
+        return wait_for(exchange.path, attempt)
+
+    def read_values(self) -> None:
+        """Reads every value from the first node, and requires all nodes to return the same a while later."""
+        time.sleep(QUIET_PERIOD_S)
+        planned, self.exchanges = self.exchanges, [self.read(exchange) for exchange in self.exchanges]
+        problems = [
+            f"{exchange.path} returned {exchange.status}"
+            for plan, exchange in zip(planned, self.exchanges, strict=True)
+            if exchange.status != plan.status
+        ]
+        time.sleep(QUIET_PERIOD_S)
+        for node in self.cluster.nodes:
+            problems += [
+                f"node {node.id}, {exchange.path}: {difference}"
+                for exchange in served_by(node.id, self.exchanges)
+                for again in [self.read(exchange, node.http)]
+                for difference in compare([exchange.status, exchange.value], [again.status, again.value])
+            ]
+        if problems:
+            raise RuntimeError("\n".join(["the values to record are not stable:", *problems]))
