@@ -6,18 +6,12 @@ import { closeSync, copyFileSync, existsSync, mkdtempSync, openSync, readFileSyn
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { binary } from './binary.mjs';
 import { eventually } from './eventually.mjs';
 
-const ROOT = new URL('../../../..', import.meta.url).pathname;
+export { binary };
 export const ARTIFACTS = new URL('../../artifacts', import.meta.url).pathname;
 const READY_MS = 60_000;
-
-export function binary() {
-  const target = process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target');
-  const found = [process.env.RUSHROOM_BIN, join(target, 'release/rushroom'), join(target, 'debug/rushroom')].find((p) => p && existsSync(p));
-  if (!found) throw new Error('no rushroom binary: build it (`cargo build -p node`) or set RUSHROOM_BIN');
-  return found;
-}
 
 /** Waits until `read()` gives something, looking again whenever a file in `dir` changes (and, as a net, now and then). */
 async function until(dir, read, child) {
