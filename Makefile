@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -18,6 +18,12 @@ demo: demo-build ## run a local cluster of three nodes in two regions, with live
 
 demo-full: demo-build ## run the demo with Redis, Cassandra, an S3 server and an OIDC provider (installs them if missing)
 	.ci/full out/services $(TARGET)/demo/rushroom demo $(ARGS)
+
+quick: ## build and run one crate's tests incrementally: ARGS=auction, ARGS=raft-store/placement, ARGS="raft-store wal::"
+	.ci/quick $(ARGS)
+
+dev: ## build target/debug/rushroom incrementally, web app included
+	.ci/dev $(ARGS)
 
 test: ## run the default suite: web, lint, unit, compat, guides, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)

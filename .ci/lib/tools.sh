@@ -1,0 +1,126 @@
+# shellcheck shell=bash
+# Installs the programs that tests need, if they are missing: from Debian, conda-forge, crates.io, npm, PyPI and the Go
+# module proxy. Source it from the root of the repository.
+
+OUT=${OUT:-$PWD/out}
+mkdir -p "$OUT"
+export WHIP_FFMPEG=${WHIP_FFMPEG:-$OUT/tools/ffmpeg/bin/ffmpeg}
+export MEDIAMTX=${MEDIAMTX:-$OUT/tools/mediamtx/bin/mediamtx}
+export GOHLSLIB=${GOHLSLIB:-$OUT/tools/bin/gohlslib}
+# The scripts in .ci/services that the default suite's Rust tests start.
+# shellcheck disable=SC2034
+UNIT_SERVICES=(otel s3 oidc redis stripe-mock)
+
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
+
+# need COMMAND PACKAGE…: installs Debian packages when the command is missing.
+need() {
+  command -v "$1" >/dev/null && return 0
+  shift
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq install -y --no-install-recommends "$@" >"$OUT/apt.log" 2>&1 ||
+    { as_root apt-get -qq update >>"$OUT/apt.log" 2>&1 &&
+      as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq install -y --no-install-recommends "$@" >>"$OUT/apt.log" 2>&1; } ||
+    { tail -n 20 "$OUT/apt.log"; return 1; }
+}
+
+npm_ready() {
+  [ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] ||
+    (cd router/web && npm ci --no-audit --no-fund)
+}
+
+# conda-forge's binary installs in seconds, and a build takes minutes.
+deny_ready() {
+  command -v cargo-deny >/dev/null || [ -x "$OUT/tools/bin/cargo-deny" ] ||
+    micromamba create -q -y -p "$OUT/tools" -c conda-forge cargo-deny=0.19.0 ||
+    CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$OUT/tools" --target-dir "$OUT/tools/target" cargo-deny@0.20.2 || return 1
+  rm -rf "$OUT/tools/target"
+}
+
+# Only from conda-forge, because building nextest would take longer than it saves.
+nextest_ready() {
+  command -v cargo-nextest >/dev/null || [ -x "$OUT/tools/nextest/bin/cargo-nextest" ] ||
+    micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.100
+}
+
+unit_packages() {
+  need ip iproute2
+  # The clock's reference model runs beside the code.
+  need python3 python3
+  # Item videos are transcoded in a sandbox.
+  need ffmpeg ffmpeg
+  need bwrap bubblewrap
+  need vips libvips-tools
+  need /usr/sbin/nginx nginx-light
+  need promtool prometheus
+}
+
+browser_packages() {
+  unit_packages
+  need chromium chromium
+  # A machine may have a browser without these fonts.
+  need fc-list fontconfig
+  [[ $(fc-list :lang=ko) && $(fc-list :color=true) ]] || need fonts-noto fonts-noto-cjk fonts-noto-color-emoji
+  need nft nftables
+  need turnserver coturn
+  need gst-inspect-1.0 python3-gi gir1.2-gst-plugins-bad-1.0 gstreamer1.0-{tools,plugins-base,plugins-good,plugins-bad,nice}
+}
+
+# Firefox and its driver, and an ffmpeg with WHIP output (8 or later), which stays off the PATH of the nodes.
+video_clients_ready() {
+  need firefox-esr firefox-esr || return
+  [ router/web/tests/node_modules/.package-lock.json -nt router/web/tests/package-lock.json ] ||
+    npm ci --prefix router/web/tests || return
+  command -v "$WHIP_FFMPEG" >/dev/null || micromamba create -q -y -p "$OUT/tools/ffmpeg" -c conda-forge 'ffmpeg=9.0.2=gpl*' ||
+    { echo "cannot install ffmpeg from conda-forge: install micromamba, or set WHIP_FFMPEG to ffmpeg 8 or later"; return 1; }
+}
+
+gateway_ready() {
+  need python3 python3 || return
+  command -v "$MEDIAMTX" >/dev/null || micromamba create -q -y -p "$OUT/tools/mediamtx" -c conda-forge mediamtx=1.17.1 ||
+    { echo "cannot install MediaMTX from conda-forge: install micromamba, or set MEDIAMTX"; return 1; }
+}
+
+# Sets `go` to Go 1.26 or later. Debian's is too old.
+go_ready() {
+  local minor
+  minor=$(go env GOVERSION 2>/dev/null | cut -d. -f2)
+  if [ "${minor:-0}" -ge 26 ]; then go=$(command -v go); return; fi
+  go=$OUT/tools/go/bin/go
+  [ -x "$go" ] || micromamba create -q -y -p "$OUT/tools/go" -c conda-forge 'go-nocgo=1.26' ||
+    { echo "cannot install Go from conda-forge: install Go 1.26 or micromamba"; return 1; }
+}
+
+# Varnish, and the Go HLS client unless GOHLSLIB names another build.
+hls_clients_ready() {
+  need /usr/sbin/varnishd varnish || return
+  [ "$GOHLSLIB" = "$OUT/tools/bin/gohlslib" ] || return 0
+  local go
+  go_ready || { echo "or set GOHLSLIB"; return 1; }
+  CGO_ENABLED=0 GOTOOLCHAIN=local "$go" build -C chaos/peers/gohlslib -buildvcs=false -o "$GOHLSLIB" .
+}
+
+# Debian's python3 lacks the venv module, which is a package and not a command.
+venv_ready() { python3 -c 'import ensurepip' 2>/dev/null || need python3-venv python3 python3-venv; }
+
+api_ready() {
+  venv_ready
+  .ci/api install
+}
+
+guides_ready() { need ip iproute2 && need curl curl && need jq jq && need openssl openssl && venv_ready; }
+
+# What `chaos run` needs to inject every fault.
+chaos_ready() {
+  need ip iproute2 && need nft nftables && need mkfs.ext4 e2fsprogs && need xfs_io xfsprogs &&
+    need vde_switch vde-switch && need wirefilter vde-wirefilter && need faketime faketime &&
+    need age age && need curl curl
+}
+
+deploy_ready() {
+  browser_packages
+  need dpkg-shlibdeps dpkg-dev && need systemd-analyze systemd && need tini tini && need curl curl && need openssl openssl || return
+  /usr/bin/python3 -c 'import yaml' 2>/dev/null || need python3-yaml python3-yaml || return
+  { command -v helm && command -v docker-compose; } >/dev/null || [ -x "$OUT/tools/deploy/bin/helm" ] ||
+    micromamba create -q -y -p "$OUT/tools/deploy" -c conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 ||
+    { echo "cannot install helm and docker-compose from conda-forge: install them, or micromamba"; return 1; }
+}
