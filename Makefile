@@ -47,8 +47,10 @@ demo-build: ## build only rushroom, in the profile that compiles fastest
 build: ## build rushroom and chaos in release mode
 	$(CARGO) build --release --locked -p node -p chaos $(goal_args)
 
-# Packages the binary that the full suite tests and the benchmarks measure.
-dist: build ## package a stripped tarball and a Debian package in out/dist
+# This is the binary that the full suite tests and the benchmarks measure: .ci/features checks that building `chaos` with
+# it changes no feature.
+dist: ## build only rushroom in release mode, and package a stripped tarball and a Debian package in out/dist
+	$(CARGO) build --release --locked -p node
 	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
 	rm -rf out/dist
 	node/deploy/package $(TARGET)/release/rushroom out/dist
