@@ -1,4 +1,4 @@
-# The main targets are `make demo`, `make test` and `make test-full`. `make help` lists all of them.
+# The main targets are `make demo`, `make quick` and `make test`. `make help` lists all of them.
 # ARGS is passed to the target's command.
 ARGS ?=
 CARGO ?= cargo
@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full quick dev test test-full web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint api alerts bench bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -25,11 +25,14 @@ quick: ## build and run one crate's tests incrementally: ARGS=auction, ARGS=raft
 dev: ## build target/debug/rushroom incrementally, web app included
 	.ci/dev $(ARGS)
 
-test: ## run the default suite: web, lint, unit, compat, guides, e2e, sim, smoke (ARGS: the stages to run)
+test: ## run the default suite, as CI does: layout, web, lint, unit, compat, guides, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)
 
-test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, deploy, install (ARGS: stages)
+test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, video, deploy (ARGS: stages)
 	.ci/stages --full $(ARGS)
+
+test-release: ## run the full suite, plus long-plans, roll (upgrades from each release) and install (ARGS: stages)
+	.ci/stages --release $(ARGS)
 
 web: router/web/dist/favicon.svg ## build the web app into router/web/dist; cargo embeds its own build (ARGS go to Vite: "--sourcemap")
 
