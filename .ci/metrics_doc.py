@@ -55,7 +55,7 @@ def metrics_in(path: Path) -> list[Metric]:
 
 
 def main() -> None:
-    paths = [*ROOT.glob("*/src/**/metrics.rs"), *ROOT.glob("router/*/src/metrics.rs")]
+    paths = [path for crate in ("*", "router/*", "router/commerce/*", "node/*") for path in ROOT.glob(f"{crate}/src/**/metrics.rs")]
     metrics = sorted(metric for path in paths for metric in metrics_in(path))
     print(HEADER)
     for area, members in groupby(metrics, key=lambda metric: metric.area):

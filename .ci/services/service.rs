@@ -4,6 +4,7 @@
 
 #![allow(
     dead_code,
+    unreachable_pub,
     clippy::unwrap_used,
     reason = "shared by tests that each use only part of it"
 )]
@@ -15,7 +16,7 @@ use std::{
 };
 
 /// A running service. Dropping it stops the service.
-pub(crate) struct Service {
+pub struct Service {
     script: PathBuf,
     dir: PathBuf,
     exports: BTreeMap<String, String>,
@@ -23,7 +24,7 @@ pub(crate) struct Service {
 
 impl Service {
     /// Starts the service `name` with its state in `dir` and `settings` as environment variables.
-    pub(crate) fn start(name: &str, dir: &Path, settings: &[(&str, &str)]) -> Service {
+    pub fn start(name: &str, dir: &Path, settings: &[(&str, &str)]) -> Service {
         let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
         let mut scripts = above.map(|dir| dir.join(".ci/services").join(name));
         let script = scripts.find(|script| script.exists()).unwrap();
@@ -47,7 +48,7 @@ impl Service {
     }
 
     /// A variable that the start script exported. `REDIS` reads `RUSHROOM_TEST_REDIS`.
-    pub(crate) fn variable(&self, name: &str) -> &str {
+    pub fn variable(&self, name: &str) -> &str {
         &self.exports[name]
     }
 

@@ -1,6 +1,6 @@
 //! The entry point of the `rushroom` binary.
 //!
-//! Only this file depends on the git commit, so a new commit recompiles it alone and not the library.
+//! Only this file depends on the git commit and on the web app, so a change of either recompiles no library.
 
 use std::process::ExitCode;
 
@@ -18,5 +18,5 @@ const CHECKOUT_COMMIT: &str = git_version::git_version!(
 fn main() -> ExitCode {
     // The archive comes first, because it may have been unpacked inside another repository.
     let archive = Some(ARCHIVE_COMMIT.trim()).filter(|commit| !commit.starts_with('$'));
-    rushroom::run(archive.unwrap_or(CHECKOUT_COMMIT))
+    rushroom_cli::run(archive.unwrap_or(CHECKOUT_COMMIT), web_bundle::WEB_APP)
 }

@@ -1,5 +1,4 @@
-//! Black-box tests of the `rushroom` binary, mostly on a three-process cluster (`common`). `tidy` and `layers` hold
-//! the repository's structural checks.
+//! Black-box tests of the `rushroom` binary, mostly on a three-process cluster (`common`).
 //!
 //! All files form one test binary, so shared code is compiled and linked once. `cargo test -p node NAME::` runs one
 //! module.
@@ -10,11 +9,9 @@ mod admin;
 mod auctions;
 mod common;
 mod docs;
-mod layers;
 mod media;
 mod operations;
 mod proxy;
 mod recovery;
 mod roles;
 mod security;
-mod tidy;

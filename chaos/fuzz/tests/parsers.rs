@@ -6,7 +6,7 @@ use fuzz::{
     Target,
     targets::{TARGETS, relay, sdp, wal, websocket},
 };
-use router::describe_ws_command;
+use router_socket::ws::command::describe_ws_command;
 use sfu::fuzzing::{answer_offer, fragment_values, frame_size};
 
 /// A target that accepts fewer of its cases tests little more than the parser's first checks.

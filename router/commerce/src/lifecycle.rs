@@ -1,18 +1,17 @@
 //! The jobs that the shards' own state machines write. Each reads the current state and passes it to the features.
 
-use crate::{
-    context::{Context, Operation, Transaction},
-    error::Result,
-    ids::RoomId,
-    jobs::{Job, JobAttempt, JobOutcome},
-    orders::{handover::hand_over, terms},
-    ports::Consistency,
-    registry::Registry,
-    shows,
-    webhooks::{self, WebhookEvent},
-};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::Consistency,
+    registry::Registry,
+    webhooks::{self, WebhookEvent},
+};
+use commerce_orders::{handover::hand_over, terms};
+use commerce_shows as shows;
+use commerce_types::{error::Result, ids::RoomId};
 use marketplace::outbox::{AUCTION_CLOSED, AUCTION_OPENED, AUCTION_QUEUE};
 use serde::{Deserialize, Serialize};
 

@@ -1,21 +1,23 @@
 //! One node's commerce service: all features, put together.
 
-use crate::{
-    accounts, announcements, bidders, check,
+use crate::{accounts, check, lifecycle, processor, reconcile};
+use bytes::Bytes;
+use commerce_core::{
+    bidders,
     context::{Context, ForwardedOperation, PartitionHead, Restore, unreadable, upgrade_pending},
-    error::Result,
     follows,
     jobs::JobRunner,
-    lifecycle,
     options::Options,
-    orders, payout_accounts,
+    payout_accounts,
     ports::Ports,
-    processor, reconcile,
     records::Erasure,
     registry::Registry,
-    seller_status, shows, site, upload_quota, wallet, webhooks,
+    seller_status, site, upload_quota, wallet, webhooks,
 };
-use bytes::Bytes;
+use commerce_orders as orders;
+use commerce_shows as shows;
+use commerce_shows::announcements;
+use commerce_types::error::Result;
 use serde_json::value::RawValue;
 use std::{collections::BTreeMap, ops::Deref, sync::Arc};
 

@@ -1,10 +1,14 @@
 //! Users at Stripe: buyers as customers with a saved card, and sellers as connected accounts.
 
-use crate::api::objects::{Account, AccountLink, Object, PaymentMethod, Session, SetupIntent};
-use crate::api::{Endpoint, Error, Result};
-use crate::client::Client;
+use crate::{
+    api::{
+        Endpoint, Error, Result,
+        objects::{Account, AccountLink, Object, PaymentMethod, Session, SetupIntent},
+    },
+    client::Client,
+};
 use auction::Id;
-use commerce::ports::cards::{CardSetup, HostedPage, SavedCard};
+use commerce_types::cards::{CardSetup, HostedPage, SavedCard};
 
 pub(crate) async fn create_customer(client: &Client, user: &Id) -> Result<String> {
     let request = client.api.request(Endpoint::CreateCustomer);

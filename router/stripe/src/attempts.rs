@@ -3,11 +3,15 @@
 //! Stripe's search can filter by metadata, but is eventually consistent, so this uses the list endpoints. Sessions come
 //! first: a page that is paid before the caller has closed it is then among the PaymentIntents.
 
-use crate::api::objects::{List, Metadata, PaymentIntent, Session};
-use crate::api::{Endpoint, Result};
-use crate::client::Client;
+use crate::{
+    api::{
+        Endpoint, Result,
+        objects::{List, Metadata, PaymentIntent, Session},
+    },
+    client::Client,
+};
 use auction::Id;
-use commerce::ports::cards::{AttemptPage, ChargeAttempt, ChargedLot};
+use commerce_types::cards::{AttemptPage, ChargeAttempt, ChargedLot};
 use serde::de::DeserializeOwned;
 
 const PAGE_SIZE: usize = 100;

@@ -3,11 +3,16 @@
 //! A declined PaymentIntent can be confirmed again, so it is reported as failed only once it is cancelled. Whenever
 //! Stripe refuses a transition, another node or the buyer may have been first, and the object is read again.
 
-use crate::api::objects::{PaymentIntent, Session};
-use crate::api::{Endpoint, Error, ErrorDetails, Request, Result};
-use crate::client::Client;
-use crate::{attempts, currency};
-use commerce::ports::cards::{ChargeOutcome, ChargeRequest, ChargeSource, DeclineReason, PreparedCharge};
+use crate::{
+    api::{
+        Endpoint, Error, ErrorDetails, Request, Result,
+        objects::{PaymentIntent, Session},
+    },
+    attempts,
+    client::Client,
+    currency,
+};
+use commerce_types::cards::{ChargeOutcome, ChargeRequest, ChargeSource, DeclineReason, PreparedCharge};
 use serde::de::DeserializeOwned;
 
 pub(crate) async fn prepare(client: &Client, charge: &ChargeRequest<'_>) -> Result<PreparedCharge> {

@@ -1,9 +1,13 @@
 //! Read-only checks of the Stripe account, for `rushroom doctor`: the key, the currencies and the webhook endpoints.
 
-use crate::api::objects::{Balance, WebhookEndpoint};
-use crate::api::{Endpoint, Error, Result};
-use crate::client::Client;
-use crate::settings::{Mode, Settings};
+use crate::{
+    api::{
+        Endpoint, Error, Result,
+        objects::{Balance, WebhookEndpoint},
+    },
+    client::Client,
+    settings::{Mode, Settings},
+};
 
 const WEBHOOK_PATH: &str = "/api/v1/payments/stripe/webhook";
 /// The events that the endpoint for the platform's own account must send.

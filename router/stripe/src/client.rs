@@ -1,9 +1,11 @@
 //! What every call needs: the API, the site's identity, and the metadata that leads from an object back to its order.
 
-use crate::api::{Api, objects::Metadata};
-use crate::settings::{Mode, Settings};
+use crate::{
+    api::{Api, objects::Metadata},
+    settings::{Mode, Settings},
+};
 use auction::Id;
-use commerce::ports::cards::PaymentRef;
+use commerce_types::cards::PaymentRef;
 
 const SITE: &str = "rushroom_site";
 const USER: &str = "rushroom_user";

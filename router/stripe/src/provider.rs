@@ -1,17 +1,24 @@
 //! Implements commerce's ports. This is where errors are logged and reduced to `Declined` or `Unavailable`.
 
-use crate::api::{Error, Result};
-use crate::client::Client;
-use crate::settings::{Mode, Secrets, Settings};
-use crate::transfers::RefundStatus;
-use crate::{accounts, attempts, charges, currency, records, transfers, webhook};
+use crate::{
+    accounts,
+    api::{Error, Result},
+    attempts, charges,
+    client::Client,
+    currency, records,
+    settings::{Mode, Secrets, Settings},
+    transfers::{self, RefundStatus},
+    webhook,
+};
 use async_trait::async_trait;
 use auction::{Currency, Id, Money};
-use commerce::ports::cards::{
-    AttemptPage, CardProcessor, CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, Chargeback,
-    EventError, HostedPage, PreparedCharge, ProcessorEvent, ProviderResult,
+use commerce_types::{
+    cards::{
+        AttemptPage, CardProcessor, CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, Chargeback,
+        EventError, HostedPage, PreparedCharge, ProcessorEvent, ProviderResult,
+    },
+    payments::{AuthorizeRequest, PaymentError, Payments, TransferRequest},
 };
-use commerce::ports::payments::{AuthorizeRequest, PaymentError, Payments, TransferRequest};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 

@@ -1,11 +1,16 @@
 //! Reads what has become of successful charges: their refunds, payouts and chargebacks.
 
-use crate::api::objects::{Dispute, List, PaymentIntent};
-use crate::api::{Endpoint, Error, Result, is_object_id};
-use crate::client::Client;
-use crate::{charges, currency, transfers};
+use crate::{
+    api::{
+        Endpoint, Error, Result, is_object_id,
+        objects::{Dispute, List, PaymentIntent},
+    },
+    charges,
+    client::Client,
+    currency, transfers,
+};
 use auction::Currency;
-use commerce::ports::cards::{ChargePage, ChargeRecord, Chargeback};
+use commerce_types::cards::{ChargePage, ChargeRecord, Chargeback};
 
 /// Each charge of a page takes three more requests. Charges are read in turn, to stay below Stripe's rate limit.
 const PAGE_SIZE: usize = 20;

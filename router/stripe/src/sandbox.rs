@@ -4,17 +4,23 @@
 //! made twice, and Stripe's records must show it once. The objects get a site identity of their own, which a running
 //! site ignores.
 
-use crate::api::{self, Error};
-use crate::client::Client;
-use crate::settings::{Mode, Settings};
-use crate::transfers::RefundStatus;
-use crate::{accounts, attempts, charges, checks, currency, records, transfers};
-use auction::{Currency, Id, Money};
-use commerce::ids::fixed_id;
-use commerce::ports::cards::{
-    CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, ChargedLot, DeclineReason, PaymentRef, PreparedCharge,
+use crate::{
+    accounts,
+    api::{self, Error},
+    attempts, charges, checks,
+    client::Client,
+    currency, records,
+    settings::{Mode, Settings},
+    transfers::{self, RefundStatus},
 };
-use commerce::ports::payments::TransferRequest;
+use auction::{Currency, Id, Money};
+use commerce_types::{
+    cards::{
+        CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, ChargedLot, DeclineReason, PaymentRef, PreparedCharge,
+    },
+    ids::fixed_id,
+    payments::TransferRequest,
+};
 use std::fmt::Debug;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -6,12 +6,14 @@
 //!
 //! The key does not include the site's identity. A hold belongs to one site, and the key must survive a renaming.
 
-use crate::api::objects::Movement;
-use crate::api::{Endpoint, Error, Request, Result};
-use crate::client::{Client, KEY, LINE};
-use crate::{charges, currency};
+use crate::{
+    api::{Endpoint, Error, Request, Result, objects::Movement},
+    charges,
+    client::{Client, KEY, LINE},
+    currency,
+};
 use auction::Money;
-use commerce::ports::payments::TransferRequest;
+use commerce_types::payments::TransferRequest;
 
 /// The most characters in a metadata value.
 const MAX_METADATA_LEN: usize = 500;
@@ -125,7 +127,7 @@ fn metadata_value(text: &str) -> String {
     if text.len() <= MAX_METADATA_LEN {
         text.to_owned()
     } else {
-        commerce::ids::short_hash(text, 32)
+        commerce_types::ids::short_hash(text, 32)
     }
 }
 

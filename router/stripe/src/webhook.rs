@@ -4,11 +4,13 @@
 //! is the HMAC-SHA256 of the timestamp, a dot and the raw body (<https://docs.stripe.com/webhooks#verify-manually>).
 //! An event has the endpoint's API version rather than ours, so only fields that every version has are read.
 
-use crate::api::{Result, objects::Metadata};
-use crate::charges;
-use crate::client::Client;
-use crate::settings::Mode;
-use commerce::ports::cards::ProcessorEvent;
+use crate::{
+    api::{Result, objects::Metadata},
+    charges,
+    client::Client,
+    settings::Mode,
+};
+use commerce_types::cards::ProcessorEvent;
 use ring::hmac;
 use serde::Deserialize;
 

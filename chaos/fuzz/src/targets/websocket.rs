@@ -1,6 +1,6 @@
 //! The target for the commands that clients send on a WebSocket.
 
-use router::describe_ws_command;
+use router_socket::ws::command::describe_ws_command;
 use serde_json::{Value, json};
 
 /// Only a JSON object is a command, and the fast path for plain bids must agree with the general parser.

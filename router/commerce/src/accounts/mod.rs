@@ -2,20 +2,22 @@
 
 mod restored;
 
-use crate::{
-    context::{Context, Operation, Transaction},
-    error::{Error, Result},
-    ids::system_actor,
-    jobs::{Job, JobAttempt, JobOutcome},
-    orders::{effects::ErasePurchases, guests::party_ids, handover::hand_over, sellers},
-    ports::Consistency,
-    processor,
-    registry::Registry,
-    seller_status::SellerStatus,
-    shows,
-};
+use crate::processor;
 use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Phase, Rights};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::Consistency,
+    registry::Registry,
+    seller_status::SellerStatus,
+};
+use commerce_orders::{effects::ErasePurchases, guests::party_ids, handover::hand_over, sellers};
+use commerce_shows as shows;
+use commerce_types::{
+    error::{Error, Result},
+    ids::system_actor,
+};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::{
     account::{Account, AccountOp, Relations},

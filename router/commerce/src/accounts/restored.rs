@@ -5,17 +5,17 @@
 //! erasure has already been promised. So those are stopped as for a ban, and paid orders are left to the operator.
 
 use super::{EraseUser, cancel_open};
-use crate::{
-    context::{Context, Operation, Transaction},
-    error::Result,
-    orders::sellers,
-    records::{Erasure, Export, RecordKind, Retention},
-    registry::Registry,
-    shows,
-    wallet::Wallet,
-};
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    records::{Erasure, Export, RecordKind, Retention},
+    registry::Registry,
+    wallet::Wallet,
+};
+use commerce_orders::sellers;
+use commerce_shows as shows;
+use commerce_types::error::Result;
 use marketplace::account::{AccountOp, LinkOp};
 use serde::{Deserialize, Serialize};
 

@@ -5,17 +5,14 @@ use super::{
     suspect::{Remedy, Suspect},
     violation::Code,
 };
-use crate::{
-    accounts::{cancel_command, is_open},
-    error::Result,
-    ids::RoomId,
-    orders::{
-        close::{closing_hash, is_sold},
-        handover::realign_sale,
-        records::Sale,
-    },
-};
+use crate::accounts::{cancel_command, is_open};
 use auction::{AuctionId, AuctionView, Phase};
+use commerce_orders::{
+    close::{closing_hash, is_sold},
+    handover::realign_sale,
+    records::Sale,
+};
+use commerce_types::{error::Result, ids::RoomId};
 use marketplace::{
     account::{AccountOp, RELATED_AUCTIONS_MAX, Relations},
     outbox::{ACCOUNT_CHANGED, ACCOUNT_QUEUE, AUCTION_CLOSED, AUCTION_QUEUE, job_name},

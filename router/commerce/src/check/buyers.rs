@@ -5,19 +5,16 @@ use super::{
     suspect::{Remedy, Suspect, name_of},
     violation::Code,
 };
-use crate::{
-    bidders::history::{MAX_ENTRIES, OrderKey, PaidOrders, RecordOutcome, Strikes},
-    error::Result,
-    orders::{
-        aftersale::{ratings::OrderRating, thread::Thread},
-        effects::{ErasePurchases, IndexPurchase},
-        lists,
-        model::{Order, PaymentStatus},
-        outcomes,
-        records::{LineRef, Purchase, list_name, sortable},
-    },
-};
 use auction::{AuctionId, Id};
+use commerce_core::bidders::history::{MAX_ENTRIES, OrderKey, PaidOrders, RecordOutcome, Strikes};
+use commerce_orders::{
+    aftersale::{ratings::OrderRating, thread::Thread},
+    effects::{ErasePurchases, IndexPurchase},
+    lists, outcomes,
+    records::{LineRef, Purchase, list_name, sortable},
+};
+use commerce_types::error::Result;
+use order_model::{Order, PaymentStatus};
 
 /// A strike that expires this soon may be gone by the clock of its own shard.
 const EXPIRY_MARGIN_MS: u64 = 60_000;

@@ -9,7 +9,8 @@ use super::{
     scan::Pass,
     suspect::{Evidence, Suspect},
 };
-use crate::{context::Context, error::Result};
+use commerce_core::context::Context;
+use commerce_types::error::Result;
 use marketplace::record::ScanKey;
 use std::time::Duration;
 

@@ -28,11 +28,8 @@ mod violation;
 pub use repair::RepairLog;
 pub use violation::{Code, Outcome, Violation};
 
-use crate::{
-    context::Context,
-    error::{Error, Result},
-    registry::Registry,
-};
+use commerce_core::{context::Context, registry::Registry};
+use commerce_types::error::{Error, Result};
 use futures_util::{
     StreamExt as _, TryStreamExt as _,
     future::{BoxFuture, try_join_all},

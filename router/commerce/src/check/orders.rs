@@ -7,23 +7,20 @@ use super::{
     suspect::{Remedy, Suspect, name_of},
     violation::Code,
 };
-use crate::{
-    context::Operation as _,
-    error::{Error, Result},
-    orders::{
-        aftersale::{
-            disputes::{OpenDispute, QueuedDispute, SyncDispute},
-            thread::Thread,
-            unread::{SyncUnread, UnreadThread},
-        },
-        close::{closing_hash, is_sold},
-        handover::realign_sale,
-        model::{LineState, Order},
-        records::{LineRef, Sale},
-    },
-    records::RecordKind,
-};
 use auction::{Id, Phase};
+use commerce_core::{context::Operation as _, records::RecordKind};
+use commerce_orders::{
+    aftersale::{
+        disputes::{OpenDispute, QueuedDispute, SyncDispute},
+        thread::Thread,
+        unread::{SyncUnread, UnreadThread},
+    },
+    close::{closing_hash, is_sold},
+    handover::realign_sale,
+    records::{LineRef, Sale},
+};
+use commerce_types::error::{Error, Result};
+use order_model::{LineState, Order};
 
 /// Each live line is the current offer of a sold auction, and its buyer's partition agrees with it.
 pub(super) async fn order<'a>(reader: &Reader<'a>, seller: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {

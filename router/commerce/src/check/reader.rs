@@ -1,19 +1,16 @@
 //! The reads that several invariants share.
 
-use crate::{
+use auction::{AuctionId, AuctionView, Id};
+use commerce_core::{
     context::Context,
-    error::Result,
-    ids::is_registered,
-    orders::{
-        model::{Line, Order},
-        records::{Sale, sortable},
-    },
     ports::Consistency,
     records::{RecordKind, RecordStore},
     seller_status::SellerStatus,
 };
-use auction::{AuctionId, AuctionView, Id};
+use commerce_orders::records::{Sale, sortable};
+use commerce_types::{error::Result, ids::is_registered};
 use marketplace::account::{Account, AccountOp};
+use order_model::{Line, Order};
 use std::sync::Arc;
 
 /// Whether a line's buyer gets, or has got, the lot.

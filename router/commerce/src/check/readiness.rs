@@ -1,11 +1,9 @@
 //! Whether every shard serves, and has finished the scan of its sales that follows a restore or an upgrade.
 
-use crate::{
-    context::Context,
-    error::{Error, Result},
-    orders::migration::scan,
-};
 use auction::Id;
+use commerce_core::context::Context;
+use commerce_orders::migration::scan;
+use commerce_types::error::{Error, Result};
 use futures_util::future::join_all;
 use marketplace::outbox::{MARKER_KIND, shard_partition};
 use std::time::Duration;

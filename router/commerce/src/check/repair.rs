@@ -6,8 +6,9 @@ use super::{
     suspect::{Evidence, Remedy, Suspect},
     violation::{Outcome, Violation},
 };
-use crate::{context::Context, error::Result};
 use async_trait::async_trait;
+use commerce_core::context::Context;
+use commerce_types::error::Result;
 use marketplace::record::ScanKey;
 
 /// The audit log of a check with repairs.

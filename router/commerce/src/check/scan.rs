@@ -7,27 +7,27 @@ use super::{
     suspect::{Evidence, Suspect},
     users,
 };
-use crate::{
-    bidders::history::{PaidOrders, Strikes},
-    context::{Context, Operation, Transaction},
-    error::{Error, Result},
-    follows::{Follower, Following},
-    orders::{
-        aftersale::{disputes::OpenDispute, thread::Thread},
-        guests::{ClaimedGuest, GuestOwner},
-        model::{Order, ledger::Balances},
-        records::Purchase,
-    },
-    records::RecordKind,
-    shows::{Listing, Show},
-};
 use async_trait::async_trait;
 use auction::Id;
+use commerce_core::{
+    bidders::history::{PaidOrders, Strikes},
+    context::{Context, Operation, Transaction},
+    follows::{Follower, Following},
+    records::RecordKind,
+};
+use commerce_orders::{
+    aftersale::{disputes::OpenDispute, thread::Thread},
+    guests::{ClaimedGuest, GuestOwner},
+    records::Purchase,
+};
+use commerce_shows::{Listing, Show};
+use commerce_types::error::{Error, Result};
 use futures_util::future::{BoxFuture, try_join_all};
 use marketplace::{
     outbox::shard_partition,
     record::{KeyScan, KeySource, ScanKey},
 };
+use order_model::{Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
 
 /// Shards whose first pages are read together. Most are short in a cluster with little data.

@@ -6,16 +6,16 @@ use super::{
     suspect::{Remedy, Suspect, name_of},
     violation::Code,
 };
-use crate::{
+use auction::{AuctionView, Id};
+use commerce_core::records::RecordKind;
+use commerce_shows::{
+    Listing, Lot, Show,
+    repair::{self, CheckListing, LISTINGS, LotCorrection},
+};
+use commerce_types::{
     error::{Error, Result},
     ids::ShowId,
-    records::RecordKind,
-    shows::{
-        Listing, Lot, Show,
-        repair::{self, CheckListing, LISTINGS, LotCorrection},
-    },
 };
-use auction::{AuctionView, Id};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::outbox::{SHOW_PUBLISH, SHOW_PUBLISH_QUEUE, SHOW_STEP, SHOW_STEP_QUEUE, job_name};
 

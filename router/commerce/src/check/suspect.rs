@@ -1,12 +1,12 @@
 //! What an invariant reports: a mismatch, the work in flight that would explain it, and its remedy.
 
 use super::violation::{Code, Outcome, Violation};
-use crate::{
+use auction::Id;
+use commerce_core::{
     context::Context,
-    error::{Error, Result},
     jobs::{self, Job, JobAttempt},
 };
-use auction::Id;
+use commerce_types::error::{Error, Result};
 use futures_util::future::BoxFuture;
 use marketplace::outbox::job_name;
 

@@ -7,20 +7,18 @@ use super::{
     suspect::{Remedy, Suspect},
     violation::Code,
 };
-use crate::{
+use auction::Id;
+use commerce_core::{
     context::Context,
-    error::{Error, Result},
-    orders::{
-        aftersale::ratings::{OrderRating, Reputation},
-        model::{
-            Order,
-            ledger::{Account, Balances, position},
-        },
-    },
     records::{Page, RecordKind, Stored, contention},
 };
-use auction::Id;
+use commerce_orders::aftersale::ratings::{OrderRating, Reputation};
+use commerce_types::error::{Error, Result};
 use marketplace::record::ScanKey;
+use order_model::{
+    Order,
+    ledger::{Account, Balances, position},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -6,15 +6,17 @@ use super::{
     suspect::{Remedy, Suspect, name_of},
     violation::Code,
 };
-use crate::{
-    accounts::EraseUser,
-    error::{Error, Result},
+use crate::accounts::EraseUser;
+use auction::Id;
+use commerce_core::{
     follows::{Follower, Following, is_following},
-    ids::is_registered,
-    orders::guests::{ClaimGuest, ClaimedGuest, GuestOwner, OWNER_RECORD},
     records::RecordKind,
 };
-use auction::Id;
+use commerce_orders::guests::{ClaimGuest, ClaimedGuest, GuestOwner, OWNER_RECORD};
+use commerce_types::{
+    error::{Error, Result},
+    ids::is_registered,
+};
 
 /// Parses the name of a record that is named after a user.
 fn named_user<T: RecordKind>(name: &str) -> Result<Id> {

@@ -4,16 +4,17 @@
 //! would let the buyer escape the charge.
 
 use super::{MINUTE_MS, QUEUE, require_cards};
-use crate::{
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
     context::{Context, Transaction},
-    error::{Error, Result},
     jobs::{Job, JobAttempt, JobOutcome},
-    orders::{lists::purchases, model::Order},
     registry::Registry,
     wallet::{Unused, Wallet},
 };
-use async_trait::async_trait;
-use auction::Id;
+use commerce_orders::lists::purchases;
+use commerce_types::error::{Error, Result};
+use order_model::Order;
 use serde::{Deserialize, Serialize};
 
 /// The time for a handover that has read the wallet to commit its charge, and to list the order as a purchase.

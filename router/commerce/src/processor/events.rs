@@ -1,12 +1,11 @@
 //! The processor's webhooks. An event changes nothing itself: it schedules a job that reads the current state.
 
 use super::{onboarding, require_cards, wallets};
-use crate::{
-    context::Context,
+use commerce_core::{context::Context, metrics};
+use commerce_orders::provider::refresh_payment;
+use commerce_types::{
+    cards::{EventError, ProcessorEvent},
     error::{Error, Result},
-    metrics,
-    orders::provider::refresh_payment,
-    ports::cards::{EventError, ProcessorEvent},
 };
 
 /// Verifies a webhook and commits its job. `Error::Invalid` means that it is not authentic or not readable. After any

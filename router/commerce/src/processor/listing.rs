@@ -1,11 +1,8 @@
 //! Refuses a lot or a shipping rate that the card processor could not charge. Without a processor, everything passes.
 
-use crate::{
-    context::Context,
-    error::{Error, Result},
-    ports::CardProcessor,
-};
 use auction::{Currency, Money, Terms, money::MONEY_MAX};
+use commerce_core::{context::Context, ports::CardProcessor};
+use commerce_types::error::{Error, Result};
 
 /// Checks a lot's currency and prices. No sale, not even a second-chance offer, is below the start price, so that price
 /// must reach the processor's minimum even if the reserve does.

@@ -14,12 +14,8 @@ pub mod listing;
 pub mod onboarding;
 pub mod wallets;
 
-use crate::{
-    context::Context,
-    error::{Error, Result},
-    ports::CardProcessor,
-    registry::Registry,
-};
+use commerce_core::{context::Context, ports::CardProcessor, registry::Registry};
+use commerce_types::error::{Error, Result};
 use marketplace::outbox::OUTBOX_VERSION;
 use std::time::Duration;
 

@@ -4,17 +4,19 @@
 //! [`RefreshAccount`], which reads it again, so the last read always follows the last write.
 
 use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, next_poll_ms, require_cards};
-use crate::{
-    context::{Context, Operation, Transaction},
-    error::{Error, Result},
-    jobs::{Job, JobAttempt, JobOutcome},
-    orders::provider::release_payouts,
-    payout_accounts::PayoutAccount,
-    ports::payments::PaymentError,
-    registry::Registry,
-};
 use async_trait::async_trait;
 use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    payout_accounts::PayoutAccount,
+    registry::Registry,
+};
+use commerce_orders::provider::release_payouts;
+use commerce_types::{
+    error::{Error, Result},
+    payments::PaymentError,
+};
 use serde::{Deserialize, Serialize};
 
 /// How long an incomplete account is polled after the last sign of activity.

@@ -4,17 +4,19 @@
 //! polls its page. All three read the page's state and commit the same change.
 
 use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_cards, require_outbox};
-use crate::{
-    address::Address,
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
     context::{Context, Operation, Transaction},
-    error::Result,
     jobs::{Job, JobAttempt, JobOutcome},
-    ports::cards::{CardSetup, SavedCard},
     registry::Registry,
     wallet::{PendingSetup, Wallet, WalletChange},
 };
-use async_trait::async_trait;
-use auction::Id;
+use commerce_types::{
+    address::Address,
+    cards::{CardSetup, SavedCard},
+    error::Result,
+};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 

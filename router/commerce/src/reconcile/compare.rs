@@ -1,13 +1,9 @@
 //! The comparison of orders with the card processor's records. It does no I/O.
 
-use crate::{
-    orders::{
-        model::{Order, PaymentMethod, PaymentStatus, TransferKind},
-        order_number,
-    },
-    ports::cards::{ChargeRecord, Chargeback},
-};
 use auction::{Id, Money};
+use commerce_orders::order_number;
+use commerce_types::cards::{ChargeRecord, Chargeback};
+use order_model::{Order, PaymentMethod, PaymentStatus, TransferKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,20 +4,18 @@
 //! summed, so the final sum and the balance describe the same moment.
 
 use super::compare::{CurrencyTotals, ReceivedPayment, received_payments};
-use crate::{
-    context::{Operation, Transaction},
-    error::Result,
-    orders::{
-        model::{
-            Order,
-            ledger::{Account, Balances, position},
-        },
-        records::{LedgerEntry, sortable},
-    },
-    records::Page,
-};
 use async_trait::async_trait;
 use auction::{Currency, Id};
+use commerce_core::{
+    context::{Operation, Transaction},
+    records::Page,
+};
+use commerce_orders::records::{LedgerEntry, sortable};
+use commerce_types::error::Result;
+use order_model::{
+    Order,
+    ledger::{Account, Balances, position},
+};
 use serde::{Deserialize, Serialize};
 
 const ORDERS_PER_PAGE: usize = 100;

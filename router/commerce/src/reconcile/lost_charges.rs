@@ -1,16 +1,13 @@
 //! Explains a charge that was made after a restore point, and that no order has adopted.
 
 use super::compare::{Finding, FindingKind, minor_units};
-use crate::{
-    context::Context,
-    error::Result,
-    orders::records::Sale,
-    ports::{
-        Consistency,
-        cards::{ChargeRecord, ChargedLot},
-    },
-};
 use auction::{Outcome, Phase};
+use commerce_core::{context::Context, ports::Consistency};
+use commerce_orders::records::Sale;
+use commerce_types::{
+    cards::{ChargeRecord, ChargedLot},
+    error::Result,
+};
 
 /// How far the lots of a lost charge have come since the restore, from the most advanced.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

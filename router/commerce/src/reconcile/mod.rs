@@ -13,15 +13,14 @@ mod tests;
 
 pub use compare::{Finding, FindingKind};
 
-use crate::{
-    context::Context,
-    error::{Error, Result},
-    orders::provider::{LocateCharge, LocatedCharge, LostChargeState, scanned_epoch},
-    ports::cards::ChargeRecord,
-    processor::require_cards,
-    registry::Registry,
-};
+use crate::processor::require_cards;
 use auction::{AuctionId, Id};
+use commerce_core::{context::Context, registry::Registry};
+use commerce_orders::provider::{LocateCharge, LocatedCharge, LostChargeState, scanned_epoch};
+use commerce_types::{
+    cards::ChargeRecord,
+    error::{Error, Result},
+};
 use compare::{compare_charge, compare_escrow, compare_payment};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ledger_scan::{ScanOrders, ScanProgress};

@@ -3,8 +3,10 @@
 //! No record lists the sellers, and such an index could be incomplete after a restore, when it is needed most. A seller
 //! is instead found at the auction of their earliest sale.
 
-use crate::{context::Context, error::Result, orders::records::LineRef, ports::Consistency, records::Page};
 use auction::{AuctionId, Id, Phase};
+use commerce_core::{context::Context, ports::Consistency, records::Page};
+use commerce_orders::records::LineRef;
+use commerce_types::error::Result;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeSet;
 

@@ -1,20 +1,20 @@
 //! The comparison of orders with the records of the card processor.
 
 use super::{compare::*, *};
-use crate::{
-    ids::fixed_id,
-    orders::{
-        model::{
-            Funding, Line, LineState, Order, Payment, PaymentMethod, PaymentStatus, SaleTerms, Transfer, TransferKind,
-            ledger::{Balances, position},
-        },
-        order_number,
-        records::{LedgerEntry, sortable},
-    },
-    ports::cards::{Chargeback, PaymentRef},
-    testing::MemoryCluster,
-};
 use auction::{Currency, Money};
+use commerce_core::testing::MemoryCluster;
+use commerce_orders::{
+    order_number,
+    records::{LedgerEntry, sortable},
+};
+use commerce_types::{
+    cards::{Chargeback, PaymentRef},
+    ids::fixed_id,
+};
+use order_model::{
+    Funding, Line, LineState, Order, Payment, PaymentMethod, PaymentStatus, SaleTerms, Transfer, TransferKind,
+    ledger::{Balances, position},
+};
 
 /// An order of 10,000 won that the charge `pi_1` has paid.
 fn paid_order() -> Order {
@@ -184,7 +184,7 @@ async fn save(cx: &Context, order: &Order, sequence: u64) {
 
 #[tokio::test]
 async fn orders_that_change_between_pages_are_no_ledger_difference() {
-    let cx = MemoryCluster::at_version(6).commerce();
+    let cx = MemoryCluster::at_version(6).context();
     for id in 1..=20 {
         save(&cx, &Order { id, ..paid_order() }, id).await;
     }

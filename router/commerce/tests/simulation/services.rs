@@ -3,12 +3,14 @@
 use crate::{cards::Intent, checkers::decode, mutants::Mutant, node::Node, world::sleep_ms};
 use async_trait::async_trait;
 use auction::{Id, Money};
-use commerce::ports::{
-    CardProcessor, DeliveryResult, Endpoint, Notification, Notifier, Payments, WebhookSender,
-    cards::Chargeback,
-    payments::{AuthorizeRequest, PaymentError, TransferRequest},
+use commerce::{
+    ports::{
+        CardProcessor, DeliveryResult, Endpoint, Notification, Notifier, Payments, WebhookSender,
+        cards::Chargeback,
+        payments::{AuthorizeRequest, PaymentError, TransferRequest},
+    },
+    shows::Show,
 };
-use commerce::shows::Show;
 use std::collections::BTreeMap;
 
 pub(crate) const ENDPOINTS: [&str; 2] = ["shop", "warehouse"];

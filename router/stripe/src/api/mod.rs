@@ -94,7 +94,7 @@ impl Request<'_> {
     /// Sets the idempotency key to a hash of the endpoint and `parts`, because Stripe allows only 255 characters.
     pub(crate) fn idempotent(mut self, parts: [&str; 2]) -> Self {
         let input = serde_json::json!([self.endpoint.route().1, parts]).to_string();
-        self.key = Some(format!("rushroom-{}", commerce::ids::short_hash(&input, 32)));
+        self.key = Some(format!("rushroom-{}", commerce_types::ids::short_hash(&input, 32)));
         self
     }
 

@@ -1,11 +1,15 @@
 //! A charge succeeds at most once, and never after it has been reported as failed.
 
 use super::*;
-use crate::api::{Endpoint, objects::Object};
-use crate::client::Client;
+use crate::{
+    api::{Endpoint, objects::Object},
+    client::Client,
+};
 use ChargeOutcome::{Failed, Paid, Pending};
-use commerce::ports::cards::DeclineReason::{Abandoned, AuthenticationRequired, Declined};
-use commerce::ports::payments::PaymentError;
+use commerce_types::{
+    cards::DeclineReason::{Abandoned, AuthenticationRequired, Declined},
+    payments::PaymentError,
+};
 use serde_json::json;
 
 impl Site {

@@ -9,13 +9,17 @@ mod service;
 mod transfers;
 mod webhooks;
 
-use crate::sandbox::{self, Progress};
-use crate::{Secrets, Settings, Stripe};
+use crate::{
+    Secrets, Settings, Stripe,
+    sandbox::{self, Progress},
+};
 use auction::{Currency, Id, Money};
-use commerce::ids::fixed_id;
-use commerce::ports::cards::{
-    CardProcessor as _, CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, PaymentRef, PreparedCharge,
-    ProviderResult,
+use commerce_types::{
+    cards::{
+        CardProcessor as _, CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, PaymentRef, PreparedCharge,
+        ProviderResult,
+    },
+    ids::fixed_id,
 };
 use fake_stripe::{Card, FakeStripe, Fault, SECRET_KEY, WEBHOOK_SECRET};
 use parking_lot::Mutex;

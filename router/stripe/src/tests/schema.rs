@@ -5,15 +5,19 @@
 
 use super::service::Service;
 use super::*;
-use crate::api::Endpoint;
-use crate::api::objects::{
-    Account, AccountLink, Balance, Dispute, List, Movement, Object, PaymentIntent, PaymentMethod, Session, SetupIntent,
-    WebhookEndpoint,
+use crate::{
+    api::{
+        Endpoint,
+        objects::{
+            Account, AccountLink, Balance, Dispute, List, Movement, Object, PaymentIntent, PaymentMethod, Session,
+            SetupIntent, WebhookEndpoint,
+        },
+    },
+    client::Client,
 };
-use crate::client::Client;
 use axum::body::Bytes;
 use axum::http::{StatusCode, request::Parts};
-use commerce::ports::payments::{Payments as _, TransferRequest};
+use commerce_types::payments::{Payments as _, TransferRequest};
 use std::sync::Arc;
 
 pub(super) async fn forward(base: &str, request: &Parts, body: Bytes) -> (StatusCode, String) {

@@ -1,8 +1,10 @@
 //! A payout, reversal or refund moves money once, whatever happens to its response and its idempotency key.
 
 use super::*;
-use commerce::ports::cards::Chargeback;
-use commerce::ports::payments::{PaymentError, Payments as _, TransferRequest};
+use commerce_types::{
+    cards::Chargeback,
+    payments::{PaymentError, Payments as _, TransferRequest},
+};
 use fake_stripe::DisputeStatus;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use super::service::Service;
 use super::*;
 use crate::webhook::verify;
-use commerce::ports::cards::{EventError, ProcessorEvent};
+use commerce_types::cards::{EventError, ProcessorEvent};
 use fake_stripe::DisputeStatus;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -3,8 +3,10 @@
 use super::{decode, has_ended, underlying_state};
 use crate::{services::Hold, world::State};
 use auction::Id;
-use commerce::orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus};
-use commerce::ports::cards::Chargeback;
+use commerce::{
+    orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus},
+    ports::cards::Chargeback,
+};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 

@@ -1,0 +1,159 @@
+//! Checks of the workspace's crates: their dependencies, their size, and the maps that list them.
+
+use crate::tidy::{root, sources};
+use cargo_metadata::{Dependency, DependencyKind, MetadataCommand, Package};
+
+/// The top-level directories. A crate depends only on crates in its own directory and in earlier ones.
+const LAYERS: &[&str] = &["proto", "raft-store", "sfu", "router", "node", "chaos"];
+/// Maximum lines in the `src` directory of a crate under `router/` or `node/`, with its unit tests.
+const CRATE_LINES_MAX: usize = 12_000;
+
+/// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. A name that ends in `*` stands
+/// for a family of crates, and the first matching row applies.
+#[rustfmt::skip]
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("proto", &[]),
+    ("metric-table", &[]),
+    ("auction", &[]),
+    ("marketplace", &["auction"]),
+    ("placement", &[]),
+    ("raft-store", &["auction", "marketplace", "placement", "proto", "metric-table"]),
+    ("forward", &[]),
+    ("sfu", &["forward", "placement", "proto", "metric-table"]),
+    ("api", &[]),
+    ("client", &["api"]),
+    ("pem-file", &[]),
+    ("archive", &["pem-file", "metric-table"]),
+    ("media-store", &[]),
+    ("commerce-types", &["auction", "marketplace"]),
+    ("order-model", &["auction", "commerce-types"]),
+    ("commerce*", &["api", "auction", "commerce-*", "marketplace", "metric-table", "order-model"]),
+    ("stripe-client", &["auction", "commerce-types"]),
+    ("fake-login", &["client"]),
+    ("fake-stripe", &[]),
+    ("router-testkit", &["archive", "auction", "marketplace", "placement", "router", "testkit"]),
+    ("router*", &[
+        "api", "archive", "auction", "commerce*", "marketplace", "media-store", "metric-table", "placement", "proto",
+        "router-*",
+    ]),
+    ("web-bundle", &["router-core"]),
+    ("local-cluster", &[]),
+    ("demo", &["auction", "placement", "client", "fake-login", "fake-stripe", "local-cluster"]),
+    ("rushroom-*", &[
+        "api", "archive", "auction", "commerce-core", "commerce-types", "demo", "marketplace", "media-store",
+        "metric-table", "pem-file", "placement", "proto", "raft-store", "router*", "rushroom-*", "sfu", "stripe-client",
+    ]),
+    ("node", &["rushroom-cli", "web-bundle"]),
+    ("emulator", &[]),
+    ("judge", &[]),
+    ("testkit", &[]),
+    ("repo-checks", &[]),
+    ("test-features", &[]),
+    ("harness", &["client", "judge", "local-cluster"]),
+    ("benchmarks", &["archive", "auction", "client", "harness", "placement", "proto"]),
+    ("chaos", &[
+        "auction", "benchmarks", "client", "harness", "emulator", "fake-login", "fake-stripe", "judge", "local-cluster",
+    ]),
+    ("fuzz", &["forward", "raft-store", "router-socket", "sfu", "testkit"]),
+    ("sim", &["auction", "placement", "client", "judge", "raft-store", "testkit"]),
+];
+
+/// What tests may use in addition. Every matching row applies.
+#[rustfmt::skip]
+const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
+    ("*", &["client", "emulator", "fake-stripe", "local-cluster", "testkit"]),
+    // A feature's integration tests run in the whole edge, and with the real payment provider.
+    ("router*", &["router", "stripe-client"]),
+    ("stripe-client", &["order-model"]),
+    ("web-bundle", &["router", "router-testkit"]),
+    ("node", &["*"]),
+    ("test-features", &["*"]),
+];
+
+fn packages() -> Vec<Package> {
+    let mut command = MetadataCommand::new();
+    command.manifest_path(root().join("Cargo.toml")).no_deps();
+    command.other_options(vec!["--offline".into()]).exec().unwrap().packages
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    pattern
+        .strip_suffix('*')
+        .map_or(pattern == name, |prefix| name.starts_with(prefix))
+}
+
+fn is_for_tests(dependency: &Dependency) -> bool {
+    dependency.kind == DependencyKind::Development
+}
+
+/// A path in the repository, from its root.
+fn relative(path: &cargo_metadata::camino::Utf8Path) -> String {
+    path.strip_prefix(root()).unwrap().to_string()
+}
+
+fn directory(package: &Package) -> String {
+    relative(package.manifest_path.parent().unwrap())
+}
+
+#[test]
+fn crates_depend_only_on_allowed_crates() {
+    let mut wrong = Vec::new();
+    for package in packages() {
+        let row = ALLOWED_DEPENDENCIES.iter().find(|row| matches(row.0, &package.name));
+        let (_, allowed) = row.unwrap_or_else(|| panic!("{} is not in ALLOWED_DEPENDENCIES", package.name));
+        let in_tests = ALLOWED_IN_TESTS.iter().filter(|row| matches(row.0, &package.name));
+        let in_tests: Vec<&str> = in_tests.flat_map(|row| row.1).copied().collect();
+        for dependency in package.dependencies.iter().filter(|d| d.path.is_some()) {
+            let is_in = |patterns: &[&str]| patterns.iter().any(|pattern| matches(pattern, &dependency.name));
+            if !(is_in(allowed) || is_for_tests(dependency) && is_in(&in_tests)) {
+                wrong.push(format!("{} -> {}", package.name, dependency.name));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "forbidden dependencies: {}", wrong.join(", "));
+}
+
+#[test]
+fn no_crate_depends_on_a_later_directory() {
+    let layer = |path: &str| {
+        LAYERS
+            .iter()
+            .position(|top| path.split('/').next() == Some(top))
+            .unwrap()
+    };
+    let mut wrong = Vec::new();
+    for package in packages().iter().filter(|package| package.name != "router-testkit") {
+        for dependency in package.dependencies.iter().filter(|d| !is_for_tests(d)) {
+            let is_above = |path| layer(&relative(path)) > layer(&directory(package));
+            if dependency.path.as_deref().is_some_and(is_above) || dependency.name == "router-testkit" {
+                wrong.push(format!("{} -> {}", package.name, dependency.name));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "upward dependencies: {}", wrong.join(", "));
+}
+
+#[test]
+fn crates_of_the_edge_and_the_node_are_small_and_on_the_map() {
+    let (sources, mut wrong, mut checked) = (sources(), Vec::new(), 0);
+    for package in packages() {
+        let directory = directory(&package);
+        let Some((top @ ("router" | "node"), inner)) = directory.split_once('/') else {
+            continue;
+        };
+        checked += 1;
+        let files = sources
+            .iter()
+            .filter(|s| s.path.starts_with(&format!("{directory}/src/")));
+        let lines: usize = files.map(|source| source.text.lines().count()).sum();
+        if lines > CRATE_LINES_MAX {
+            wrong.push(format!("{directory} has {lines} lines: split it by feature"));
+        }
+        let map = std::fs::read_to_string(root().join(top).join("README.md")).unwrap();
+        if !map.contains(&format!("| `{inner}` | `{}` |", package.name)) {
+            wrong.push(format!("{top}/README.md does not list {inner}"));
+        }
+    }
+    assert!(checked > 30, "only {checked} crates were found");
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}

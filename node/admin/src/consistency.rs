@@ -1,0 +1,49 @@
+//! The `cluster.v1.Consistency` gRPC service. `tls::authz` has already authorized each call.
+
+use super::grpc::{audit_name, caller};
+use async_trait::async_trait;
+use proto::cluster::v1::{self as pb, consistency_server};
+use router::{ConsistencyCheck, ConsistencyError, ConsistencyPage, ConsistencyViolation};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+pub struct ConsistencyService(pub Arc<ConsistencyCheck>);
+
+fn to_status(error: ConsistencyError) -> Status {
+    if error.is_transient() {
+        Status::unavailable(error.to_string())
+    } else {
+        Status::failed_precondition(error.to_string())
+    }
+}
+
+fn encode(page: ConsistencyPage) -> Response<pb::ConsistencyReply> {
+    let encode = |violation: ConsistencyViolation| pb::ConsistencyViolation {
+        code: violation.code,
+        object: violation.object,
+        description: violation.description,
+        outcome: violation.outcome.as_str().to_owned(),
+        action: violation.action,
+    };
+    Response::new(pb::ConsistencyReply {
+        checked: page.checked,
+        in_flight: page.in_flight,
+        violations: page.violations.into_iter().map(encode).collect(),
+        is_waiting: page.is_waiting,
+        next: page.next,
+    })
+}
+
+#[async_trait]
+impl consistency_server::Consistency for ConsistencyService {
+    async fn check(&self, request: Request<pb::ConsistencyRequest>) -> Result<Response<pb::ConsistencyReply>, Status> {
+        let page = self.0.page(request.get_ref().cursor.as_deref(), None).await;
+        page.map(encode).map_err(to_status)
+    }
+
+    async fn repair(&self, request: Request<pb::ConsistencyRequest>) -> Result<Response<pb::ConsistencyReply>, Status> {
+        let who = audit_name(caller(&request).as_ref(), &request.get_ref().who);
+        let page = self.0.page(request.get_ref().cursor.as_deref(), Some(&who)).await;
+        page.map(encode).map_err(to_status)
+    }
+}

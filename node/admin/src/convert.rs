@@ -1,0 +1,168 @@
+//! Conversions between the admin API's protobuf messages and the `placement` types.
+
+use placement::{ClusterMap, MapChange, NodeId, Plan, ShardId, roster::Roster};
+use proto::cluster::v1::{self as pb, change_request::Change as Pb};
+use raft_store::codec::{DecodeError, ProtoCodec as _};
+use rushroom_rpc::roster::{decode_member, encode_member};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One node's view of the cluster.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ClusterOverview {
+    /// The responding node.
+    pub node: NodeId,
+    /// The cluster map.
+    pub map: ClusterMap,
+    /// Nodes that its failure detector considers alive.
+    pub alive: BTreeSet<NodeId>,
+    /// The last known leader of each shard.
+    pub leaders: BTreeMap<ShardId, NodeId>,
+    /// Why each blocked move is waiting.
+    pub blocked: BTreeMap<ShardId, String>,
+    /// The meta shard's leader did not respond, so `map` may be stale.
+    pub may_be_stale: bool,
+    /// Problems with the configuration of the nodes.
+    pub warnings: Vec<String>,
+    /// The roles and load of all nodes, including the stateless ones.
+    pub roster: Roster,
+    /// The state of continuous backup.
+    pub backup: pb::BackupHealth,
+}
+
+pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
+    let leaders = overview.leaders.iter().map(|(shard, node)| pb::Leader {
+        shard: shard.0,
+        node: node.0,
+    });
+    let blocked = overview.blocked.iter().map(|(shard, why)| pb::WaitingShard {
+        shard: shard.0,
+        why: why.clone(),
+    });
+    pb::OverviewReply {
+        node: overview.node.0,
+        map: Some(overview.map.to_proto()),
+        alive: overview.alive.iter().map(|node| node.0).collect(),
+        leaders: leaders.collect(),
+        blocked: blocked.collect(),
+        may_be_stale: overview.may_be_stale,
+        warnings: overview.warnings.clone(),
+        roster: overview.roster.members.values().map(encode_member).collect(),
+        backup: Some(overview.backup.clone()),
+    }
+}
+
+pub fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOverview, DecodeError> {
+    let map = ClusterMap::from_proto(proto.map.ok_or(DecodeError::Missing("overview.map"))?)?;
+    Ok(ClusterOverview {
+        node: NodeId(proto.node),
+        roster: Roster::new(&map, proto.roster.into_iter().map(decode_member)),
+        map,
+        alive: proto.alive.into_iter().map(NodeId).collect(),
+        leaders: proto
+            .leaders
+            .iter()
+            .map(|l| (ShardId(l.shard), NodeId(l.node)))
+            .collect(),
+        blocked: proto.blocked.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
+        may_be_stale: proto.may_be_stale,
+        warnings: proto.warnings,
+        backup: proto.backup.unwrap_or_default(),
+    })
+}
+
+/// Encodes a change. Returns `None` for one that is only made internally, such as by the reconciler, a backup or a restore.
+pub fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, String)> {
+    let pb = match change {
+        MapChange::Join(node) => Pb::Join(node.to_proto()),
+        MapChange::Address(node) => Pb::Address(node.to_proto()),
+        MapChange::Drain(node) => Pb::Drain(node.0),
+        MapChange::Resume(node) => Pb::Resume(node.0),
+        MapChange::Weight(node, weight) => Pb::Weight(pb::Weight {
+            node: node.0,
+            weight: *weight,
+        }),
+        MapChange::Decommission(node) => Pb::Decommission(node.0),
+        MapChange::Move { shard, from, to, .. } => Pb::Move(pb::MoveReplica {
+            shard: shard.0,
+            from: from.0,
+            to: to.0,
+        }),
+        MapChange::Override(o) => Pb::Override(o.to_proto()),
+        MapChange::ClearOverride(shard, node) => Pb::ClearOverride(pb::ClearOverride {
+            shard: shard.0,
+            node: node.0,
+        }),
+        MapChange::Regions(Some(policy)) => Pb::SetRegions(policy.to_proto()),
+        MapChange::Regions(None) => Pb::ClearRegions(pb::Empty {}),
+        MapChange::Rebalance => Pb::Rebalance(pb::Empty {}),
+        MapChange::Cancel(shard) => Pb::Cancel(pb::Cancel {
+            shard: shard.map(|shard| shard.0),
+        }),
+        MapChange::PauseRebalance => Pb::Pause(pb::Empty {}),
+        MapChange::ResumeRebalance => Pb::ResumeRebalance(pb::Empty {}),
+        MapChange::Upgrade(to) => Pb::Upgrade(*to),
+        MapChange::Restart(node) => Pb::Restart(node.0),
+        MapChange::MarkLost(_)
+        | MapChange::Rejoin { .. }
+        | MapChange::LeadershipTransferred { .. }
+        | MapChange::Backup
+        | MapChange::BeginRecovery { .. }
+        | MapChange::FinishRecovery(_) => {
+            return None;
+        }
+    };
+    Some((pb, owner.to_owned()))
+}
+
+pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeError> {
+    Ok(match proto {
+        Pb::Join(node) => MapChange::Join(placement::Node::from_proto(node)?),
+        Pb::Address(node) => MapChange::Address(placement::Node::from_proto(node)?),
+        Pb::Drain(node) => MapChange::Drain(NodeId(node)),
+        Pb::Resume(node) => MapChange::Resume(NodeId(node)),
+        Pb::Weight(w) => MapChange::Weight(NodeId(w.node), w.weight),
+        Pb::Decommission(node) => MapChange::Decommission(NodeId(node)),
+        Pb::Move(m) => MapChange::Move {
+            shard: ShardId(m.shard),
+            from: NodeId(m.from),
+            to: NodeId(m.to),
+            owner: who.to_owned(),
+        },
+        // The owner is the authenticated caller. The owner field in the request is not trusted.
+        Pb::Override(o) => MapChange::Override(placement::Override {
+            owner: who.to_owned(),
+            ..placement::Override::from_proto(o)?
+        }),
+        Pb::ClearOverride(l) => MapChange::ClearOverride(ShardId(l.shard), NodeId(l.node)),
+        Pb::SetRegions(policy) => MapChange::Regions(Some(placement::RegionPolicy::from_proto(policy)?)),
+        Pb::ClearRegions(_) => MapChange::Regions(None),
+        Pb::Rebalance(_) => MapChange::Rebalance,
+        Pb::Cancel(c) => MapChange::Cancel(c.shard.map(ShardId)),
+        Pb::Pause(_) => MapChange::PauseRebalance,
+        Pb::ResumeRebalance(_) => MapChange::ResumeRebalance,
+        Pb::Upgrade(to) => MapChange::Upgrade(to),
+        Pb::Restart(node) => MapChange::Restart(NodeId(node)),
+    })
+}
+
+pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {
+    let moves = plan.moves.iter().map(|m| pb::PlannedMove {
+        shard: m.shard.0,
+        from: m.from.map(|node| node.0),
+        to: m.to.map(|node| node.0),
+        reason: m.reason.clone(),
+    });
+    let leaders = plan.leaders.iter().map(|(shard, from, to)| pb::NewLeader {
+        shard: shard.0,
+        from: from.map(|node| node.0),
+        to: to.map(|node| node.0),
+    });
+    pb::ChangeReply {
+        refused: None,
+        base: plan.base,
+        map: Some(plan.map.to_proto()),
+        moves: moves.collect(),
+        leaders: leaders.collect(),
+        warnings: plan.warnings.clone(),
+    }
+}

@@ -1,0 +1,546 @@
+//! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
+
+use super::ActivityMonitor;
+use super::convert::{ClusterOverview, decode_overview, encode_change};
+use super::grpc::apply_change;
+use super::leaders::ReplicaReports;
+use super::rejection::{self, Rejection, RejectionCode};
+use super::responses;
+use async_trait::async_trait;
+use auction::ShardTime;
+use futures_util::stream::BoxStream;
+use placement::{
+    ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS, roster::Roster, rtt::RoundTrip,
+};
+use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Stream};
+use raft_store::{ChangeError, ChangeRequest, Host};
+use router::ports::{
+    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, Refusal, RestoreRequest, ShardBackup,
+    ShardClocks as _, admin_api as api,
+};
+use rushroom_observability::backup::BackupMonitor;
+use rushroom_rpc::adapters::ShardAdapter;
+use rushroom_rpc::grpc::PeerPool;
+use rushroom_rpc::roster::RosterHub;
+use rushroom_storage::wall_clock::wall_ms;
+use rushroom_tasks::settings_monitor::SettingsMonitor;
+use sfu::Media;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Delay before the kill, so that the response can be sent.
+const KILL_DELAY: Duration = Duration::from_millis(50);
+/// Timeout for a peer's status or overview on a LAN.
+const PEER_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Backups by the same operator within this window share one audit entry.
+const BACKUP_AUDIT_WINDOW_MS: u64 = 600_000;
+
+/// Timeout for the new leader to become known after a transfer.
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// This node's implementation of the admin port.
+pub struct NodeAdmin {
+    /// Whether demo mode is on, which allows stopping nodes.
+    pub demo: bool,
+    /// `demo.control_dir`, which may be empty.
+    pub demo_control_dir: String,
+    /// The local shard replicas.
+    pub host: Host,
+    /// The local media plane, if this node has the `sfu` role.
+    pub media: Option<Media>,
+    /// Access to all shards, local or remote.
+    pub shards: ShardAdapter,
+    /// The cluster map.
+    pub map: watch::Receiver<Arc<ClusterMap>>,
+    /// The roles and load of all nodes.
+    pub roster: watch::Receiver<Arc<Roster>>,
+    /// The reports of the stateless nodes.
+    pub hub: Arc<RosterHub>,
+    /// The state of continuous backup.
+    pub backup: BackupMonitor,
+    /// The other nodes.
+    pub peers: Arc<PeerPool>,
+    /// Configuration problems of this node and its peers.
+    pub settings: Arc<SettingsMonitor>,
+    /// The cluster's recent traffic.
+    pub activity: Arc<ActivityMonitor>,
+}
+
+/// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
+pub(super) fn stop_in_demo(demo: bool) -> Result<(), PortError> {
+    if !demo {
+        return Err(PortError::Refused(Refusal::Other("allowed only in demo mode".into())));
+    }
+    tracing::warn!("killing this node, as requested from the demo's console");
+    tokio::spawn(async {
+        tokio::time::sleep(KILL_DELAY).await;
+        let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
+    });
+    Ok(())
+}
+
+/// The streams that this node carries.
+pub(super) fn stream_statuses(media: Option<&Media>) -> Vec<Stream> {
+    let streams = media.into_iter().flat_map(Media::stats).map(|stream| Stream {
+        auction: stream.auction,
+        viewers: stream.viewers as u32,
+        origin: stream.origin,
+    });
+    streams.collect()
+}
+
+/// Options of a leadership transfer.
+pub struct TransferOptions<'a> {
+    /// The requester, for the audit log.
+    pub who: &'a str,
+    /// A reason to transfer despite an imminent close.
+    pub force: Option<String>,
+    /// Validate and report only.
+    pub dry_run: bool,
+    /// How long the successor stays the preferred leader. The default and maximum is a week.
+    pub(crate) for_ms: Option<u64>,
+}
+
+fn change_request(change: placement::MapChange, who: &str, force: Option<String>, dry_run: bool) -> ChangeRequest {
+    ChangeRequest {
+        change,
+        requester: who.to_owned(),
+        force,
+        version: None,
+        dry_run,
+        max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+    }
+}
+
+impl NodeAdmin {
+    /// This node's view of the cluster. Unless `local_only` is set, it fetches the latest map and the blocked moves
+    /// from the meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
+    pub async fn overview(&self, local_only: bool) -> ClusterOverview {
+        let mut map = self.map.borrow().clone();
+        let mut blocked = self.host.move_blockers();
+        let leader = self.shards.leader(ShardId::META);
+        let mut may_be_stale = leader.is_none();
+        if let (false, Some(leader)) = (local_only, leader.filter(|leader| *leader != self.shards.me)) {
+            let theirs = async {
+                let peer = self.peers.get(leader).ok()?;
+                let reply = tokio::time::timeout(self.peer_timeout(), peer.overview())
+                    .await
+                    .ok()?
+                    .ok()?;
+                decode_overview(reply).map_err(|error| peer.malformed(error)).ok()
+            };
+            match theirs.await {
+                Some(theirs) => {
+                    if (theirs.map.epoch, theirs.map.rebalance.version) > (map.epoch, map.rebalance.version) {
+                        map = Arc::new(theirs.map);
+                    }
+                    blocked = theirs.blocked;
+                }
+                None => may_be_stale = true,
+            }
+        }
+        let shards = map.placement.keys().copied();
+        // A peer that asks for this node's own view waits only briefly, and wants the map rather than the leaders.
+        let reports = match local_only {
+            true => ReplicaReports::default(),
+            false => self.remote_reports(&map, shards.clone()).await,
+        };
+        let leaders = shards
+            .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
+            .collect();
+        let mut warnings = self.settings.cluster_warnings(&map);
+        warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
+        ClusterOverview {
+            may_be_stale,
+            node: self.shards.me,
+            alive: map
+                .nodes
+                .keys()
+                .copied()
+                .filter(|node| self.peers.is_alive(*node))
+                .collect(),
+            warnings,
+            roster: Roster::clone(&self.roster.borrow()),
+            map: (*map).clone(),
+            leaders,
+            blocked,
+            backup: self.backup_health(),
+        }
+    }
+
+    /// Allows for two round trips to the farthest node, so that a lost packet can be retransmitted.
+    fn peer_timeout(&self) -> Duration {
+        let roster = self.roster.borrow().clone();
+        let stateless = roster.members.values().filter(|member| !member.roles.shard);
+        let reported = stateless.filter_map(|member| member.round_trips.get(&self.shards.me));
+        let reported = reported.map(|&ms| RoundTrip {
+            typical_ms: ms,
+            upper_ms: ms,
+        });
+        let round_trips = self.host.round_trips().into_values().chain(reported);
+        PEER_TIMEOUT + 2 * Duration::from_millis(round_trips.map(RoundTrip::allowance_ms).max().unwrap_or(0))
+    }
+
+    /// One failing node stalls the whole restore window, so the overview shows a peer's error if this node has none.
+    fn backup_health(&self) -> BackupHealth {
+        let mut health = self.backup.health();
+        let own = health.error.take().map(|error| (self.shards.me, error));
+        let failure = own.or_else(|| self.settings.peer_backup_error());
+        health.error = failure.map(|(node, error)| format!("node {}: {error}", node.0));
+        health
+    }
+
+    /// Transfers a shard's leadership to `to`, which becomes its preferred leader, or else to any eligible replica.
+    pub async fn transfer(
+        &self,
+        shard: ShardId,
+        to: Option<NodeId>,
+        options: TransferOptions<'_>,
+    ) -> Result<NodeId, ChangeError> {
+        let TransferOptions {
+            who,
+            force,
+            dry_run,
+            for_ms,
+        } = options;
+        let map = self.map.borrow().clone();
+        let not_now = |why: &str| ChangeError::Refused(ChangeRejection::TransferFailed(shard, why.into()));
+        let leader = self.leader(shard).await;
+        let (leader, successor) = self
+            .pick_successor(&map, shard, leader, to)
+            .map_err(ChangeError::Refused)?;
+        if to == Some(leader) {
+            return Ok(leader);
+        }
+        if force.is_none() {
+            let may = self.host.check_leader_transfer(shard, leader).await;
+            may.map_err(ChangeError::Refused)?;
+        }
+        // Commit the leader preference or the audit entry first, so that the transfer is always recorded.
+        let change = if let (Some(to), true) = (to, shard != ShardId::META) {
+            let preference = placement::Override {
+                shard,
+                constraint: placement::Constraint::PreferLeader(to),
+                owner: who.to_owned(),
+                until_ms: wall_ms() + for_ms.unwrap_or(MANUAL_MOVE_PIN_MS).min(MANUAL_MOVE_PIN_MS),
+            };
+            placement::MapChange::Override(preference)
+        } else {
+            placement::MapChange::LeadershipTransferred { shard, from: leader }
+        };
+        self.host
+            .apply_change(change_request(change, who, force, dry_run))
+            .await?;
+        if dry_run {
+            return Ok(successor);
+        }
+        let transferred = self.host.transfer_leadership(shard, leader, to).await;
+        // The reconciler acts on a stored preference too. If its transfer comes first, this one fails although the
+        // leadership has moved, so only the outcome counts.
+        let failure = match transferred {
+            Err(why) if to.is_none() || shard == ShardId::META => return Err(not_now(&why.to_string())),
+            Err(why) => why.to_string(),
+            Ok(()) => "leadership was transferred, but no new leader is known yet".to_owned(),
+        };
+        let deadline = tokio::time::Instant::now() + NEW_LEADER_TIMEOUT;
+        loop {
+            if let Some(successor) = self.leader(shard).await.filter(|now| *now != leader) {
+                return Ok(successor);
+            }
+            if tokio::time::Instant::now() > deadline {
+                return Err(not_now(&failure));
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    /// Validates a transfer, and returns the current leader and its successor.
+    fn pick_successor(
+        &self,
+        map: &ClusterMap,
+        shard: ShardId,
+        leader: Option<NodeId>,
+        to: Option<NodeId>,
+    ) -> Result<(NodeId, NodeId), ChangeRejection> {
+        if !map.placement.contains_key(&shard) {
+            return Err(ChangeRejection::UnknownShard(shard));
+        }
+        if let Some(to) = to.filter(|to| map.replica_on(shard, *to).is_none()) {
+            let known = map.nodes.contains_key(&to);
+            return Err(if known {
+                ChangeRejection::NoReplica(shard, to)
+            } else {
+                ChangeRejection::UnknownNode(to)
+            });
+        }
+        let leader = leader.ok_or_else(|| ChangeRejection::TransferFailed(shard, "it has no known leader".into()))?;
+        if to == Some(leader) {
+            return Ok((leader, leader));
+        }
+        let mut others = map.replicas_of(shard).iter().map(|replica| replica.0);
+        let successor =
+            others.find(|node| *node != leader && self.peers.is_alive(*node) && to.is_none_or(|to| to == *node));
+        match (successor, to) {
+            (Some(successor), _) => Ok((leader, successor)),
+            (None, Some(to)) => Err(ChangeRejection::Unreachable(to)),
+            (None, None) => Err(ChangeRejection::TransferFailed(
+                shard,
+                "none of its other replicas is reachable".into(),
+            )),
+        }
+    }
+
+    /// Records a backup in the audit log, once per operator and `BACKUP_AUDIT_WINDOW_MS`. Each shard's backup is also logged by
+    /// the node that serves it.
+    pub(crate) async fn audit_backup(&self, who: &str) -> Result<(), Rejection> {
+        let what = placement::MapChange::Backup;
+        let (text, now) = (what.to_string(), wall_ms());
+        let is_recorded = |map: &ClusterMap| {
+            let mut entries = map.rebalance.audit_log.iter().rev();
+            entries.any(|entry| {
+                entry.actor == who
+                    && entry.description == text
+                    && now.saturating_sub(entry.at_ms) < BACKUP_AUDIT_WINDOW_MS
+            })
+        };
+        if is_recorded(&self.map.borrow()) {
+            return Ok(());
+        }
+        match self.host.apply_change(change_request(what, who, None, false)).await {
+            Ok(_) => Ok(()),
+            // Proceed without the audit entry: backups matter most when the meta shard is down.
+            Err(ChangeError::Unavailable(why) | ChangeError::Unknown(why)) => {
+                tracing::warn!(target: "rushroom::audit", who, why, "cannot record a backup in the audit log; backing up anyway");
+                Ok(())
+            }
+            Err(ChangeError::Refused(why)) => Err(rejection::from_placement(&why)),
+        }
+    }
+
+    /// This node's own replicas and streams.
+    async fn local_status(&self) -> StatusReply {
+        let now: BTreeMap<ShardId, ShardTime> = self
+            .host
+            .clock_readings()
+            .into_iter()
+            .map(|r| (r.shard, r.now))
+            .collect();
+        let mut replicas = Vec::new();
+        for s in self.host.status() {
+            replicas.push(Replica {
+                shard: s.shard.0,
+                role: s.role.as_str().to_string(),
+                term: s.term,
+                leader: s.leader.map(|n| n.0),
+                applied: s.applied,
+                now: now.get(&s.shard).map(|n| n.0),
+                stalled_total_ms: s.stalled_total_ms,
+                auctions_live: s.live as u32,
+                last: s.last_log,
+            });
+        }
+        StatusReply {
+            node: self.shards.me.0,
+            map_epoch: self.map.borrow().epoch,
+            replicas,
+            streams: stream_statuses(self.media.as_ref()),
+            clock: Some(clock_status(&self.host)),
+            ..StatusReply::default()
+        }
+    }
+
+    fn shard_status(
+        &self,
+        shard: ShardId,
+        map: &ClusterMap,
+        own: Option<&Replica>,
+        reports: &ReplicaReports,
+    ) -> api::ShardStatus {
+        let replicas: Vec<u64> = map
+            .placement
+            .get(&shard)
+            .map(|p| p.replicas.iter().map(|(n, _)| n.0).collect())
+            .unwrap_or_default();
+        let clock = self.shards.clock(shard);
+        let any = own.or(reports.get(shard));
+        let backlog = backlog(&self.host, shard);
+        api::ShardStatus {
+            id: shard.0,
+            leader: self.leader_from(reports, shard).map(|n| n.0),
+            term: any.map(|r| r.term),
+            replicas,
+            home_region: map.home_region(shard).map(str::to_owned),
+            auctions_live: any.map_or(0, |r| r.auctions_live),
+            now: any.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
+            stalled_total_ms: any.map(|r| r.stalled_total_ms),
+            role: own.map(|r| r.role.clone()),
+            applied: own.map(|r| r.applied),
+            behind: backlog.clone(),
+            backlog,
+        }
+    }
+}
+
+/// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
+/// timestamps around those changes.
+fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<api::EpochBacklog> {
+    let describe = |backlog: raft_store::EpochBacklog| api::EpochBacklog {
+        term: backlog.epoch.term,
+        sub_epoch: backlog.epoch.sub_epoch,
+        base: backlog.base.0,
+        auction: backlog.auction.as_str().to_owned(),
+        watermark: backlog.watermark.0,
+        seq: backlog.seq,
+    };
+    host.epoch_backlogs(shard).into_iter().map(describe).collect()
+}
+
+#[async_trait]
+impl Admin for NodeAdmin {
+    async fn status(&self) -> Result<api::ClusterStatus, Rejection> {
+        let map = self.map.borrow().clone();
+        let own = self.local_status().await;
+        let replicas: BTreeMap<u32, &Replica> = own.replicas.iter().map(|r| (r.shard, r)).collect();
+        let summary = |node: &placement::Node| api::NodeSummary {
+            id: node.id.0,
+            zone: node.zone.clone(),
+            region: node.region.clone(),
+            http: node.http.clone(),
+            alive: self.peers.is_alive(node.id),
+            weight: node.weight,
+        };
+        let nodes = map.nodes.values().map(summary).collect();
+        // A hung peer must not block the page, so its streams are omitted after a timeout.
+        let roster = self.roster.borrow().clone();
+        let sfus = roster.sfus().filter(|member| !member.roles.shard);
+        let polled: Vec<NodeId> = map.nodes.keys().copied().chain(sfus.map(|member| member.id)).collect();
+        let (others, reports) = tokio::join!(
+            self.peer_statuses(polled, self.peer_timeout()),
+            self.remote_reports(&map, map.placement.keys().copied()),
+        );
+        let shards = (0..=map.shards).map(|s| self.shard_status(ShardId(s), &map, replicas.get(&s).copied(), &reports));
+        let shards = shards.collect();
+        let streams = others.iter().chain([&own]).flat_map(responses::streams).collect();
+        let clocks = others.iter().chain([&own]).filter_map(responses::clock).collect();
+        Ok(api::ClusterStatus {
+            me: own.node,
+            demo: self.demo,
+            epoch: map.epoch,
+            nodes,
+            shards,
+            streams,
+            clocks,
+            roster: responses::roster(&roster),
+            region_policy: responses::region_policy(&map),
+        })
+    }
+
+    async fn overview(&self) -> Result<api::ClusterOverview, Rejection> {
+        Ok(responses::overview(&self.overview(false).await))
+    }
+
+    async fn activity(&self, seconds: u32) -> api::ClusterActivity {
+        self.activity.cluster_summary(seconds).await
+    }
+
+    async fn explain(&self, shard: ShardId) -> Result<Option<api::PlacementExplanation>, Rejection> {
+        let map = self.map.borrow().clone();
+        Ok(map.placement.contains_key(&shard).then(|| {
+            let rules = placement::PlacementRules::default();
+            responses::explanation(&placement::explain(&map, shard, rules, wall_ms()))
+        }))
+    }
+
+    async fn change(&self, request: AdminChange) -> Result<api::ChangePlan, Rejection> {
+        let Some((change, who)) = encode_change(&request.change, &request.who) else {
+            return Err(RejectionCode::Invalid.because("not an operator change"));
+        };
+        let dry_run = request.dry_run;
+        let request = proto::cluster::v1::ChangeRequest {
+            change: Some(change),
+            who,
+            force: request.force,
+            version: request.version,
+            dry_run,
+            max_cluster_version: request.max_cluster_version,
+        };
+        let reply = apply_change(self, request).await;
+        match &reply.refused {
+            Some(refused) => Err(rejection::decode(refused)),
+            None => Ok(responses::change(&reply, dry_run)),
+        }
+    }
+
+    async fn transfer(&self, shard: ShardId, to: Option<NodeId>, request: AdminTransfer) -> Result<NodeId, Rejection> {
+        let AdminTransfer { who, force, dry_run } = request;
+        let options = TransferOptions {
+            who: &who,
+            force,
+            dry_run,
+            for_ms: None,
+        };
+        let done = NodeAdmin::transfer(self, shard, to, options).await;
+        done.map_err(|error| rejection::from_change_error(&error))
+    }
+
+    async fn versions(&self) -> Result<api::ClusterVersions, Rejection> {
+        Ok(responses::versions(&NodeAdmin::versions(self).await))
+    }
+
+    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Rejection> {
+        self.backup_for_http(shard, who, dry_run).await
+    }
+
+    fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
+        self.run_restore(request)
+    }
+
+    fn demo_control_dir(&self) -> Option<&Path> {
+        (self.demo && !self.demo_control_dir.is_empty()).then(|| Path::new(&self.demo_control_dir))
+    }
+
+    async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {
+        if node == self.shards.me || !self.demo {
+            return stop_in_demo(self.demo);
+        }
+        self.peers.get(node)?.stop().await
+    }
+}
+
+fn clock_status(host: &Host) -> proto::cluster::v1::Clock {
+    let clock = host.clock_status();
+    proto::cluster::v1::Clock {
+        wall_ms: clock.wall.ms,
+        wall_error_ms: clock.wall.error_ms,
+        wall_offset_ms: clock.wall_offset_ms,
+        sources: u32::try_from(clock.sources).unwrap_or(u32::MAX),
+        rates_ppm: clock.rates_ppm.iter().map(|(node, ppm)| (node.0, *ppm)).collect(),
+        health_problems: clock
+            .problems
+            .into_iter()
+            .map(|(reason, why)| (reason.code().to_owned(), why))
+            .collect(),
+        faulty_peers: clock.faulty_peers.iter().map(|node| node.0).collect(),
+    }
+}
+
+/// The backend of the `Cluster` gRPC service.
+#[async_trait]
+impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
+    async fn status(&self) -> StatusReply {
+        self.local_status().await
+    }
+    fn settings(&self) -> Option<SettingsReport> {
+        Some(SettingsReport {
+            backup_error: self.backup.health().error,
+            ..self.settings.report()
+        })
+    }
+    fn stop(&self) -> Result<(), PortError> {
+        stop_in_demo(self.demo)
+    }
+}

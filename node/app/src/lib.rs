@@ -1,0 +1,186 @@
+//! The lifecycle of a node: builds its components from the configuration, serves, and shuts down gracefully.
+//!
+//! ```text
+//!   start: bind ports -> Host (disk, shards) -> Media -> gRPC (raft, shards, chat, relay, cluster) -> Edge (HTTP)
+//!   stop:  Edge closes WebSockets (4503) -> Host transfers leaderships -> media clients move -> Media -> gRPC
+//! ```
+//!
+//! Ports are bound first, so that a port conflict fails before anything has started. The edge starts last and stops
+//! first, so that clients only reach a fully working node. Shutdown takes at most `node.drain_ms`. A node
+//! skips the components of the roles that it lacks.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the node")]
+
+mod cluster;
+mod commerce_server;
+mod departed;
+mod drain;
+mod grpc_server;
+mod http;
+pub mod limits;
+mod listen;
+mod options;
+pub mod permissions;
+mod reload;
+mod services;
+mod signals;
+mod wiring;
+
+pub use cluster::has_peers;
+pub use listen::raise_open_file_limit;
+pub use options::{providers, stripe_settings};
+pub use reload::ConfigSource;
+pub use signals::survive_hangup;
+
+use self::http::HttpListeners;
+use self::listen::listen;
+use self::reload::{ReloadTargets, Reloader};
+use self::signals::ShutdownSignal;
+use anyhow::{Context as _, Result};
+use archive::Outbox;
+use raft_store::Host;
+use router::{Edge, WebApp};
+use rushroom_config::{Config, secrets};
+use rushroom_metrics as metrics;
+use rushroom_metrics::Exporter;
+use rushroom_observability::backup::BackupMonitor;
+use rushroom_observability::exit_status::{ExitMarker, exit_error};
+use rushroom_observability::health;
+use rushroom_observability::log_queue::LogQueue;
+use rushroom_rpc::roster::{LocalMember, Membership};
+use rushroom_tasks::media_backup::MediaBackup;
+use rushroom_tasks::readiness::Readiness;
+use rushroom_tasks::settings_monitor::SettingsMonitor;
+use rushroom_tls::Certificates;
+use sfu::Media;
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::TempDir;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+/// The components of a running node.
+struct RunningNode {
+    membership: Membership,
+    own: LocalMember,
+    media: Option<Media>,
+    edge: Edge,
+    outbox: Outbox,
+    stripe: Option<Arc<stripe_client::Stripe>>,
+    settings: Arc<SettingsMonitor>,
+    /// Absent on a stateless node.
+    backup: Option<BackupMonitor>,
+    media_backup: MediaBackup,
+    grpc_stop: oneshot::Sender<()>,
+    /// Background tasks, aborted when the node is dropped.
+    tasks: JoinSet<()>,
+}
+
+/// Runs a node until SIGTERM, SIGINT or a fatal error. It reloads its secrets from `source`.
+pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, web_app: WebApp) -> Result<()> {
+    let (mut stop, hangup) = (ShutdownSignal::listen()?, signal(SignalKind::hangup())?);
+    // A reload is compared with this copy, which lacks the temporary `node.dir`.
+    let configured = config.clone();
+    for warning in config.warnings() {
+        tracing::warn!("{warning}");
+    }
+    permissions::set_node_umask(&config);
+    let _temporary = use_temporary_directory(&mut config)?;
+    raise_open_file_limit();
+    let exporter = metrics::install(config.node_id, config.telemetry_deprecated_metrics)?;
+    crate::limits::report(&config);
+    let http = HttpListeners::bind(&config)?;
+    let grpc = listen("grpc.listen", config.grpc_listen, config.listen_backlog)?;
+    let pid = std::process::id();
+    tracing::info!(node = config.node_id, pid, http = %http.public.local_addr()?, grpc = %grpc.local_addr()?, "starting");
+
+    let certificates = Certificates {
+        cluster: config.open_tls().context("reading tls.*")?,
+        https: http.certificate.clone(),
+    };
+    let mut node = wiring::build(&config, grpc, certificates.clone(), web_app).await?;
+    // Only now, because `build` has locked the data directory.
+    let (exit_marker, last_exit) = ExitMarker::begin(&config.node_dir);
+    metrics::last_exit(last_exit);
+    permissions::restrict_data_directory(&config);
+    node.settings.set_secrets(&secrets::load(&config)?);
+    let targets = ReloadTargets {
+        certificates: certificates.clone(),
+        edge: node.edge.clone(),
+        stripe: node.stripe.clone(),
+        settings: node.settings.clone(),
+    };
+    node.tasks.spawn(Reloader::new(configured, source, targets).run(hangup));
+    let membership = node.membership.clone();
+    let health = start_health(&mut node, exporter, certificates, log);
+    let mut serving = http.serve(node.edge.clone(), config.node_roles, health, &mut node.tasks);
+    tracing::info!(node = config.node_id, roles = %config.node_roles, "serving");
+
+    let failed = tokio::select! {
+        () = stop.received() => None,
+        why = membership.failed() => Some(why),
+    };
+    let limit = Duration::from_millis(config.node_drain_ms);
+    let drained = tokio::time::timeout(limit, drain::drain(node, &mut serving, limit)).await;
+    tracing::info!(in_time = drained.is_ok(), "stopped");
+    serving.abort();
+    exit_marker.end(failed.as_deref());
+    match (failed, membership.host()) {
+        (None, _) => Ok(()),
+        (Some(why), Some(host)) => Err(exit_error(&why, host.disk_failed())),
+        (Some(why), None) => Err(anyhow::Error::msg(why)),
+    }
+}
+
+/// Gives a stateless node without a configured `node.dir` a temporary one, which is deleted when the guard is dropped.
+fn use_temporary_directory(config: &mut Config) -> Result<Option<TempDir>> {
+    if config.node_roles.shard || config.is_set("node.dir") {
+        return Ok(None);
+    }
+    let dir = TempDir::with_prefix("rushroom-").context("creating a temporary directory; set node.dir instead")?;
+    config.node_dir = dir.path().to_owned();
+    Ok(Some(dir))
+}
+
+/// Starts the tasks behind the health endpoints, and returns their routes.
+fn start_health(
+    node: &mut RunningNode,
+    exporter: Exporter,
+    certificates: Certificates,
+    log: Arc<LogQueue>,
+) -> axum::Router {
+    let membership = node.membership.clone();
+    node.tasks
+        .spawn(node.settings.clone().run(move || membership.is_connected()));
+    let upkeep = exporter.clone();
+    node.tasks.spawn(async move {
+        // Histograms keep raw samples until they are rendered. Upkeep bounds their memory when nothing scrapes them.
+        let mut every = tokio::time::interval(Duration::from_secs(5));
+        loop {
+            every.tick().await;
+            upkeep.run_upkeep();
+        }
+    });
+    let readiness = Readiness::new(node.membership.clone(), node.edge.clone(), node.settings.clone());
+    node.tasks.spawn(readiness.clone().sample());
+    let host = node.membership.host().cloned();
+    let (measured, backup) = (certificates.clone(), node.backup.clone());
+    let (media_backup, measured_backup) = (node.media_backup.clone(), node.media_backup.clone());
+    let measure = move || {
+        measured_backup.update_metrics();
+        host.iter().for_each(Host::update_gauges);
+        backup.iter().for_each(BackupMonitor::update_metrics);
+        measured.update_gauges();
+        metrics::log_lines_dropped(log.dropped());
+    };
+    let backup = node.backup.clone();
+    let state = move || {
+        let mut state = readiness.state();
+        state.warnings.extend(certificates.warnings());
+        state.warnings.extend(media_backup.warnings());
+        state.warnings.extend(backup.as_ref().and_then(BackupMonitor::warning));
+        state
+    };
+    health::routes(Arc::new(state), Arc::new(measure), exporter)
+}

@@ -1,0 +1,354 @@
+//! Builds the components that a node's roles need, and connects them.
+//!
+//! Every node has an `Edge`, because it also runs the jobs of the shards that the node leads (push notifications,
+//! orders, item media) and serves the health endpoints. Only the `edge` role exposes its API.
+
+use super::RunningNode;
+use super::cluster::open_membership;
+use super::grpc_server::{self, PeerServices};
+use super::options::{banned_words, edge_options, grpc_limits, media_options, webhooks};
+use super::services::{OptionalServices, scratch_dir};
+use crate::commerce_server::CommerceService;
+use anyhow::{Context as _, Result};
+use placement::{NodeId, ShardId};
+use raft_store::{Connector, Host};
+use router::chat::{ChatLimits, ChatRegistry};
+use router::ports::Admin;
+use router::{Edge, Ports, WebApp};
+use rushroom_admin::{ActivityMonitor, Forwarder, NodeAdmin, StatelessAdmin};
+use rushroom_config::Config;
+use rushroom_observability::backup::BackupMonitor;
+use rushroom_rpc::adapters::{
+    ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
+    StreamAdapter, aac,
+};
+use rushroom_rpc::grpc::{
+    AdminBackend, ClockEstimates, EstimateOptions, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool,
+    SfuBackend, ShardBackend,
+};
+use rushroom_rpc::roster::{Attachment, LocalMember, Membership, RosterHub};
+use rushroom_storage::media_backup::Collection;
+use rushroom_tasks::archiver::Archiver;
+use rushroom_tasks::media_backup::MediaBackup;
+use rushroom_tasks::settings_monitor::SettingsMonitor;
+use rushroom_tasks::stream_sync::StreamSync;
+use rushroom_tasks::{edge_distance, join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
+use rushroom_tls as tls;
+use rushroom_tls::{Certificates, Incoming, Tls};
+use sfu::Media;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tonic::service::RoutesBuilder;
+
+/// Capacity of the stream event channel. When it is full, the media plane waits.
+const STREAM_EVENTS_MAX: usize = 256;
+/// The ping interval of a node that needs the shard nodes' liveness, but not their clocks.
+const LIVENESS_PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The components that nodes of all roles have, and from which the rest are built.
+struct Parts<'a> {
+    web_app: WebApp,
+    config: &'a Config,
+    tls: Option<Tls>,
+    own: LocalMember,
+    shards: ShardAdapter,
+    media: Option<Media>,
+    services: OptionalServices,
+    chats: ChatAdapter,
+    settings: Arc<SettingsMonitor>,
+    activity: Arc<ActivityMonitor>,
+}
+
+/// Builds and wires all components, and starts all of them except the HTTP listeners.
+pub(super) async fn build(
+    config: &Config,
+    grpc: TcpListener,
+    certificates: Certificates,
+    web_app: WebApp,
+) -> Result<RunningNode> {
+    let (tls, own) = (certificates.cluster.clone(), LocalMember::new(config.roster_entry()));
+    let (membership, dial) = open_membership(config, &own, tls.as_ref()).await?;
+    let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
+    let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
+    let recordings = RecordingAdapter::open(
+        config,
+        shards.peers.clone(),
+        media_backup.mirror(Collection::Recordings),
+    )?;
+    let mut media = None;
+    if config.node_roles.sfu {
+        media = Some(start_media(config, tls.clone(), &membership, &shards, &recordings, &mut tasks).await?);
+    }
+    let forwarder = match &membership {
+        Membership::Shard(..) => None,
+        Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
+    };
+    let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items))?;
+    let (host, peers) = (membership.host().cloned(), shards.peers.clone());
+    let parts = Parts {
+        activity: ActivityMonitor::new(shards.me, host, media.clone(), peers, membership.roster()),
+        chats: chat_adapter(config, &shards, &services, &membership),
+        settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
+        config,
+        tls,
+        own,
+        shards,
+        media,
+        services,
+        web_app,
+    };
+    let mut routes = RoutesBuilder::default();
+    let (admin, status, backup) = match &membership {
+        Membership::Shard(host, hub) => parts.start_shard_role(host, hub, &mut routes, &mut tasks),
+        Membership::Stateless(attachment) => parts.start_stateless(attachment, &mut tasks),
+    };
+    let local_streams = |media: Media| -> Arc<dyn SfuBackend> { Arc::new(StreamAdapter { media }) };
+    let peer_media = PeerMediaService {
+        streams: parts.media.clone().map(local_streams),
+        recordings: recordings.store.clone(),
+    };
+    grpc_server::add_common_services(&mut routes, parts.shards.me, status, peer_media, parts.media.as_ref());
+    let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
+    grpc_server::add_operator_services(&mut routes, parts.activity.clone(), &edge);
+    grpc_server::add_media_files_service(&mut routes, media_backup.clone());
+    grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
+    if config.node_roles.shard {
+        tasks.spawn(edge.copy_audit_entries(membership.map()));
+        let (me, leaders, edge) = (parts.shards.me, Arc::new(parts.shards.clone()), edge.clone());
+        grpc_server::add_commerce_service(&mut routes, CommerceService { me, leaders, edge }, &parts.shards);
+    }
+    grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
+    let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
+    tasks.spawn(parts.activity.clone().run(edge.clone()));
+    tasks.spawn(parts.report_load(&edge));
+    Ok(RunningNode {
+        membership,
+        own: parts.own,
+        media: parts.media,
+        edge,
+        outbox: parts.services.outbox,
+        stripe: parts.services.stripe,
+        settings: parts.settings,
+        backup,
+        media_backup,
+        grpc_stop,
+        tasks,
+    })
+}
+
+/// The admin backend, as the edge and as the `Cluster` gRPC service see it, and a shard node's backup monitor.
+type AdminPorts = (Arc<dyn Admin>, Arc<dyn AdminBackend>, Option<BackupMonitor>);
+
+impl Parts<'_> {
+    /// Starts the tasks and adds the gRPC services that need local replicas.
+    fn start_shard_role(
+        &self,
+        host: &Host,
+        hub: &Arc<RosterHub>,
+        routes: &mut RoutesBuilder,
+        tasks: &mut JoinSet<()>,
+    ) -> AdminPorts {
+        let (config, shards, archive) = (self.config, &self.shards, &self.services.archive);
+        tasks.spawn(hub.clone().run(self.own.clone(), shards.peers.clone()));
+        tasks.spawn(shards.leaders.clone().run(host.clone(), self.on_leader_change()));
+        tasks.spawn(edge_distance::run(shards.me, host.clone(), hub.roster()));
+        tasks.spawn(local_clocks::run(
+            shards.me,
+            shards.local.clone(),
+            shards.clocks.clone(),
+        ));
+        tasks.spawn(self.chats.clone().evict_idle(config.chat_cache_bytes as usize));
+        tasks.spawn(stream_reaper::run(host.clone(), shards.clone(), self.media.clone()));
+        tasks.spawn(Archiver::new(shards.me, host.clone(), archive.clone()).run());
+        if let Some(own) = config.own_member() {
+            tasks.spawn(join::update_address(own, self.tls.clone(), host.map()));
+        }
+        let backup = BackupMonitor {
+            status: rushroom_tasks::backup::start(config, host, tasks),
+            host: host.clone(),
+            interval_ms: config.backup_interval_ms,
+        };
+        let admin = Arc::new(NodeAdmin {
+            backup: backup.clone(),
+            hub: hub.clone(),
+            demo: config.demo_enabled,
+            demo_control_dir: config.demo_control_dir.clone(),
+            host: host.clone(),
+            media: self.media.clone(),
+            shards: shards.clone(),
+            map: host.map(),
+            roster: hub.roster(),
+            peers: shards.peers.clone(),
+            settings: self.settings.clone(),
+            activity: self.activity.clone(),
+        });
+        let services = PeerServices {
+            hub: hub.clone(),
+            chats: self.chats.clone(),
+            admin: admin.clone(),
+        };
+        grpc_server::add_shard_services(routes, config, services);
+        (admin.clone(), admin, Some(backup))
+    }
+
+    fn start_stateless(&self, attachment: &Arc<Attachment>, tasks: &mut JoinSet<()>) -> AdminPorts {
+        tasks.spawn(attachment.clone().run(self.shards.peers.clone()));
+        let leaders = self.shards.leaders.clone();
+        tasks.spawn(leaders.follow(attachment.leaders(), self.on_leader_change()));
+        let admin = Arc::new(StatelessAdmin {
+            demo: self.config.demo_enabled,
+            forwarder: forwarder(attachment, &self.shards),
+            media: self.media.clone(),
+            settings: self.settings.clone(),
+            activity: self.activity.clone(),
+        });
+        (admin.clone(), admin, None)
+    }
+
+    fn report_load(&self, edge: &Edge) -> impl Future<Output = ()> + Send + use<> {
+        let (own, peers) = (self.own.clone(), self.shards.peers.clone());
+        let public_edge = self.config.node_roles.edge.then(|| edge.clone());
+        load_report::run(own, peers, public_edge, self.media.clone())
+    }
+
+    /// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.
+    fn on_leader_change(&self) -> impl Fn(&[ShardId]) + Send + use<> {
+        let (chats, clocks) = (self.chats.clone(), self.shards.clocks.clone());
+        move |shards| {
+            chats.close_unled();
+            clocks.notify(shards);
+        }
+    }
+
+    fn ports(&self, membership: &Membership, recordings: RecordingAdapter, admin: Arc<dyn Admin>) -> Ports {
+        let (me, map, roster) = (self.shards.me, membership.map(), membership.roster());
+        let (peers, reserve_percent) = (self.shards.peers.clone(), self.config.media_webrtc_reserve_percent);
+        let sessions = SessionRouter::new(
+            me,
+            self.media.clone(),
+            peers,
+            map.clone(),
+            roster.clone(),
+            reserve_percent,
+        );
+        let shards = Arc::new(self.shards.clone());
+        Ports {
+            redis: self.services.redis.clone(),
+            archive: Some(self.services.archive.clone()),
+            journal: self.services.outbox.clone(),
+            media_store: self.services.item_media.clone(),
+            payments: self.services.payments.clone(),
+            webhooks: webhooks(self.config),
+            auctions: shards.clone(),
+            accounts: shards.clone(),
+            orders: shards.clone(),
+            records: shards.clone(),
+            media_jobs: shards.clone(),
+            clocks: shards,
+            map: Arc::new(MapAdapter { me, map, roster }),
+            chats: Arc::new(self.chats.clone()),
+            streams: Arc::new(sessions),
+            recordings: Arc::new(recordings),
+            web_app: self.web_app,
+            admin,
+        }
+    }
+}
+
+fn shard_adapter(config: &Config, membership: &Membership, dial: Connector) -> ShardAdapter {
+    let (me, roles, limits) = (NodeId(config.node_id), config.node_roles, grpc_limits(config));
+    let local: Arc<dyn ShardBackend> = match membership.host() {
+        Some(host) => Arc::new(HostBackend::new(host.clone())),
+        None => Arc::new(NoReplicas),
+    };
+    // Of the media plane, only the recorder reads shard clocks.
+    let ping_interval = if roles.shard || roles.edge || config.media_record {
+        PING_INTERVAL
+    } else {
+        LIVENESS_PING_INTERVAL
+    };
+    let directory = PeerDirectory {
+        map: membership.map(),
+        roster: membership.roster(),
+    };
+    let clocks = Arc::new(ClockEstimates::new(EstimateOptions {
+        stale_after: limits.clock_stale_after,
+        adapt_staleness: !config.is_set("clock.max_lead_ms"),
+        credit_window_ms: config.proposer_queue_ms,
+    }));
+    let hybrid_clock = membership.host().map(Host::hybrid_clock).unwrap_or_default();
+    ShardAdapter {
+        me,
+        local,
+        peers: PeerPool::start(me, limits, dial, clocks.clone(), hybrid_clock, ping_interval, directory),
+        clocks,
+        leaders: LeaderCache::default(),
+    }
+}
+
+fn forwarder(attachment: &Arc<Attachment>, shards: &ShardAdapter) -> Forwarder {
+    Forwarder {
+        attachment: attachment.clone(),
+        shards: shards.clone(),
+    }
+}
+
+fn chat_adapter(
+    config: &Config,
+    shards: &ShardAdapter,
+    services: &OptionalServices,
+    membership: &Membership,
+) -> ChatAdapter {
+    let shards = shards.clone();
+    ChatAdapter {
+        me: shards.me,
+        registry: ChatRegistry::new(ChatLimits::default(), services.redis.clone()),
+        archive: services.archive.clone(),
+        outbox: services.outbox.clone(),
+        banned_words: banned_words(config),
+        local: shards.local,
+        leaders: shards.leaders,
+        map: membership.map(),
+        peers: shards.peers,
+    }
+}
+
+/// Starts the media plane and its tasks.
+async fn start_media(
+    config: &Config,
+    tls: Option<Tls>,
+    membership: &Membership,
+    shards: &ShardAdapter,
+    recordings: &RecordingAdapter,
+    tasks: &mut JoinSet<()>,
+) -> Result<Media> {
+    let (events, stream_events) = mpsc::channel(STREAM_EVENTS_MAX);
+    let (relay_peers_tx, relay_peers) = watch::channel(Vec::new());
+    let map = membership.map();
+    let mut options = media_options(config, recordings.recorder_options(config, shards, &map)).await?;
+    options.hls.aac = Box::pin(aac::detect(&scratch_dir(config)?)).await;
+    let control =
+        sfu::TonicControl::with_dialer(move |node, endpoint| tls::channel(tls.as_ref(), Some(node), endpoint));
+    let media = Media::start(options, relay_peers, events, Arc::new(control)).await;
+    let media = media.context("starting the media plane")?;
+    let streams = StreamSync::new(media.clone(), shards.clone(), map.clone());
+    tasks.spawn(relay_peers::run(
+        membership.roster(),
+        shards.peers.clone(),
+        relay_peers_tx,
+    ));
+    tasks.spawn(streams.clone().submit_events(stream_events));
+    tasks.spawn(streams.follow_origins());
+    if let Some(store) = recordings.store.clone().filter(|_| config.media_record) {
+        tasks.spawn(recording_retention::run(
+            store,
+            config.media_record_days,
+            shards.clone(),
+            map,
+        ));
+    }
+    Ok(media)
+}

@@ -1,0 +1,193 @@
+//! `rushroom admin backup list` and `verify`. Both read only the object store and contact no node.
+
+use super::{backup_json, summary_line};
+use crate::admin::args::BackupCommand;
+use crate::admin::restore::format_time;
+use crate::{print_stderr, print_stdout};
+use anyhow::Result;
+use placement::ShardId;
+use rushroom_storage::backup::continuous::{ClusterSurvey, Window};
+use rushroom_storage::backup::{BackupEntry, BackupError, BackupStore, Identities, missing_shards, shard_ranges};
+use serde_json::{Value, json};
+use std::fmt::Write as _;
+use std::process::ExitCode;
+
+pub(crate) async fn inspect(args: &BackupCommand, as_json: bool) -> Result<ExitCode> {
+    match args {
+        BackupCommand::List(at) => list(&BackupStore::open(&at.url)?, at.shard, as_json).await,
+        BackupCommand::Verify(at) => {
+            let store = BackupStore::open(&at.url)?.decrypt_with(Identities::load(at.identity.as_deref())?);
+            verify(&store, at.shard, as_json).await
+        }
+    }
+}
+
+fn exit_code(is_success: bool) -> ExitCode {
+    if is_success {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
+}
+
+async fn list(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<ExitCode> {
+    let (listed, clusters) = (store.list(shard).await?, store.survey_continuous().await?);
+    if as_json {
+        let rows: Vec<Value> = listed.iter().map(entry_json).collect();
+        let clusters: Vec<Value> = clusters.iter().map(survey_json).collect();
+        print_stdout(&format!("{:#}\n", json!({"backups": rows, "continuous": clusters})))?;
+    } else {
+        for cluster in &clusters {
+            print_stdout(&format!(
+                "{}{}",
+                heading(cluster),
+                window_lines(&cluster.windows, "restorable")
+            ))?;
+        }
+        if !listed.is_empty() || clusters.is_empty() {
+            print_stdout(&table(&listed))?;
+        }
+    }
+    let is_damaged = |listed: &BackupEntry| matches!(listed.manifest, Some(Err(_)));
+    Ok(exit_code(!listed.iter().any(is_damaged)))
+}
+
+fn survey_json(cluster: &ClusterSurvey) -> Value {
+    json!({
+        "cluster": cluster.store.cluster.to_string(), "shards": cluster.shards, "encrypted": cluster.encrypted,
+        "empty": cluster.has_data_since_ms.is_none(), "log_bytes": cluster.log_bytes, "windows": cluster.windows,
+    })
+}
+
+fn heading(cluster: &ClusterSurvey) -> String {
+    let encrypted = if cluster.encrypted {
+        "encrypted"
+    } else {
+        "not encrypted"
+    };
+    let empty = cluster.has_data_since_ms.map_or(", no auctions or accounts", |_| "");
+    format!(
+        "continuous backup of cluster {}: {} shards, {} bytes of log, {encrypted}{empty}\n",
+        cluster.store.cluster, cluster.shards, cluster.log_bytes
+    )
+}
+
+fn window_lines(windows: &[Window], verb: &str) -> String {
+    if windows.is_empty() {
+        return "  no moment can be restored\n".into();
+    }
+    let line = |window: &Window| {
+        let (from, until) = (format_time(window.from_ms), format_time(window.until_ms));
+        format!("  {verb} from {from} to {until}\n")
+    };
+    windows.iter().map(line).collect()
+}
+
+/// The outcome of verifying all continuous backups in a location.
+#[derive(Default)]
+struct ContinuousOutcome {
+    rows: Vec<Value>,
+    has_window: bool,
+    has_problems: bool,
+}
+
+async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<ContinuousOutcome> {
+    let mut outcome = ContinuousOutcome::default();
+    for cluster in store.survey_continuous().await? {
+        let verified = cluster.verify(shard.map(ShardId)).await?;
+        outcome.has_window |= !verified.windows.is_empty();
+        outcome.has_problems |= !verified.problems.is_empty();
+        if !as_json {
+            let (snapshots, segments, entries) = (verified.snapshots, verified.segments, verified.entries);
+            let mut text = heading(&cluster);
+            let _ = writeln!(
+                text,
+                "  read {snapshots} snapshots and {segments} segments, replayed {entries} entries"
+            );
+            for problem in &verified.problems {
+                let _ = writeln!(text, "  CORRUPT  {problem}");
+            }
+            print_stdout(&(text + &window_lines(&verified.windows, "verified")))?;
+        }
+        let mut row = json!(verified);
+        row["cluster"] = json!(cluster.store.cluster.to_string());
+        outcome.rows.push(row);
+    }
+    Ok(outcome)
+}
+
+async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<ExitCode> {
+    let continuous = verify_continuous(store, shard, as_json).await?;
+    let listed = store.list(shard).await?;
+    let (mut valid, mut rows) = (Vec::new(), Vec::new());
+    let finished: Vec<&BackupEntry> = listed.iter().filter(|l| l.manifest.is_some()).collect();
+    for listed in &finished {
+        let read = store.read(&listed.name).await;
+        if let Err(error @ BackupError::Key(_)) = read {
+            return Err(error.into());
+        }
+        let failure = read.as_ref().err().map(ToString::to_string);
+        match &read {
+            Ok((manifest, summary, _)) => {
+                valid.push(manifest.clone());
+                if !as_json {
+                    let (auctions, events) = (summary.auctions, summary.events);
+                    print_stdout(&format!(
+                        "valid    {}  {auctions} auctions, {events} events verified\n",
+                        summary_line(&listed.name, manifest)
+                    ))?;
+                }
+            }
+            Err(error) if !as_json => {
+                print_stdout(&format!("CORRUPT  {}  {error}\n", listed.name))?;
+            }
+            Err(_) => {}
+        }
+        rows.push(json!({"name": listed.name, "sound": failure.is_none(), "why": failure}));
+    }
+    let unfinished = listed.len() - finished.len();
+    let missing = match shard {
+        Some(_) => Vec::new(),
+        None => missing_shards(store.latest_cluster_backup(u64::MAX).await?.as_ref(), &valid),
+    };
+    let (valid, found) = (valid.len(), finished.len());
+    if as_json {
+        let report = json!({"verified": rows, "unfinished": unfinished, "missing_shards": missing, "continuous": continuous.rows});
+        print_stdout(&format!("{report:#}\n"))?;
+    } else if found + unfinished > 0 || continuous.rows.is_empty() {
+        print_stdout(&format!("{valid} of {found} backups valid, {unfinished} unfinished\n"))?;
+    }
+    if !missing.is_empty() {
+        print_stderr(&format!(
+            "[backup_incomplete] the latest cluster backup lacks shards {}. Back them up, or verify one shard with --shard.",
+            shard_ranges(&missing)
+        ));
+    }
+    // An empty location fails verification.
+    let is_sound = valid == found && missing.is_empty() && !continuous.has_problems;
+    Ok(exit_code(is_sound && (valid > 0 || continuous.has_window)))
+}
+
+fn entry_json(listed: &BackupEntry) -> Value {
+    match &listed.manifest {
+        Some(Err(why)) => json!({"name": listed.name, "finished": true, "damaged": why}),
+        Some(Ok(manifest)) => backup_json(&listed.name, Some(manifest)),
+        None => backup_json(&listed.name, None),
+    }
+}
+
+fn table(listed: &[BackupEntry]) -> String {
+    let mut out = String::from("SHARD        INDEX  AUCTIONS    EVENTS         BYTES  NAME\n");
+    for l in listed {
+        let _ = match &l.manifest {
+            Some(Err(why)) => writeln!(out, "    -  CORRUPT  {why}"),
+            Some(Ok(m)) => writeln!(
+                out,
+                "{:>5}  {:>11}  {:>8}  {:>8}  {:>12}  {}",
+                m.shard, m.index, m.auctions, m.events, m.bytes, l.name
+            ),
+            None => writeln!(out, "    -  unfinished (no manifest)                      {}", l.name),
+        };
+    }
+    out
+}

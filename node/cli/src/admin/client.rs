@@ -1,0 +1,333 @@
+//! The gRPC client of `rushroom admin`, connected to one node.
+//!
+//! The operator may be able to reach only `--node`, for example through a forwarded port. Connections to other nodes
+//! therefore go through it (`relay`), and are made directly only if that fails or its release has no tunnels.
+
+use super::args::TlsArgs;
+use super::relay::Relay;
+use proto::cluster::v1::media_files_client::MediaFilesClient;
+use proto::cluster::v1::{
+    self as pb, admin_client::AdminClient, api_tokens_client::ApiTokensClient, cluster_client::ClusterClient,
+    consistency_client::ConsistencyClient, payments_client::PaymentsClient, tunnel_request::Part,
+};
+use rushroom_admin::convert::{ClusterOverview, decode_overview};
+use rushroom_admin::rejection::{self, Rejection, RejectionCode};
+use rushroom_tls as tls;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tonic::transport::{Channel, Endpoint};
+
+/// Connect timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Request timeout. It exceeds the 10 s for which a change may wait for a leader of the meta shard.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout of a restore or unsafe recovery, which includes uploading, verifying and writing the backup.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(900);
+/// Timeout for one file of item media or of a recording, which shares the connection with several others.
+const MEDIA_FILE_TIMEOUT: Duration = Duration::from_secs(300);
+/// Bytes of backup data per message.
+const BACKUP_CHUNK_BYTES: usize = 1 << 20;
+/// Maximum size of a response, in bytes.
+const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
+
+/// A failed admin request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RequestError {
+    #[error("cannot reach {node}: {why}")]
+    Unreachable { node: String, why: String },
+    /// The node rejected the request as unauthorized or invalid.
+    #[error("refused {0}")]
+    Rejected(Rejection),
+    /// Like `Rejected`, but the node gave no code.
+    #[error("refused {0}")]
+    Denied(String),
+}
+
+impl RequestError {
+    fn refused(status: &tonic::Status) -> RequestError {
+        match rejection::decode_text(status.message()) {
+            Some(rejection) => RequestError::Rejected(rejection),
+            None => RequestError::Denied(status.message().to_owned()),
+        }
+    }
+}
+
+pub(crate) struct NodeClient {
+    node: String,
+    tls_args: TlsArgs,
+    channel: Channel,
+    /// The node that the operator named, if it serves tunnels.
+    relay: Option<Relay>,
+}
+
+impl NodeClient {
+    /// Connects to the node that the operator named. If that is a stateless node, requests go through it to a shard node.
+    pub(crate) async fn connect(node: &str, tls_args: &TlsArgs) -> Result<NodeClient, RequestError> {
+        let mut client = NodeClient {
+            node: node.to_owned(),
+            tls_args: tls_args.clone(),
+            channel: dial(node, tls_args, REQUEST_TIMEOUT, None)
+                .await
+                .map_err(|why| RequestError::Unreachable {
+                    node: node.to_owned(),
+                    why,
+                })?,
+            relay: None,
+        };
+        let status = client.request_status(pb::StatusRequest { settings_only: true }).await?;
+        if !status.serves_tunnel {
+            return Ok(client);
+        }
+        let relay = Relay {
+            address: node.to_owned(),
+            channel: client.channel.clone(),
+        };
+        if status.stateless {
+            client.node = format!("a shard node through {node}");
+            let tunnel = Some((&relay, Part::AnyShardNode(true)));
+            let channel = dial(node, tls_args, REQUEST_TIMEOUT, tunnel).await;
+            client.channel = channel.map_err(|why| client.unreachable(why))?;
+        }
+        client.relay = Some(relay);
+        Ok(client)
+    }
+
+    /// Connects to the member with this gRPC address, with the same client certificate.
+    pub(crate) async fn connect_to(&self, node: &str) -> Result<NodeClient, RequestError> {
+        self.connect_with_timeout(node, REQUEST_TIMEOUT).await
+    }
+
+    async fn connect_with_timeout(&self, node: &str, timeout: Duration) -> Result<NodeClient, RequestError> {
+        let direct = || dial(node, &self.tls_args, timeout, None);
+        let channel = match self.relay.as_ref().filter(|relay| relay.address != node) {
+            None => direct().await,
+            Some(relay) => {
+                let tunnel = Some((relay, Part::Address(node.to_owned())));
+                match dial(node, &self.tls_args, timeout, tunnel).await {
+                    Ok(channel) => Ok(channel),
+                    Err(why) => direct()
+                        .await
+                        .map_err(|directly| format!("through {}: {why}; directly: {directly}", relay.address)),
+                }
+            }
+        };
+        let channel = channel.map_err(|why| RequestError::Unreachable {
+            node: node.to_owned(),
+            why,
+        })?;
+        Ok(NodeClient {
+            node: node.to_owned(),
+            tls_args: self.tls_args.clone(),
+            channel,
+            relay: self.relay.clone(),
+        })
+    }
+
+    fn admin(&self) -> AdminClient<Channel> {
+        AdminClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    /// Connects to the `MediaFiles` service of the member with this gRPC address.
+    pub(crate) async fn media_files(&self, node: &str) -> Result<MediaFilesClient<Channel>, RequestError> {
+        let channel = self.connect_with_timeout(node, MEDIA_FILE_TIMEOUT).await?.channel;
+        Ok(MediaFilesClient::new(channel).max_decoding_message_size(rushroom_admin::MEDIA_MESSAGE_BYTES_MAX))
+    }
+
+    pub(crate) fn tokens(&self) -> ApiTokensClient<Channel> {
+        ApiTokensClient::new(self.channel.clone())
+    }
+
+    /// Converts the failure of a call through [`NodeClient::tokens`].
+    pub(crate) fn token_error(&self, status: &tonic::Status) -> RequestError {
+        match status.code() {
+            tonic::Code::FailedPrecondition => RequestError::refused(status),
+            tonic::Code::Unimplemented => self.too_old("API tokens"),
+            _ => self.error_from_status(status),
+        }
+    }
+
+    pub(crate) fn consistency(&self) -> ConsistencyClient<Channel> {
+        ConsistencyClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    /// Converts the failure of a call through [`NodeClient::consistency`].
+    pub(crate) fn consistency_error(&self, status: &tonic::Status) -> RequestError {
+        match status.code() {
+            tonic::Code::Unimplemented => self.too_old("`admin check`"),
+            tonic::Code::FailedPrecondition => RequestError::refused(status),
+            _ => self.error_from_status(status),
+        }
+    }
+
+    pub(crate) fn payments(&self) -> PaymentsClient<Channel> {
+        PaymentsClient::new(self.channel.clone())
+    }
+
+    /// Converts the failure of a call through [`NodeClient::payments`].
+    pub(crate) fn payments_error(&self, status: &tonic::Status) -> RequestError {
+        match status.code() {
+            tonic::Code::Unimplemented => self.too_old("card payments"),
+            // Only the service's own errors have a code. The transport's mean that the node is unreachable.
+            _ => match rejection::decode_text(status.message()) {
+                Some(rejection) => RequestError::Rejected(rejection),
+                None => self.error_from_status(status),
+            },
+        }
+    }
+
+    fn too_old(&self, feature: &str) -> RequestError {
+        let why = format!("{} runs a release without {feature}", self.node);
+        RequestError::Rejected(RejectionCode::NodeTooOld.because(why))
+    }
+
+    fn unreachable(&self, why: impl ToString) -> RequestError {
+        RequestError::Unreachable {
+            node: self.node.clone(),
+            why: why.to_string(),
+        }
+    }
+
+    fn error_from_status(&self, status: &tonic::Status) -> RequestError {
+        use tonic::Code::{InvalidArgument, PermissionDenied};
+        match status.code() {
+            PermissionDenied | InvalidArgument => RequestError::refused(status),
+            tonic::Code::Unimplemented => self.unreachable("it does not serve the admin API; name a shard node"),
+            _ => self.unreachable(status.message()),
+        }
+    }
+
+    pub(crate) async fn overview(&self) -> Result<ClusterOverview, RequestError> {
+        let reply = self.admin().overview(pb::OverviewRequest { local_only: false }).await;
+        let reply = reply.map_err(|status| self.error_from_status(&status))?;
+        decode_overview(reply.into_inner()).map_err(|bad| self.unreachable(bad))
+    }
+
+    pub(crate) async fn change(&self, request: pb::ChangeRequest) -> Result<pb::ChangeReply, RequestError> {
+        let reply = self.admin().change(request).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+
+    pub(crate) async fn transfer(&self, request: pb::TransferRequest) -> Result<pb::TransferReply, RequestError> {
+        let reply = self.admin().transfer(request).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+
+    /// Fetches the cluster version and each node's build.
+    pub(crate) async fn versions(&self) -> Result<pb::VersionsReply, RequestError> {
+        let reply = self.admin().versions(pb::VersionsRequest {}).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+
+    /// Has every replica capture its state as of one time, which it returns.
+    pub(crate) async fn begin_backup(&self) -> Result<u64, RequestError> {
+        let reply = self.admin().begin_backup(pb::BeginBackupRequest {}).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.get_ref().at_ms)
+    }
+
+    /// Renews or releases the captures of `at_ms` on all nodes.
+    pub(crate) async fn update_captures(
+        &self,
+        at_ms: u64,
+        action: pb::update_captures_request::Action,
+    ) -> Result<(), RequestError> {
+        let request = pb::UpdateCapturesRequest {
+            at_ms,
+            action: action.into(),
+            all_nodes: true,
+        };
+        let reply = self.admin().update_captures(request).await;
+        reply.map(drop).map_err(|status| self.error_from_status(&status))
+    }
+
+    /// Downloads a backup of a shard that this node leads or has captured. A dry run returns only the header.
+    pub(crate) async fn download_backup(
+        &self,
+        request: pb::BackupRequest,
+    ) -> Result<(pb::BackupHeader, Vec<u8>), RequestError> {
+        let failed = |status: tonic::Status| self.error_from_status(&status);
+        let mut chunks = self.admin().image(request).await.map_err(failed)?.into_inner();
+        let first = chunks.message().await.map_err(failed)?.and_then(|chunk| chunk.part);
+        let Some(pb::backup_chunk::Part::Head(head)) = first else {
+            return Err(self.unreachable("the backup stream has no header"));
+        };
+        let mut body = Vec::new();
+        while let Some(chunk) = chunks.message().await.map_err(failed)? {
+            let Some(pb::backup_chunk::Part::Data(data)) = chunk.part else {
+                return Err(self.unreachable("the backup stream has a second header"));
+            };
+            body.extend_from_slice(&data);
+            if body.len() as u64 > head.size {
+                return Err(self.unreachable("the backup is longer than its header declares"));
+            }
+        }
+        if body.len() as u64 != head.size && !request.dry_run {
+            return Err(self.unreachable("the backup stream ended early"));
+        }
+        Ok((head, body))
+    }
+
+    /// Restores a shard on `node` from the backup `image`. Without one, runs an unsafe recovery from the node's own
+    /// replica. `sent` counts the bytes handed to the transport, for progress reports.
+    pub(crate) async fn restore(
+        &self,
+        node: &str,
+        head: pb::RestoreHeader,
+        image: Option<bytes::Bytes>,
+        sent: &Arc<AtomicU64>,
+    ) -> Result<pb::RestoreReply, RequestError> {
+        let target = self.connect_with_timeout(node, RESTORE_TIMEOUT).await?;
+        let body = image.unwrap_or_default();
+        let sent = sent.clone();
+        let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
+            let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
+            sent.store(upto as u64, Ordering::Relaxed);
+            pb::restore_chunk::Part::Data(body.slice(from..upto))
+        });
+        let parts = std::iter::once(pb::restore_chunk::Part::Head(head)).chain(data);
+        let chunks = parts.map(|part| pb::RestoreChunk { part: Some(part) });
+        let reply = target.admin().refound(futures_util::stream::iter(chunks)).await;
+        Ok(reply.map_err(|status| target.error_from_status(&status))?.into_inner())
+    }
+
+    /// Fetches the status of this node's replicas.
+    pub(crate) async fn status(&self) -> Result<pb::StatusReply, RequestError> {
+        self.request_status(pb::StatusRequest::default()).await
+    }
+
+    async fn request_status(&self, request: pb::StatusRequest) -> Result<pb::StatusReply, RequestError> {
+        let reply = ClusterClient::new(self.channel.clone()).status(request).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+}
+
+/// Opens a channel to `node`, directly or through a tunnel. `timeout` applies to each request.
+async fn dial(
+    node: &str,
+    tls_args: &TlsArgs,
+    timeout: Duration,
+    tunnel: Option<(&Relay, Part)>,
+) -> Result<Channel, String> {
+    let endpoint = Endpoint::from_shared(format!("http://{node}")).map_err(|error| error.to_string())?;
+    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).timeout(timeout);
+    let tls = tls_args.load().map_err(|error| error.to_string())?;
+    let channel = match tunnel {
+        Some((relay, target)) => Box::pin(relay.connect(target, tls.as_ref(), endpoint)).await,
+        None => Box::pin(tls::connect(tls.as_ref(), &endpoint)).await,
+    };
+    channel.map_err(|error| error_chain(&error))
+}
+
+/// Formats an error with its chain of sources, because tonic's top-level message is only "transport error".
+fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(inner) = cause {
+        // Some wrappers repeat their source's message.
+        if !text.ends_with(&inner.to_string()) {
+            text = format!("{text}: {inner}");
+        }
+        cause = inner.source();
+    }
+    text
+}

@@ -1,0 +1,221 @@
+//! Chooses what to restore from a location that may hold manual backups and the continuous backups of several clusters.
+
+use super::format_time;
+use crate::admin::args::RestoreArgs;
+use crate::print_stderr;
+use anyhow::{Result, bail, ensure};
+use placement::{ClusterMap, ShardId};
+use rushroom_admin::rejection::RejectionCode;
+use rushroom_storage::backup::continuous::{ClusterSurvey, ContinuousStore, Window};
+use rushroom_storage::backup::{BackupManifest, BackupStore, ClusterId, shard_ranges};
+use std::collections::BTreeMap;
+
+/// The backups of the shards to restore.
+#[derive(Clone)]
+pub(super) enum Source {
+    /// A moment of a continuous backup.
+    Continuous { store: ContinuousStore, at_ms: u64 },
+    /// Manual backups, with their names.
+    Manual(BTreeMap<ShardId, (String, BackupManifest)>),
+}
+
+impl Source {
+    /// The time of its most outdated shard.
+    pub(super) fn oldest_ms(&self) -> u64 {
+        match self {
+            Source::Continuous { at_ms, .. } => *at_ms,
+            Source::Manual(backups) => backups.values().map(|backup| backup.1.taken_ms).min().unwrap_or(0),
+        }
+    }
+}
+
+/// What a location holds of the shards to restore.
+pub(super) struct Catalog {
+    shards: Vec<ShardId>,
+    /// The number of shards in the target cluster.
+    shard_count: u32,
+    target: ClusterId,
+    manual: Vec<(String, BackupManifest)>,
+    /// The most recent last.
+    clusters: Vec<ClusterSurvey>,
+}
+
+impl Catalog {
+    pub(super) async fn read(store: &BackupStore, shards: &[ShardId], target: &ClusterMap) -> Result<Catalog> {
+        let mut manual = Vec::new();
+        let only = Some(shards[0].0).filter(|_| shards.len() == 1);
+        for listed in store.list(only).await? {
+            match listed.manifest {
+                Some(Ok(manifest)) => manual.push((listed.name, manifest)),
+                Some(Err(why)) => print_stderr(&format!("skipping a corrupt backup: {why}")),
+                None => {}
+            }
+        }
+        Ok(Catalog {
+            shards: shards.to_vec(),
+            shard_count: target.shards,
+            target: ClusterId(target.cluster_id),
+            manual,
+            clusters: store.survey_continuous().await?,
+        })
+    }
+
+    /// The source that the request names, or the latest one.
+    pub(super) async fn choose(&self, store: &BackupStore, request: &RestoreArgs) -> Result<Source> {
+        if let Some(name) = &request.name {
+            let (manifest, shard) = (store.manifest(name).await?, self.shards[0]);
+            ensure!(
+                manifest.shard == shard.0,
+                RejectionCode::OtherShard.because(format!(
+                    "this is a backup of shard {}, not of shard {}",
+                    manifest.shard, shard.0
+                ))
+            );
+            self.check_shard_count(manifest.shards)?;
+            return Ok(Source::Manual(BTreeMap::from([(shard, (name.clone(), manifest))])));
+        }
+        // Without --force the shards are empty, and so is the target's own backup of them.
+        let is_wanted = |id: ClusterId| match request.cluster {
+            Some(named) => id == named,
+            None => id != self.target || request.force.is_some(),
+        };
+        self.find(request.at, request.cluster.is_some(), is_wanted)
+    }
+
+    /// The sources with the erasures and bans after `restored`: the end of its own log, and the location's latest state.
+    pub(super) fn later_than(&self, restored: &Source) -> Vec<Source> {
+        let end_of_log = |source: &Source| match source {
+            Source::Continuous { store, .. } => Some(store.clone()),
+            Source::Manual(_) => None,
+        };
+        let mut logs: Vec<ContinuousStore> = end_of_log(restored).into_iter().collect();
+        let mut later = Vec::new();
+        let latest = self.find(None, false, |_| true);
+        match latest.or_else(|_| self.find(None, false, |id| id != self.target)) {
+            Ok(latest) if latest.oldest_ms() <= restored.oldest_ms() => {}
+            Ok(manual @ Source::Manual(_)) => later.push(manual),
+            Ok(continuous) => logs.extend(end_of_log(&continuous)),
+            Err(_) => print_stderr("warning: erasures and bans in other clusters' backups will not be applied"),
+        }
+        logs.dedup_by_key(|store| store.cluster);
+        later.extend(
+            logs.into_iter()
+                .rev()
+                .map(|store| Source::Continuous { store, at_ms: u64::MAX }),
+        );
+        later
+    }
+
+    fn find(&self, at_ms: Option<u64>, is_named: bool, is_wanted: impl Fn(ClusterId) -> bool) -> Result<Source> {
+        let manual = self.manual_source(at_ms.unwrap_or(u64::MAX));
+        let manual_ms = manual.as_ref().ok().filter(|_| !is_named).map(Source::oldest_ms);
+        let mut windows: Vec<(&ClusterSurvey, Window)> = Vec::new();
+        for survey in self.clusters.iter().filter(|survey| is_wanted(survey.store.cluster)) {
+            let present: Vec<ShardId> = self
+                .shards
+                .iter()
+                .copied()
+                .filter(|shard| shard.0 <= survey.shards)
+                .collect();
+            windows.extend(
+                survey
+                    .windows_with_data(&present)
+                    .into_iter()
+                    .map(|window| (survey, window)),
+            );
+        }
+        let mut matching = windows.clone();
+        matching.retain(|(_, window)| at_ms.is_none_or(|at_ms| window.contains(at_ms)));
+        if let Some((survey, window)) = matching.iter().max_by_key(|(_, window)| window.until_ms) {
+            let moment_ms = at_ms.unwrap_or(window.until_ms);
+            if manual_ms > Some(moment_ms) {
+                return manual;
+            }
+            ensure!(
+                !self.is_ambiguous(survey, &matching, manual_ms.filter(|_| at_ms.is_none())),
+                RejectionCode::BackupAmbiguous.because(format!(
+                    "this location has several histories. Choose one with --cluster, or a manual backup with --at or \
+                     --name:{}",
+                    describe(&matching)
+                ))
+            );
+            self.check_shard_count(survey.shards)?;
+            return Ok(Source::Continuous {
+                store: survey.store.clone(),
+                at_ms: moment_ms,
+            });
+        }
+        // Next to a continuous backup, a time means that moment, unless it is from before all windows.
+        let is_before_all = windows.iter().all(|(_, window)| at_ms < Some(window.from_ms));
+        if !is_named && (windows.is_empty() || manual_ms == at_ms || (manual.is_ok() && is_before_all)) {
+            return manual;
+        }
+        match at_ms {
+            Some(at_ms) if !windows.is_empty() => bail!(RejectionCode::OutsideWindow.because(format!(
+                "{} cannot be restored. These times can:{}",
+                format_time(at_ms),
+                describe(&windows)
+            ))),
+            _ => bail!(
+                RejectionCode::BackupMissing
+                    .because("that cluster has no restorable data in this location; see `backup list`")
+            ),
+        }
+    }
+
+    /// Whether the newest backup may not be the site's. A cluster that began empty does not continue an older backup,
+    /// and one that ran beside another was a drill.
+    fn is_ambiguous(&self, newest: &ClusterSurvey, all: &[(&ClusterSurvey, Window)], manual_ms: Option<u64>) -> bool {
+        let began_empty = !newest.has_restored(&self.shards);
+        let competes = |(other, window): &(&ClusterSurvey, Window)| {
+            other.store.cluster != newest.store.cluster
+                && (began_empty || Some(window.until_ms) > newest.has_data_since_ms)
+        };
+        let has_older_manual = manual_ms.is_some() && manual_ms < newest.has_data_since_ms;
+        all.iter().any(competes) || (began_empty && has_older_manual && newest.store.cluster == self.target)
+    }
+
+    /// Each shard's newest manual backup up to a time.
+    fn manual_source(&self, until_ms: u64) -> Result<Source> {
+        let usable = self.manual.iter().filter(|(_, manifest)| manifest.taken_ms <= until_ms);
+        // They are listed oldest first, so the newest stays.
+        let mut backups: BTreeMap<ShardId, _> =
+            usable.map(|backup| (ShardId(backup.1.shard), backup.clone())).collect();
+        backups.retain(|shard, _| self.shards.contains(shard));
+        for (_, manifest) in backups.values() {
+            self.check_shard_count(manifest.shards)?;
+        }
+        let missing = self.shards.iter().filter(|shard| !backups.contains_key(shard));
+        let missing: Vec<u32> = missing.map(|shard| shard.0).collect();
+        match (&self.shards[..], &missing[..]) {
+            (_, []) => Ok(Source::Manual(backups)),
+            ([shard], _) => {
+                bail!(RejectionCode::BackupMissing.because(format!("the location has no backup of shard {}", shard.0)))
+            }
+            _ => bail!(RejectionCode::BackupIncomplete.because(format!(
+                "there is no backup of shards {}, so nothing was restored. Restore the others with --shard.",
+                shard_ranges(&missing)
+            ))),
+        }
+    }
+
+    /// The number of shards decides which one owns an auction.
+    fn check_shard_count(&self, theirs: u32) -> Result<()> {
+        let ours = self.shard_count;
+        ensure!(
+            theirs == ours,
+            RejectionCode::OtherCluster.because(format!(
+                "the backup is from a cluster with {theirs} shards, but this one has {ours}"
+            ))
+        );
+        Ok(())
+    }
+}
+
+fn describe(windows: &[(&ClusterSurvey, Window)]) -> String {
+    let line = |(survey, window): &(&ClusterSurvey, Window)| {
+        let (from, until) = (format_time(window.from_ms), format_time(window.until_ms));
+        format!("\n  cluster {}: from {from} to {until}", survey.store.cluster)
+    };
+    windows.iter().map(line).collect()
+}

@@ -1,0 +1,151 @@
+//! `rushroom admin unsafe-recover`: recreates a shard that has lost its quorum from the replica with the longest log.
+
+use super::{grpc_address, lost_auctions, lost_lines, report, request_header};
+use crate::admin::args::{AdminArgs, RecoverArgs};
+use crate::admin::client::{NodeClient, RequestError};
+use crate::admin::tables;
+use crate::{print_stderr, print_stdout};
+use anyhow::{Context as _, Result, bail};
+use placement::{NodeId, ShardId};
+use proto::cluster::v1 as pb;
+use router::ports::admin_api::RejectedRequest;
+use rushroom_admin::convert::ClusterOverview;
+use rushroom_admin::rejection::{self, RejectionCode};
+use serde_json::{Value, json};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+/// The state of one replica of the shard to recover.
+struct ReplicaState {
+    node: NodeId,
+    /// `Ok(None)` if the node has no open replica.
+    log: Result<Option<pb::Replica>, RequestError>,
+}
+
+/// Unsafe recovery: recreates a shard that lost its quorum from one replica. Without `--force`, only prints the plan.
+pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &AdminArgs) -> Result<ExitCode> {
+    let shard = ShardId(request.shard);
+    let overview = client.overview().await?;
+    if shard.0 > overview.map.shards {
+        bail!(RejectionCode::UnknownShard.because(format!("the shards are 0 to {}", overview.map.shards)));
+    }
+    let states = replica_states(client, &overview, shard).await;
+    if !args.json {
+        print_stdout(&replicas_table(&overview, shard, &states))?;
+    }
+    let fenced_for = overview.map.rebalance.fenced.get(&shard).map(|fence| fence.node);
+    let logs = states
+        .iter()
+        .filter_map(|one| Some((one.log.as_ref().ok()?.as_ref()?.last, one.node)));
+    let longest_log = logs.max().map(|(_, node)| node);
+    let node = request.on.map(NodeId).or(fenced_for).or(longest_log);
+    let node = node.with_context(|| {
+        RejectionCode::NoOpenReplica.because(format!(
+            "no reachable node has an open replica of shard {}; to recover from an offline one, pass --on NODE",
+            shard.0
+        ))
+    })?;
+    let mut head = request_header(shard, request.force.as_deref(), args);
+    head.drop_unreadable = request.give_up_unreadable;
+    if request.force.is_none() || request.dry_run {
+        let reply = dry_run_recovery(client, &overview, node, head).await?;
+        if args.json {
+            let would_be = rejection::decode_text(&reply.refused).map(|refused| RejectedRequest { refused });
+            let output = json!({
+                "shard": shard.0, "node": node.0, "replicas": replicas_json(&overview, &states),
+                "lost": lost_auctions(&reply), "would_be": would_be, "done": false,
+            });
+            print_stdout(&format!("{output:#}\n"))?;
+        } else {
+            print_stdout(&lost_lines(&reply.lost.unwrap_or_default()))?;
+        }
+        print_stderr(&format!(
+            "nothing was changed; pass --force REASON to recreate shard {} from node {} and discard its other replicas",
+            shard.0, node.0
+        ));
+        return Ok(if request.dry_run {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::FAILURE
+        });
+    }
+    let reply = super::send(client, &overview, node, head, None).await?;
+    report(shard, node, &reply, Value::Null, args)
+}
+
+/// Dry-runs the recovery on `node`, to learn whether it would be rejected and which auctions would be lost.
+async fn dry_run_recovery(
+    client: &NodeClient,
+    overview: &ClusterOverview,
+    node: NodeId,
+    mut head: pb::RestoreHeader,
+) -> Result<pb::RestoreReply> {
+    head.dry_run = true;
+    // Supply a placeholder reason, so that a missing `--force` does not hide the other findings.
+    head.force.get_or_insert_with(|| "dry run".to_owned());
+    let reply = client
+        .restore(grpc_address(overview, node)?, head, None, &Arc::default())
+        .await?;
+    if !reply.refused.is_empty() {
+        print_stderr(&format!("the recovery would be refused {}", reply.refused));
+    }
+    Ok(reply)
+}
+
+async fn replica_states(client: &NodeClient, overview: &ClusterOverview, shard: ShardId) -> Vec<ReplicaState> {
+    let mut states = Vec::new();
+    for (node, _) in overview.map.replicas_of(shard) {
+        let address = overview.map.nodes.get(node).map_or("", |known| &known.grpc);
+        let status = async { client.connect_to(address).await?.status().await };
+        let replicas = status.await.map(|status| status.replicas);
+        let log = replicas.map(|replicas| replicas.into_iter().find(|replica| replica.shard == shard.0));
+        states.push(ReplicaState { node: *node, log });
+    }
+    states
+}
+
+fn replicas_json(overview: &ClusterOverview, states: &[ReplicaState]) -> Vec<Value> {
+    let one = |one: &ReplicaState| {
+        let (node, standing) = (one.node.0, overview.map.node_state(one.node).as_str());
+        match &one.log {
+            Ok(Some(pb::Replica {
+                role, applied, last, ..
+            })) => {
+                json!({"node": node, "standing": standing, "role": role, "applied": applied, "last": last})
+            }
+            Ok(None) => json!({"node": node, "standing": standing, "role": "closed"}),
+            Err(_) => json!({"node": node, "standing": standing, "role": "silent"}),
+        }
+    };
+    states.iter().map(one).collect()
+}
+
+fn replicas_table(overview: &ClusterOverview, shard: ShardId, states: &[ReplicaState]) -> String {
+    let rows = states.iter().map(|one| {
+        let mut row = vec![
+            one.node.0.to_string(),
+            overview.map.node_state(one.node).as_str().to_owned(),
+        ];
+        row.extend(match &one.log {
+            Ok(Some(pb::Replica {
+                role, applied, last, ..
+            })) => [role.clone(), applied.to_string(), last.to_string()],
+            Ok(None) => ["offline".to_owned(), "-".into(), "-".into()],
+            Err(_) => ["unreachable".to_owned(), "-".into(), "-".into()],
+        });
+        row
+    });
+    let rows: Vec<Vec<String>> = rows.collect();
+    let surviving = states.iter().filter(|one| matches!(one.log, Ok(Some(_)))).count();
+    let summary = if surviving * 2 > states.len() {
+        "A majority of the replicas is reachable, so no recovery is needed.".to_owned()
+    } else {
+        format!(
+            "{surviving} of {} replicas survive. Recovery loses all writes after the last index below, even acknowledged ones.\n\
+             Unreachable nodes must never be restarted with their old data.",
+            states.len()
+        )
+    };
+    let table = tables::table(&["node", "state", "replica", "applied", "last index"], &rows);
+    format!("shard {}\n{summary}\n\n{table}", shard.0)
+}

@@ -1,0 +1,529 @@
+//! Human-readable output of `rushroom admin`: aligned tables and relative times.
+
+use super::regions;
+use placement::roster::{Load, Member, Roles};
+use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
+use proto::cluster::v1 as pb;
+use rushroom_admin::convert::ClusterOverview;
+use std::fmt::Write as _;
+use std::time::{Duration, UNIX_EPOCH};
+
+/// Renders a table with a header row. Columns fit their content, and numeric columns are right-aligned.
+pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
+    let width = |i: usize| {
+        let cells = rows
+            .iter()
+            .filter_map(|row| row.get(i))
+            .map(|cell| cell.chars().count());
+        cells.chain([head[i].len()]).max().unwrap_or(0)
+    };
+    let right = |i: usize| !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| is_numeric(cell)));
+    let mut out = String::new();
+    let heads: Vec<String> = head.iter().map(|word| word.to_uppercase()).collect();
+    for row in std::iter::once(&heads).chain(rows) {
+        let mut line = String::new();
+        for (i, cell) in row.iter().enumerate().take(head.len()) {
+            let pad = " ".repeat(width(i).saturating_sub(cell.chars().count()));
+            let (before, after) = if right(i) {
+                (pad.as_str(), "")
+            } else {
+                ("", pad.as_str())
+            };
+            let _ = write!(line, "{before}{cell}{after}  ");
+        }
+        let _ = writeln!(out, "{}", line.trim_end());
+    }
+    out
+}
+
+fn is_numeric(cell: &str) -> bool {
+    cell == "-" || !cell.is_empty() && cell.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '/'))
+}
+
+fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
+    nodes
+        .into_iter()
+        .map(|node| node.0.to_string())
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn or_dash(node: Option<u64>) -> String {
+    node.map_or("-".into(), |node| node.to_string())
+}
+
+/// Formats `then_ms` relative to `now_ms`, such as "2 min ago".
+pub(crate) fn ago(then_ms: u64, now_ms: u64) -> String {
+    match now_ms.saturating_sub(then_ms) / 1_000 {
+        s @ 0..=119 => format!("{s} s ago"),
+        s @ 120..=7_199 => format!("{} min ago", s / 60),
+        s @ 7_200..=172_799 => format!("{} h ago", s / 3_600),
+        s => format!("{} d ago", s / 86_400),
+    }
+}
+
+/// Each node's build, and whether the cluster version can be upgraded.
+pub(crate) fn versions(reply: &pb::VersionsReply) -> String {
+    let rows: Vec<Vec<String>> = reply
+        .nodes
+        .iter()
+        .map(|n| match n.reachable {
+            true => vec![n.node.to_string(), n.build.clone(), n.max_cluster_version.to_string()],
+            false => vec![n.node.to_string(), "unreachable".into(), "-".into()],
+        })
+        .collect();
+    let common = reply
+        .nodes
+        .iter()
+        .map(|n| if n.reachable { n.max_cluster_version } else { 0 })
+        .min();
+    let next = match common {
+        Some(0) => "some nodes are unreachable".into(),
+        Some(common) if common > reply.cluster_version => {
+            format!(
+                "all nodes support {common}: run `cluster upgrade --to {common}` once you no longer need to roll back"
+            )
+        }
+        _ => "no newer version is supported by all nodes".into(),
+    };
+    format!(
+        "cluster version {}; {next}\n\n{}",
+        reply.cluster_version,
+        table(&["node", "build", "max version"], &rows)
+    )
+}
+
+pub(crate) fn status(o: &ClusterOverview) -> String {
+    let map = &o.map;
+    let led = map
+        .placement
+        .keys()
+        .filter(|shard| o.leaders.contains_key(shard))
+        .count();
+    let fully_replicated = map
+        .placement
+        .values()
+        .filter(|p| p.replicas.iter().all(|r| o.alive.contains(&r.0)))
+        .count();
+    let paused = if map.rebalance.paused { ", paused" } else { "" };
+    let mut out = format!(
+        "{} shards plus meta: {led} of {} have a leader, {fully_replicated} have all replicas up\n{} nodes: {} up\n\
+         cluster map: epoch {}, version {}{paused}\n\
+         moves: {} in progress, {} shards left to move\n{}\n",
+        map.shards,
+        map.placement.len(),
+        map.nodes.len(),
+        o.alive.len(),
+        map.epoch,
+        map.rebalance.version,
+        map.rebalance.moves.len(),
+        map.rebalance.target.len(),
+        backup(&o.backup),
+    );
+    for (shard, fence) in &map.rebalance.fenced {
+        let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
+        let _ = writeln!(
+            out,
+            "shard {shard} is offline [shard_sealed]: being recreated from {from} on node {node} ({why})"
+        );
+    }
+    for warning in &o.warnings {
+        let _ = writeln!(out, "warning: {warning}");
+    }
+    if !map.rebalance.fenced.is_empty() || !o.warnings.is_empty() {
+        out += "\n";
+    }
+    out += &nodes(o);
+    if o.roster.members.values().any(|member| member.roles != Roles::ALL) {
+        out += "\n";
+        out += &roster(o);
+    }
+    if regions::is_relevant(o) {
+        out += "\n";
+        out += &regions::summary(o);
+    }
+    if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
+        out += "\n";
+        out += &moves(o);
+    }
+    out
+}
+
+/// The state of continuous backup and its restore window.
+fn backup(health: &pb::BackupHealth) -> String {
+    if !health.enabled {
+        return "continuous backup: off; set backup.url on every shard node to turn it on\n".into();
+    }
+    let state = match (&health.error, health.stale) {
+        (Some(_), _) => "FAILING",
+        (None, true) => "STALE",
+        (None, false) => "on",
+    };
+    let encryption = if health.encrypted { "encrypted" } else { "not encrypted" };
+    let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
+    let age = ago(0, health.age_ms.unwrap_or_default());
+    let window = match health.restorable_from_ms.zip(health.restorable_until_ms) {
+        // With milliseconds, so that either end is a valid `restore --at`.
+        Some((from, until)) => format!(
+            "{} to {} ({age})",
+            humantime::format_rfc3339_millis(time(from)),
+            humantime::format_rfc3339_millis(time(until))
+        ),
+        None => format!("none known to this node, which started backing up {age}"),
+    };
+    let mut out = format!("continuous backup: {state}, {encryption}\nrestore window: {window}\n");
+    if let Some(error) = &health.error {
+        let _ = writeln!(out, "backup error: {error}");
+    }
+    out
+}
+
+/// The roles and load of all nodes, including the stateless ones.
+fn roster(o: &ClusterOverview) -> String {
+    let load = |load: Load| match load.capacity {
+        0 => "-".to_owned(),
+        capacity => format!("{}/{capacity}", load.used),
+    };
+    let row = |member: &Member| {
+        let draining = if member.draining { "yes" } else { "no" };
+        let mut row = vec![member.id.0.to_string(), member.roles.to_string(), member.region.clone()];
+        row.extend(member.loads().map(load));
+        row.push(draining.into());
+        row
+    };
+    let rows: Vec<Vec<String>> = o.roster.members.values().map(row).collect();
+    let head = [
+        "node",
+        "roles",
+        "region",
+        "sockets",
+        "viewers",
+        "publishers",
+        "draining",
+    ];
+    table(&head, &rows)
+}
+
+pub(crate) fn nodes(o: &ClusterOverview) -> String {
+    let rows: Vec<Vec<String>> = o
+        .map
+        .nodes
+        .values()
+        .map(|node| {
+            let leads = o
+                .leaders
+                .iter()
+                .filter(|(s, leader)| **leader == node.id && **s != ShardId::META)
+                .count();
+            let held = o.map.shards_on(node.id).filter(|seat| seat.0 != ShardId::META).count();
+            let map = if o.leaders.get(&ShardId::META) == Some(&node.id) {
+                "leader"
+            } else if o.map.replica_on(ShardId::META, node.id).is_some() {
+                "voter"
+            } else {
+                "learner"
+            };
+            vec![
+                node.id.0.to_string(),
+                node.zone.clone(),
+                node.region.clone(),
+                node.weight.to_string(),
+                o.map.node_state(node.id).as_str().into(),
+                if o.alive.contains(&node.id) { "yes" } else { "no" }.into(),
+                held.to_string(),
+                leads.to_string(),
+                map.into(),
+                o.map.rebalance.moves_of(node.id).to_string(),
+            ]
+        })
+        .collect();
+    table(
+        &[
+            "node", "zone", "region", "weight", "state", "up", "replicas", "leaders", "meta", "moves",
+        ],
+        &rows,
+    )
+}
+
+pub(crate) fn shards(o: &ClusterOverview) -> String {
+    let rows: Vec<Vec<String>> = o
+        .map
+        .placement
+        .iter()
+        .map(|(shard, placement)| {
+            let goal = o
+                .map
+                .rebalance
+                .target
+                .get(shard)
+                .map_or(String::new(), |nodes| node_list(nodes.iter().copied()));
+            let step = o
+                .map
+                .rebalance
+                .moves
+                .get(shard)
+                .map_or(String::new(), |one| one.step.as_str().to_owned());
+            vec![
+                if *shard == ShardId::META {
+                    "0 (meta)".into()
+                } else {
+                    shard.0.to_string()
+                },
+                or_dash(o.leaders.get(shard).map(|node| node.0)),
+                node_list(placement.replicas.iter().map(|r| r.0)),
+                goal,
+                step,
+            ]
+        })
+        .collect();
+    table(&["shard", "leader", "replicas", "target", "step"], &rows)
+}
+
+/// Moves in progress, pending moves and blocked leadership transfers.
+pub(crate) fn moves(o: &ClusterOverview) -> String {
+    let in_progress = o.map.rebalance.moves.iter().map(|(shard, one)| {
+        let back = if one.rolling_back { " (rolling back)" } else { "" };
+        vec![
+            shard.0.to_string(),
+            or_dash(one.from.map(|end| end.0.0)),
+            or_dash(one.to.map(|end| end.0.0)),
+            format!("{}{back}", one.step.as_str()),
+            o.blocked.get(shard).cloned().unwrap_or_default(),
+            one.reason.clone(),
+        ]
+    });
+    let remaining = remaining_moves(&o.map);
+    let open = remaining
+        .iter()
+        .filter(|m| !o.map.rebalance.moves.contains_key(&m.shard))
+        .map(|m| {
+            vec![
+                m.shard.0.to_string(),
+                or_dash(m.from.map(|node| node.0)),
+                or_dash(m.to.map(|node| node.0)),
+                "pending".into(),
+                o.blocked.get(&m.shard).cloned().unwrap_or_default(),
+                m.reason.clone(),
+            ]
+        });
+    // Shards that wait without a move: their leader is draining or away from home, but may not transfer leadership yet.
+    let moves =
+        |shard: &ShardId| o.map.rebalance.moves.contains_key(shard) || remaining.iter().any(|m| m.shard == *shard);
+    let led = o.blocked.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
+        let leader = o.leaders.get(shard);
+        let standing = leader.map(|node| match o.map.is_away_from_home(*shard, *node) {
+            true => format!("node {} is outside the home region", node.0),
+            false => format!("node {} is {}", node.0, o.map.node_state(*node).as_str()),
+        });
+        vec![
+            shard.0.to_string(),
+            or_dash(leader.map(|node| node.0)),
+            "-".into(),
+            "leader transfer".into(),
+            why.clone(),
+            standing.unwrap_or_default(),
+        ]
+    });
+    let rows: Vec<Vec<String>> = in_progress.chain(open).chain(led).collect();
+    if rows.is_empty() {
+        return "no moves in progress\n".into();
+    }
+    table(&["shard", "from", "to", "step", "blocked by", "reason"], &rows)
+}
+
+pub(crate) fn history(map: &ClusterMap, now_ms: u64) -> String {
+    let rows: Vec<Vec<String>> = map
+        .rebalance
+        .finished
+        .iter()
+        .rev()
+        .map(|ended| {
+            let (one, took) = (&ended.state, ended.finished_ms.saturating_sub(ended.state.started_ms));
+            vec![
+                one.id.to_string(),
+                ended.shard.0.to_string(),
+                or_dash(one.from.map(|end| end.0.0)),
+                or_dash(one.to.map(|end| end.0.0)),
+                if one.rolling_back { "rolled back" } else { "done" }.into(),
+                format!("{:.1} s", took as f64 / 1_000.0),
+                ago(ended.finished_ms, now_ms),
+                one.reason.clone(),
+            ]
+        })
+        .collect();
+    table(
+        &["move", "shard", "from", "to", "outcome", "took", "ended", "reason"],
+        &rows,
+    )
+}
+
+pub(crate) fn ops(o: &ClusterOverview, now_ms: u64) -> String {
+    let rows: Vec<Vec<String>> = o
+        .map
+        .rebalance
+        .audit_log
+        .iter()
+        .rev()
+        .map(|entry| {
+            vec![
+                ago(entry.at_ms, now_ms),
+                entry.actor.clone(),
+                entry.description.clone(),
+                entry.version.to_string(),
+                entry.force_reason.clone().unwrap_or_default(),
+            ]
+        })
+        .collect();
+    table(&["when", "who", "action", "version", "force reason"], &rows) + "\n" + &moves(o)
+}
+
+/// The result of a cluster change or its dry run.
+pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
+    let mut out = String::new();
+    for warning in &reply.warnings {
+        let _ = writeln!(out, "note: {warning}");
+    }
+    let rows: Vec<Vec<String>> = reply
+        .moves
+        .iter()
+        .map(|m| vec![m.shard.to_string(), or_dash(m.from), or_dash(m.to), m.reason.clone()])
+        .collect();
+    if !rows.is_empty() {
+        out += &table(&["shard", "from", "to", "reason"], &rows);
+    }
+    if !reply.leaders.is_empty() {
+        let _ = writeln!(out, "{} shards get a new preferred leader", reply.leaders.len());
+    }
+    let next = reply.base + 1;
+    let _ = match (dry_run, rows.len()) {
+        (true, n) => writeln!(
+            out,
+            "{n} replicas would move; the map is at version {}, so apply this plan with --version {}",
+            reply.base, reply.base
+        ),
+        (false, 0) => writeln!(out, "committed as map version {next}; no replicas need to move"),
+        (false, n) => writeln!(out, "committed as map version {next}; {n} replicas will move"),
+    };
+    out
+}
+
+pub(crate) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
+    let rows: Vec<Vec<String>> = e
+        .candidates
+        .iter()
+        .map(|c| {
+            let word = match (c.has_replica, c.in_target) {
+                (true, true) => "keep",
+                (true, false) => "remove",
+                (false, true) => "add",
+                (false, false) => "",
+            };
+            vec![
+                c.rank.map_or("-".into(), |rank| rank.to_string()),
+                c.node.0.to_string(),
+                match e.home_region {
+                    Some(_) => format!("{}/{}", c.region, c.zone),
+                    None => c.zone.clone(),
+                },
+                c.state.as_str().into(),
+                c.weight.to_string(),
+                c.score.map_or("-".into(), |score| format!("{score:.3}")),
+                format!("{}/{}", c.replica_count, c.load_bound),
+                word.into(),
+            ]
+        })
+        .collect();
+    let mut out = table(
+        &[
+            "rank",
+            "node",
+            "zone",
+            "state",
+            "weight",
+            "score",
+            "replicas/limit",
+            "replica",
+        ],
+        &rows,
+    );
+    for o in &e.overrides {
+        let hours = o.until_ms.saturating_sub(now_ms) / 3_600_000;
+        let _ = writeln!(
+            out,
+            "override: {} node {} by {}, for {hours} h",
+            o.constraint.as_str(),
+            o.constraint.node().0,
+            o.owner
+        );
+    }
+    for void in &e.notes {
+        let _ = writeln!(out, "note: {void}");
+    }
+    if let Some(goal) = &e.target {
+        let _ = writeln!(out, "moving to nodes {}", node_list(goal.iter().copied()));
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_fit_their_content_and_numbers_align_right() {
+        let rows = [vec!["7".into(), "seoul".into()], vec!["128".into(), "b".into()]];
+        assert_eq!(
+            table(&["shard", "zone"], &rows),
+            "SHARD  ZONE\n    7  seoul\n  128  b\n"
+        );
+    }
+
+    #[test]
+    fn a_blocked_drain_is_listed() {
+        let mut o = ClusterOverview::default();
+        assert_eq!(moves(&o), "no moves in progress\n");
+        o.leaders.insert(ShardId(7), NodeId(3));
+        let standings = &mut o.map.rebalance.node_states;
+        standings.insert(NodeId(3), placement::NodeState::Draining);
+        o.blocked.insert(ShardId(7), "a live auction closes soon".into());
+        assert_eq!(
+            moves(&o),
+            "SHARD  FROM  TO  STEP             BLOCKED BY                  REASON\n    \
+             7     3   -  leader transfer  a live auction closes soon  node 3 is draining\n"
+        );
+    }
+
+    #[test]
+    fn status_describes_continuous_backup() {
+        let mut o = ClusterOverview::default();
+        let check = |o: &ClusterOverview, lines: &str| assert!(status(o).contains(lines), "{}", status(o));
+        check(&o, "continuous backup: off; set backup.url");
+        (o.backup.enabled, o.backup.age_ms) = (true, Some(4_000));
+        check(
+            &o,
+            "on, not encrypted\nrestore window: none known to this node, which started backing up 4 s ago\n",
+        );
+        (o.backup.restorable_from_ms, o.backup.restorable_until_ms) = (Some(1_500), Some(60_000));
+        (o.backup.encrypted, o.backup.stale, o.backup.age_ms) = (true, true, Some(300_000));
+        check(
+            &o,
+            "STALE, encrypted\nrestore window: 1970-01-01T00:00:01.500Z to 1970-01-01T00:01:00.000Z (5 min ago)\n",
+        );
+        o.backup.error = Some("node 2: access denied".into());
+        check(&o, "continuous backup: FAILING");
+        check(&o, "backup error: node 2: access denied\n");
+    }
+
+    #[test]
+    fn relative_times_use_one_unit() {
+        for (s, expected) in [
+            (0, "0 s ago"),
+            (119, "119 s ago"),
+            (120, "2 min ago"),
+            (7_200, "2 h ago"),
+            (172_800, "2 d ago"),
+        ] {
+            assert_eq!(ago(1_000, 1_000 + s * 1_000), expected);
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! The table of all settings. `Config`, its parser, `config doc` and `config default` are generated from it, so they
+//! cannot diverge. A row may leave out the alias and the flags:
+//!
+//! ```text
+//! field: Type = "key" or "deprecated alias" [Flag], default, unit, description;
+//! ```
+//!
+//! A default is any value that prints as the key's text. If a library has the default too, the row reads it from there.
+
+use super::announce::AnnouncedHosts;
+use super::resolve::{Origins, Resolver};
+use super::value::{CurrencyAmounts, IceServers, InitialMembers, LogFormat, PaymentsProvider, TomlType, Value};
+use super::{ConfigError, Source};
+use api::BidderLevel;
+use placement::roster::Roles;
+use router_core::http::trusted_proxies::Proxies;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::LazyLock;
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+fn edge() -> router_core::options::Options {
+    router_core::options::Options::default()
+}
+
+fn host() -> raft_store::Options {
+    raft_store::Options::default()
+}
+
+fn media() -> sfu::Options {
+    sfu::Options::default()
+}
+
+/// A property that few settings have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Flag {
+    /// The value is a secret, so it can also be read from a file.
+    Sensitive,
+    /// The node adapts the value while the setting is unset.
+    Adaptive,
+}
+
+/// The metadata of one setting.
+#[derive(Debug)]
+pub struct Key {
+    /// Dotted name.
+    pub name: &'static str,
+    /// Names from earlier releases. They still work, with a warning.
+    pub(crate) aliases: &'static [&'static str],
+    /// The type's name in the reference.
+    pub(crate) type_name: &'static str,
+    pub(crate) toml_type: TomlType,
+    default: fn() -> String,
+    /// Unit, or empty.
+    pub(crate) unit: &'static str,
+    description: &'static str,
+    flags: &'static [Flag],
+}
+
+impl Key {
+    /// The default, in the syntax of `--set`.
+    pub(super) fn default_text(&self) -> String {
+        (self.default)()
+    }
+
+    /// The description for the reference and for generated files.
+    pub(super) fn help(&self) -> String {
+        let note = if self.is_sensitive() { " Sensitive." } else { "" };
+        format!("{}{note}", self.description)
+    }
+
+    fn is_sensitive(&self) -> bool {
+        self.flags.contains(&Flag::Sensitive)
+    }
+
+    /// For a sensitive setting, the key that names a file to read the value from instead.
+    pub fn file_key(&self) -> Option<String> {
+        self.is_sensitive().then(|| format!("{}_file", self.name))
+    }
+
+    /// Whether the node adapts the setting while it is unset. Setting it, even to its default, pins the value.
+    pub(super) fn is_adaptive(&self) -> bool {
+        self.flags.contains(&Flag::Adaptive)
+    }
+}
+
+static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| KEYS.iter().filter_map(Key::file_key).collect());
+
+/// Every accepted name, including aliases, paired with the current name of its setting.
+pub(super) fn accepted_names() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let settings = KEYS.iter().flat_map(|key| {
+        let names = key.aliases.iter().copied().chain([key.name]);
+        names.map(|name| (name, key.name))
+    });
+    settings.chain(FILE_KEYS.iter().map(|name| (name.as_str(), name.as_str())))
+}
+
+macro_rules! keys {
+    ($(
+        $field:ident: $type:ty = $name:literal $(or $alias:literal)* $([$flag:ident])*,
+        $default:expr, $unit:literal, $doc:literal;
+    )*) => {
+        /// The parsed settings of one node.
+        #[derive(Clone)]
+        pub struct Config {
+            $(#[doc = $doc] pub $field: $type,)*
+            pub(super) origins: Origins,
+            /// One warning for each use of an alias.
+            pub(super) deprecations: Vec<ConfigError>,
+            /// The files that sensitive settings were read from.
+            pub secret_files: Vec<PathBuf>,
+        }
+
+        /// All settings, in the order of the reference.
+        pub const KEYS: &[Key] = &[$(Key {
+            name: $name,
+            aliases: &[$($alias),*],
+            type_name: <$type as Value>::TYPE_NAME,
+            toml_type: <$type as Value>::TOML_TYPE,
+            default: || ToString::to_string(&$default),
+            unit: $unit,
+            description: $doc,
+            flags: &[$(Flag::$flag),*],
+        },)*];
+
+        impl Config {
+            /// Resolves every key, and appends all parse errors to `errors`.
+            pub(super) fn parse(sources: &[&dyn Source], errors: &mut Vec<ConfigError>) -> Option<Config> {
+                let mut resolver = Resolver::new(sources, errors);
+                let mut keys = KEYS.iter();
+                $(let $field = resolver.resolve::<$type>(keys.next()?);)*
+                let Resolver { origins, deprecations, secret_files, .. } = resolver;
+                Some(Config { $($field: $field?,)* origins, deprecations, secret_files })
+            }
+
+            /// The keys that differ in `other`, in the order of the reference. Pinning an adaptive key is a difference.
+            pub(super) fn differing_keys(&self, other: &Config) -> Vec<&'static str> {
+                let keys = [$(self.$field != other.$field,)*];
+                let pin_differs = |key: &Key| key.is_adaptive() && self.is_set(key.name) != other.is_set(key.name);
+                let keys = KEYS.iter().zip(keys);
+                keys.filter_map(|(key, differs)| (differs || pin_differs(key)).then_some(key.name)).collect()
+            }
+        }
+    };
+}
+
+keys! {
+    node_id: u64 = "node.id", "1", "", "This node's id, starting at 1. Never give it to another node.";
+    node_roles: Roles = "node.roles", "shard\nedge\nsfu", "", "What this node runs: `shard` holds Raft replicas, `edge` serves HTTP and WebSockets, `sfu` forwards video. A node without `shard` is stateless and needs cluster.join.";
+    node_zone: String = "node.zone", "a", "", "Failure domain. The replicas of a shard are placed in different zones.";
+    node_region: String = "node.region", edge().region, "", "Media region. A stream is relayed into each region once.";
+    node_dir: PathBuf = "node.dir", "data", "", "Data directory for the write-ahead log (WAL) and snapshots. A stateless node keeps only scratch files there, and uses a temporary directory unless this is set.";
+    node_drain_ms: u64 = "node.drain_ms", "5000", "ms", "Maximum duration of a graceful shutdown after SIGTERM or SIGINT.";
+    http_listen: SocketAddr = "http.listen", "127.0.0.1:8080", "", "Listen address for the HTTP API, WebSockets, /healthz, /readyz and /metrics.";
+    http_url: String = "http.url", "", "", "Base URL advertised to clients. Empty: derived from http.listen.";
+    http_proxies: Proxies = "http.proxies", "", "", "Comma-separated addresses and CIDR ranges of trusted proxies. Rate limits use the client address in their X-Forwarded-For header. Empty: the header is ignored.";
+    http_origins: String = "http.origins", "", "", "Comma-separated origins that may open a WebSocket, besides the cluster's own and localhost. `*` allows any: no cookies are used, so a foreign page without a token can only watch.";
+    http_keep_alive_ms: u64 = "http.keep_alive_ms", edge().keep_alive_ms, "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. While less than half of limits.connections is free, it is at most 10 s.";
+    http_tls_cert: String = "http.tls_cert", "", "", "PEM certificate chain for HTTPS on http.listen, leaf first. Reloaded every tls.reload_interval_ms. Empty: plain HTTP.";
+    http_tls_key: String = "http.tls_key", "", "", "PEM private key of http.tls_cert.";
+    http_metrics_listen: Option<SocketAddr> = "http.metrics_listen", "", "", "Private plain HTTP listener for /metrics, which http.listen then does not serve. It also serves /healthz and /readyz.";
+    http_cache_bytes: u64 = "http.cache_bytes", edge().cache_bytes, "bytes", "Memory for cached tokens, names and auction summaries.";
+    listen_backlog: u32 = "listen.backlog", "65535", "connections", "Accept queue length for http.listen and grpc.listen. It must absorb all clients of a failed node at once. The kernel caps it at net.core.somaxconn.";
+    grpc_listen: SocketAddr = "grpc.listen", "127.0.0.1:8081", "", "Listen address for gRPC between nodes.";
+    grpc_advertise: String = "grpc.advertise", "", "", "HOST:PORT advertised to other nodes. Empty: grpc.listen.";
+    grpc_allow_plaintext: bool = "grpc.allow_plaintext", "false", "", "Allows gRPC without TLS on a non-loopback address. Use it only on a fully trusted network. Not needed with tls.cert.";
+    grpc_deadline_ms: u64 = "grpc.deadline_ms", "2000", "ms", "Timeout for a request to another node.";
+    grpc_message_max: u64 = "grpc.message_max_bytes", "4194304", "bytes", "Maximum size of a message between nodes.";
+    grpc_in_flight: u64 = "grpc.in_flight", "4096", "commands", "Maximum commands in flight to one peer. Further commands are rejected with `busy`.";
+    tls_ca: String = "tls.ca", "", "", "File with the CA certificates that authenticate nodes, from `rushroom node init-ca`. Empty: no TLS between nodes.";
+    tls_cert: String = "tls.cert", "", "", "This node's certificate file, from `rushroom node cert`. It is reloaded when it changes.";
+    tls_key: String = "tls.key", "", "", "Private key file for tls.cert.";
+    tls_reload_interval_ms: u64 = "tls.reload_interval_ms" or "tls.look_ms", "2000", "ms", "How often to check the TLS files, the config file and the secret files for new certificates and secrets. SIGHUP reloads them at once.";
+    media_ip: IpAddr = "media.ip", media().ip, "", "Address that the media ports bind to. It is advertised to browsers unless media.announce is set.";
+    media_secondary_ip: Option<IpAddr> = "media.secondary_ip" or "media.ip_also", "", "", "Second media address, in the other IP family, for dual stack. Both are advertised. Empty: none.";
+    media_announce: AnnouncedHosts = "media.announce", "", "", "Addresses advertised to browsers when the node is behind NAT, separated by commas. Relays use the first. Hostnames are resolved at startup. With media.secondary_ip, each replaces the address in the same family. Empty: media.ip.";
+    media_udp_port: u16 = "media.udp_port", media().udp_port, "", "UDP port for viewers. 0 picks a free port.";
+    media_tcp: bool = "media.tcp", "true", "", "Accepts viewers over ICE-TCP, for networks that block UDP.";
+    media_tcp_port: u16 = "media.tcp_port", "0", "", "TCP port for viewers. 0 picks a free port. Strict firewalls allow only 443.";
+    media_publisher_port: u16 = "media.publisher_port", media().publisher_port, "", "First of limits.publishers (by default 64) consecutive UDP ports, one for each publisher. 0 picks free ports.";
+    media_trunk_port: u16 = "media.trunk_port", media().trunk_port, "", "UDP port for relaying streams between nodes. 0 picks a free port.";
+    media_audio_wait_ms: u64 = "media.audio_wait_ms", media().audio_wait.as_millis(), "ms", "How long audio may wait for the next video frame, to share its system call, at most 100. Applies to a send thread with 32 viewers or more. 0: audio is sent as it arrives.";
+    media_trunk_silence_ms: u64 = "media.trunk_silence_ms" [Adaptive], media().trunk_silence.as_millis(), "ms", "Silence after which a relay fails over to its standby parent. Unless set, it grows with the round trip to the parent.";
+    media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, or all of them on an SFU-only node.";
+    media_hls_base_url: String = "media.hls_base_url", "", "", "Base URL of a CDN that serves /hls/, with the edges as its origin, such as https://video.example.com. Empty: the edges serve HLS viewers themselves.";
+    media_hls_part_ms: u64 = "media.hls_part_ms", media().hls.part_target.as_millis(), "ms", "Target duration of a Low-Latency HLS part, from 200 to 2000. Viewers are about three parts behind, and each makes two requests per part.";
+    media_hls_max_streams: u32 = "media.hls_max_streams", media().hls.max_streams, "streams", "Maximum streams that this SFU packages as HLS at once. Only a stream with HLS viewers is packaged.";
+    media_webrtc_reserve_percent: u32 = "media.webrtc_reserve_percent", "20", "%", "Share of a region's viewer capacity (limits.viewers) that is reserved for bidders and sellers. Spectators get HLS once no more is free. 100: they always do. It should be identical on all edges.";
+    media_rtmp_url: String = "media.rtmp_url", "", "", "Public address of the gateway for RTMP encoders, shown to sellers: rtmp://HOST[:PORT] or rtmps://HOST[:PORT]. Empty: RTMP is not offered.";
+    media_srt_url: String = "media.srt_url", "", "", "Public address of the gateway for SRT encoders, shown to sellers: srt://HOST:PORT. Empty: SRT is not offered.";
+    media_record: bool = "media.record", "false", "", "Records the streams published to this node from their first frame, without transcoding (about 0.7 GB per hour at 1.5 Mbit/s).";
+    media_record_to: String = "media.record_to", "", "", "Storage for recordings, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `recordings` in each node's node.dir.";
+    media_record_free_bytes: u64 = "media.record_free_bytes", "4294967296", "bytes", "Minimum free space on a local recordings disk. Nothing is recorded below it.";
+    media_record_days: u32 = "media.record_days", "0", "days", "Retention of recordings after they end, including the clips in receipts. 0 keeps them forever.";
+    backup_url: String = "backup.url", "", "", "Turns on continuous backup to this location, which all nodes must share: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Needs cluster version 6.";
+    backup_recipients: String = "backup.recipients", "", "", "The age public keys (age1…) to encrypt the continuous backup to, separated by commas. Any one of their secret keys can restore it. Empty: not encrypted.";
+    backup_recordings: bool = "backup.recordings", "false", "", "Include recordings in continuous and manual backups. Item images and videos are always included.";
+    backup_interval_ms: u64 = "backup.interval_ms", "2000", "ms", "How often each shard node uploads its new log entries. A restore loses about this much, plus the upload time.";
+    backup_snapshot_interval_s: u64 = "backup.snapshot_interval_s", "21600", "s", "How often each shard is uploaded in full. A restore replays at most this much log.";
+    backup_retention_s: u64 = "backup.retention_s", "604800", "s", "How far back the continuous backup can be restored. Older snapshots and log segments are deleted.";
+    turn_urls: IceServers = "turn.urls", "", "", "STUN and TURN servers offered to browsers, such as turn:turn.example.com:3478?transport=tcp. Empty: none.";
+    turn_secret: String = "turn.secret" [Sensitive], "", "", "Secret shared with the TURN servers (coturn: static-auth-secret), from which temporary credentials are derived.";
+    turn_ttl_s: u64 = "turn.ttl_s", "3600", "s", "Lifetime of TURN credentials. Existing allocations outlive it.";
+    cluster_shards: u32 = "cluster.shards", host().shards, "", "Number of auction shards. Fixed at bootstrap.";
+    cluster_initial_members: InitialMembers = "cluster.initial_members" or "cluster.founders", "", "", "Nodes that bootstrap the cluster. The list must be identical on all of them. Empty: this node alone.";
+    cluster_join: String = "cluster.join", "", "", "Comma-separated gRPC HOST:PORT addresses of shard nodes of the cluster to join. One must respond. Empty: this node is an initial member.";
+    cluster_dead_after_ms: u64 = "cluster.dead_after_ms", host().moves.dead_after_ms, "ms", "Time without heartbeats after which a node is declared dead and its replicas are replaced.";
+    cluster_quiet_wait_ms: u64 = "cluster.quiet_wait_ms", host().moves.quiet_wait_ms, "ms", "Longest total time for which imminent closes delay the planned moves of a shard. Repairs never wait.";
+    cluster_secret: String = "cluster.secret" [Sensitive], "", "", "Seed of the token signing keys: 64 hex digits, identical on all nodes. Empty: generated once in node.dir (single node only). Reloaded from its file without a restart, together with cluster.secrets_old.";
+    cluster_secrets_old: String = "cluster.secrets_old" [Sensitive], "", "", "Comma-separated seeds whose tokens are also accepted: the next secret before a rotation, and the previous one after it.";
+    auth_url: String = "auth.url", "", "", "The cluster's public base URL, for OAuth redirects and stream keys, such as https://auction.example.com. It must be identical on all nodes and registered with the identity providers. Empty: http.url.";
+    auth_google: String = "auth.google", "", "", "Client id for Google sign-in. Register auth.url + /auth/google/callback as the redirect URI. Empty: disabled.";
+    auth_google_secret: String = "auth.google_secret" [Sensitive], "", "", "Client secret for Google sign-in.";
+    auth_kakao: String = "auth.kakao", "", "", "Client id (REST API key) for Kakao sign-in. Enable OpenID Connect and the nickname consent item at Kakao. Empty: disabled.";
+    auth_kakao_secret: String = "auth.kakao_secret" [Sensitive], "", "", "Client secret for Kakao sign-in.";
+    auth_naver: String = "auth.naver", "", "", "Client id for Naver sign-in. Empty: disabled.";
+    auth_naver_secret: String = "auth.naver_secret" [Sensitive], "", "", "Client secret for Naver sign-in.";
+    auth_oidc_issuer: String = "auth.oidc_issuer", "", "", "Issuer URL of another OpenID Connect provider, exactly as in its `iss` claim. Empty: disabled.";
+    auth_oidc: String = "auth.oidc", "", "", "Client id at auth.oidc_issuer.";
+    auth_oidc_secret: String = "auth.oidc_secret" [Sensitive], "", "", "Client secret at auth.oidc_issuer. Empty: a public client.";
+    auth_oidc_scopes: String = "auth.oidc_scopes", "openid profile", "", "Space-separated scopes requested from auth.oidc_issuer. Must include openid.";
+    auth_oidc_algorithms: String = "auth.oidc_algorithms", "RS256,ES256,EdDSA", "", "Comma-separated ID token signatures accepted from auth.oidc_issuer: RS256, ES256, EdDSA, or HS256 with auth.oidc_secret as the key.";
+    auth_oidc_label: String = "auth.oidc_label", "OpenID", "", "Label of the sign-in button for auth.oidc_issuer.";
+    auth_token_s: u64 = "auth.token_s", edge().access_token_ttl_ms / 1_000, "s", "Lifetime of an account's access token. A sign-out or ban takes effect within this time.";
+    auth_session_days: u64 = "auth.session_days", edge().session_ttl_ms / DAY_MS, "days", "Inactivity after which a session expires, and the lifetime of guest tokens.";
+    auth_guest_sellers: bool = "auth.guest_sellers", edge().guest_sellers, "", "Lets guests sell as well as bid, for demos and clusters without an identity provider.";
+    auth_operators: String = "auth.operators", "", "", "Comma-separated ids of accounts with the operator role. The first operator must be listed here.";
+    push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains, and fcm.googleapis.com includes jmt17.google.com. Empty: push notifications are disabled.";
+    push_contact: String = "push.contact", "", "", "VAPID contact for push services, such as mailto:ops@example.com. Apple requires it.";
+    archive_url: String = "archive.url" [Sensitive], "", "", "Cassandra or ScyllaDB for search and history, shared by all nodes: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]]. Options: replicas=N (default 3), datacenter=NAME (the one that receives requests), and ca=FILE (PEM CA certificates, enables TLS). Empty: an embedded archive in each node's node.dir.";
+    archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat records (and, below cluster version 6, audit entries) buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";
+    archive_cache_bytes: u64 = "archive.cache_bytes", archive::EMBEDDED_CACHE_BYTES, "bytes", "Page cache of the embedded archive.";
+    archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", archive::CQL_CACHE_BYTES, "bytes", "Memory for cached search results when archive.url is set.";
+    items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Minimum free space on a local item media disk. Uploads that would go below it are rejected.";
+    items_quota_bytes: u64 = "items.quota_bytes", edge().orders.upload_quota_bytes, "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. Applies from cluster version 6. 0: no quota.";
+    items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
+    items_signed_url_hours: u32 = "items.signed_url_hours" or "items.sign_h", edge().signed_url_hours, "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
+    items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";
+    site_terms_url: String = "site.terms_url", "", "", "URL of your terms of service, linked in the footer unless the site hosts them. Empty: no link.";
+    site_privacy_url: String = "site.privacy_url", "", "", "URL of your privacy policy, linked in the footer unless the site hosts one. Empty: no link.";
+    site_contact_url: String = "site.contact_url", "", "", "URL or mailto: link for contacting you, linked in the footer. Empty: no link.";
+    redis_url: String = "redis.url" [Sensitive], "", "", "Redis for sharing rate limits, revocations, unique viewers and recent chat: redis://HOST:6379, or rediss:// for TLS. A comma-separated list names the nodes of one Redis Cluster. Empty: each node uses only its local state.";
+    raft_heartbeat_ms: u64 = "raft.heartbeat_ms", host().raft.heartbeat.as_millis(), "ms", "Interval of node heartbeats, and minimum interval of a shard's Raft heartbeats.";
+    raft_election_min_ms: u64 = "raft.election_min_ms" [Adaptive], host().raft.election_min.as_millis(), "ms", "Election stagger: followers campaign one after another, half of this apart. Unless set, it grows with the round trip between replicas.";
+    raft_election_max_ms: u64 = "raft.election_max_ms" [Adaptive], host().raft.election_max.as_millis(), "ms", "Election timeout, and duration of leader leases. Unless set, it grows with the round trip between replicas.";
+    raft_quiesce_after_ms: u64 = "raft.quiesce_after_ms" or "raft.rest_after_ms", host().raft.quiesce_after.as_millis(), "ms", "Idle time after which a shard quiesces and stops sending heartbeats. 0 disables quiescence.";
+    raft_snapshot_bytes_per_s: u64 = "raft.snapshot_bytes_per_s", host().raft.snapshot_bytes_per_s, "bytes/s", "Rate limit for all snapshots that this node sends. 0 disables the limit.";
+    raft_snapshot_chunk_bytes: u64 = "raft.snapshot_chunk_bytes" or "raft.snapshot_piece_bytes", host().raft.snapshot_chunk_bytes, "bytes", "Chunk size of snapshot transfers, from 4096 to 1048576. Other traffic waits for at most one chunk.";
+    raft_snapshot_after_bytes: u64 = "raft.snapshot_after_bytes", host().raft.snapshot_bytes, "bytes", "Log growth after which a shard takes a snapshot.";
+    raft_snapshot_after_s: u64 = "raft.snapshot_after_s", host().raft.snapshot_age.as_secs(), "s", "Time after which a shard takes a snapshot, if its log has grown at all.";
+    raft_cold_after_ms: u64 = "raft.cold_after_ms", host().raft.cold_after.as_millis(), "ms", "Delay before a finalized auction moves from memory and snapshots to cold storage on disk. 0 keeps it in memory.";
+    raft_cold_cache_bytes: u64 = "raft.cold_cache_bytes", host().raft.cold_cache_bytes, "bytes", "Memory for cold auctions that were read recently.";
+    raft_log_memory_bytes: u64 = "raft.log_memory_bytes", host().raft.log_memory_bytes, "bytes", "Memory for the Raft logs of all shards. Above it, the largest logs are snapshotted and purged.";
+    log_segment_bytes: u64 = "log.segment_bytes", host().wal.segment_bytes, "bytes", "Size of a WAL segment file.";
+    log_low_water_bytes: u64 = "log.low_water_bytes", host().wal.low_water_bytes, "bytes", "Free space below which the node reports its WAL disk as nearly full.";
+    log_erase_within_hours: u64 = "log.erase_within_hours", host().raft.erase_within.as_secs() / 3_600, "hours", "Longest time that erased personal data stays in this node's WAL and snapshots, at most 8760. 0: no limit.";
+    log_stall_ms: u64 = "log.stall_ms", host().disk_stall.after.as_millis(), "ms", "Duration of a WAL write after which the disk counts as stalled and the node transfers its leaderships.";
+    clock_max_lead_ms: u64 = "clock.max_lead_ms" or "clock.hold_ms" [Adaptive], host().clock.max_lead_ms, "ms", "Maximum lead of a leader's clock over committed time. Bounds the bidding time that an outage uses up. Unless set, it grows with the round trip to a quorum, and while all deadlines are over an hour away.";
+    clock_step_ms: u64 = "clock.step_ms", host().clock.max_step_ms, "ms", "Maximum advance of the clock per read. Bounds the bidding time that a process freeze uses up.";
+    clock_grace_ms: u64 = "clock.grace_ms" [Adaptive], host().clock.grace_ms, "ms", "How long a new leader's clock stays stopped, so that edges can retry their commands. Unless set, it grows with the round trips to the other replicas and to the edges.";
+    clock_tick_ms: u64 = "clock.tick_ms" or "clock.beat_ms" [Adaptive], host().clock.tick_ms, "ms", "Maximum interval between log entries while a timer is pending. Tick entries fill the gaps. Unless set, it grows while all deadlines are over an hour away.";
+    proposer_max_in_flight: u64 = "proposer.max_in_flight" or "lanes.window" [Adaptive], host().queue.max_in_flight, "commands", "Maximum commands of a shard that are proposed but not yet applied. Further commands are queued. Unless set, it grows with the round trip to a quorum.";
+    proposer_max_batch: u64 = "proposer.max_batch" or "lanes.entry_max", host().queue.max_batch, "commands", "Maximum commands per log entry.";
+    proposer_pipeline_depth: u64 = "proposer.pipeline_depth" or "lanes.pipeline" [Adaptive], host().queue.pipeline_depth, "entries", "Entries in flight at which a shard proposes only full batches. Unless set, it grows with the round trip to a quorum.";
+    proposer_max_linger_ms: u64 = "proposer.max_linger_ms", host().max_linger.as_millis(), "ms", "Longest time that a command waits on a busy node, so that more commands share a log entry and an fsync. At most 50. 0 disables the wait.";
+    proposer_queue_ms: u64 = "proposer.queue_ms" or "lanes.lane_ms", host().queue.queue_ms, "ms", "Capacity of a shard's command queues, as the time needed to drain them.";
+    chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat. Sellers and their moderators can add more for their own chats.";
+    chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
+    payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow), `stripe` (by card, with payouts after delivery) or `fake` (simulated escrow for demos and tests; no money moves). It must be identical on all nodes.";
+    payments_stripe_url: String = "payments.stripe_url", stripe_client::API_URL, "", "Base URL of Stripe's API. Another URL, such as a simulator's, works only with a test key.";
+    payments_stripe_secret_key: String = "payments.stripe_secret_key" [Sensitive], "", "", "Stripe's secret (sk_) or restricted (rk_) API key. With a test key, pages say that payments are simulated.";
+    payments_stripe_webhook_secret: String = "payments.stripe_webhook_secret" [Sensitive], "", "", "Comma-separated signing secrets (whsec_) of the site's webhook endpoints at Stripe.";
+    payments_stripe_currencies: String = "payments.stripe_currencies", "", "", "Comma-separated currencies that lots may use with Stripe, such as USD,EUR. List those in which the Stripe account settles. Empty: every supported currency.";
+    payments_stripe_site: String = "payments.stripe_site", "", "", "Marks this site's objects at Stripe, so that several sites can share an account. It must be identical on all nodes and never change, so set it to the old auth.url when the site moves. Empty: auth.url.";
+    payments_payout_delay_days: u64 = "payments.payout_delay_days", edge().orders.payout_delay_ms / DAY_MS, "days", "Time that a payout waits after a delivery that only the seller has confirmed, from 1 to 60. It should be identical on all nodes.";
+    orders_address_days: u64 = "orders.address_days", edge().orders.address_retention_ms / DAY_MS, "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
+    orders_payment_hours: u64 = "orders.payment_hours", edge().orders.payment_period_ms / HOUR_MS, "hours", "Time that a buyer has to pay, from 1 to 720. An unpaid lot is then cancelled. It should be identical on all nodes.";
+    orders_commission_bps: u32 = "orders.commission_bps", edge().orders.commission_bps, "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000, unless the site's settings have one. A lot keeps the rate at which it started. It should be identical on all nodes.";
+    bidders_min_level: BidderLevel = "bidders.min_level", edge().bidders.min_level, "", "The weakest bidder level that a seller may choose: `anyone`, `account`, `address` (accounts with a saved address) or `card` (also a saved card). Above `anyone`, it also applies to new lots that name no level. It should be identical on all nodes.";
+    bidders_new_limits: CurrencyAmounts = "bidders.new_limits", "KRW=1000000,USD=100000,EUR=100000,GBP=100000,JPY=150000", "minor units", "The highest bid of a guest or a new account on a lot with a bidder level, as comma-separated CURRENCY=AMOUNT. A lot's limit is fixed when it is listed, and is at least twice its start price. Other currencies have no limit.";
+    bidders_paid_orders: u32 = "bidders.paid_orders", edge().bidders.paid_orders, "orders", "Paid orders after which an account without strikes is exempt from bidders.new_limits, at most 50.";
+    bidders_suspension_strikes: u32 = "bidders.suspension_strikes", edge().bidders.suspension_strikes, "strikes", "Strikes for unpaid wins at which a bidder is suspended from lots with a bidder level, at most 50. 0: never.";
+    bidders_strike_days: u64 = "bidders.strike_days", edge().orders.strike_lifetime_ms / DAY_MS, "days", "Time after which a strike for an unpaid win expires, from 1 to 3650.";
+    webhooks_endpoints: String = "webhooks.endpoints" [Sensitive], "", "", "Comma-separated receivers of auction and order events, each a URL followed by one or more space-separated whsec_ secrets. It must be identical on all nodes.";
+    admin_http: bool = "admin.http", edge().admin, "", "Enables /api/v1/admin/* for operator tokens.";
+    limits_sockets: u32 = "limits.sockets", "0", "sockets", "Maximum WebSockets on this node, capped at about 93% of the open-file limit. Further ones get 503. 0: 20,000 per core, at most one per 64 KiB of memory.";
+    limits_connections: u32 = "limits.connections", "0", "connections", "Maximum HTTP connections besides WebSockets, with which they share the open-file limit. Further ones get 503. 0: 2,000 per core and at least 4,000, at most one per 512 KiB of memory.";
+    limits_viewers: u32 = "limits.viewers", "0", "viewers", "Maximum video viewers on this node. Further ones are placed on another SFU. 0: 500 per core and at least 2,000, at most one per 512 KiB of memory.";
+    limits_publishers: u32 = "limits.publishers", "0", "publishers", "Maximum video publishers on this node. Further ones are placed on another SFU. 0: 32 per core and at least 64, at most one per 32 MiB of memory; 64 if media.publisher_port is set.";
+    limits_guests_per_min: u32 = "limits.guests_per_min", "0", "guests/min", "Rate limit per IP address for guest tokens. 0: limits.sockets / 32, between 60 and 3,000.";
+    limits_video_joins_per_min: u32 = "limits.video_joins_per_min", "0", "offers/min", "Rate limit per IP address for WHIP and WHEP offers. 0: limits.sockets / 16, between 120 and 6,000.";
+    limits_bids_per_s: u32 = "limits.bids_per_s", edge().bids_per_s, "bids/s", "Bid rate limit per user, with bursts of four times as many.";
+    limits_frames_per_s: u32 = "limits.frames_per_s", edge().frames_per_s, "frames/s", "Frame rate limit per WebSocket, with bursts of four times as many. Exceeding it closes the socket with code 4429.";
+    limits_reads_per_s: u32 = "limits.reads_per_s", edge().reads_per_s, "reads/s", "Rate limit per IP address for searches, exports and lists of finished auctions without an account, with bursts of four times as many. Many users may share an address.";
+    limits_address_sockets: u32 = "limits.address_sockets", edge().address_sockets_max, "sockets", "Maximum WebSockets per IP address on this node. Many users may share an address.";
+    limits_scheduler_lag_ms: u64 = "limits.scheduler_lag_ms" or "limits.line_ms", edge().scheduler_lag_ms, "ms", "Scheduler lag above which pipelining WebSocket clients are throttled, by up to 40 ms at a time. 0 disables throttling.";
+    demo_enabled: bool = "demo.enabled", edge().demo, "", "Opens the operator console to everyone, and lets it kill nodes. Requires a loopback http.listen.";
+    demo_control_dir: String = "demo.control_dir", "", "", "Set by `rushroom demo`: the directory through which the console asks it to add or restart a node.";
+    telemetry_log: String = "telemetry.log", "info,openraft=error,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error", "", "Log filter in `tracing` EnvFilter syntax. The default silences libraries that log every retry.";
+    telemetry_format: LogFormat = "telemetry.format", "text", "", "Format of the log lines written to stderr.";
+    telemetry_deprecated_metrics: bool = "telemetry.deprecated_metrics", "true", "", "Exports metrics under their deprecated names too. Turn it off once no alert or dashboard uses them; /metrics then passes `promtool check metrics`.";
+    telemetry_otlp: String = "telemetry.otlp", "", "", "OTLP/gRPC endpoint for traces, such as http://127.0.0.1:4317. Empty: traces are not exported.";
+    telemetry_sample_ppm: u32 = "telemetry.sample_ppm", "10000", "ppm", "Sampling rate of traces that start on this node. A caller's sampling decision takes precedence.";
+}

@@ -1,0 +1,557 @@
+//! Node configuration, layered from a TOML file, environment variables and flags.
+//!
+//! ```text
+//!   file, RUSHROOM_*, --set  --Source-->  keys (one table)  -->  cross-key rules  -->  Config | all errors
+//! ```
+//!
+//! All errors are reported at once, before any port is bound. Unknown keys are errors, so typos are not ignored.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the node")]
+
+mod address;
+mod announce;
+pub mod encoding;
+mod keys;
+mod preflight;
+mod render;
+mod resolve;
+pub mod secrets;
+mod service_links;
+mod source;
+mod update;
+mod validate;
+mod value;
+mod warnings;
+
+pub use address::{host, is_wildcard};
+pub use keys::{Config, KEYS};
+pub use preflight::preflight;
+pub use render::{default_file, reference_table, settings_file};
+pub use source::{Environment, Flags, Source, TomlFile};
+pub use update::Update;
+pub use validate::{parse_operators, split_list};
+pub use value::{LogFormat, PaymentsProvider, parse_member};
+
+use placement::{Node, NodeId, roster::Member};
+use rushroom_tls::{PairFiles, Tls, TlsError};
+
+/// A configuration error or warning.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConfigError {
+    /// The setting's dotted name.
+    pub key: String,
+    /// The origin of the value: file and line, variable or flag.
+    pub origin: String,
+    /// The message for the operator.
+    pub message: String,
+}
+
+impl ConfigError {
+    fn new(key: &str, origin: impl Into<String>, message: impl Into<String>) -> ConfigError {
+        ConfigError {
+            key: key.into(),
+            origin: origin.into(),
+            message: message.into(),
+        }
+    }
+}
+
+impl std::fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} ({}): {}", self.key, self.origin, self.message)
+    }
+}
+
+/// Where a node stores item media or recordings.
+pub struct StoreLocation {
+    pub url: String,
+    /// Whether all nodes use this store.
+    pub is_shared: bool,
+}
+
+impl StoreLocation {
+    fn shared(url: &str) -> StoreLocation {
+        let url = url.to_owned();
+        StoreLocation { url, is_shared: true }
+    }
+}
+
+/// Parses and validates the configuration. Later sources override earlier ones.
+pub fn read(sources: &[&dyn Source]) -> Result<Config, Vec<ConfigError>> {
+    let mut errors: Vec<ConfigError> = sources.iter().flat_map(|s| s.errors()).collect();
+    let mut config = Config::parse(sources, &mut errors);
+    if let Some(config) = &mut config {
+        if let Some(origin) = address::canonical_origin(&config.auth_url) {
+            config.auth_url = origin;
+        }
+        validate::check(config, &mut errors);
+    }
+    match config {
+        Some(config) if errors.is_empty() => Ok(config),
+        _ => Err(errors),
+    }
+}
+
+impl Config {
+    /// The file and line, variable or flag that sets `key`, or `default`.
+    fn origin(&self, key: &str) -> &str {
+        self.origins.get(key).map_or("default", String::as_str)
+    }
+
+    /// Whether a file, a variable or a flag sets `key`.
+    pub fn is_set(&self, key: &str) -> bool {
+        self.origins.contains_key(key)
+    }
+
+    /// Loads the node's certificates for mutual TLS, if it has any.
+    pub fn open_tls(&self) -> Result<Option<Tls>, TlsError> {
+        if self.tls_cert.is_empty() {
+            return Ok(None);
+        }
+        let tls = Tls::open_pair(self.tls_ca.clone().into(), self.tls_files(), Some(self.node_id))?;
+        tls.check_roles(self.node_roles.shard)?;
+        Ok(Some(tls))
+    }
+
+    pub fn tls_files(&self) -> PairFiles {
+        PairFiles::new(&self.tls_cert, &self.tls_key).renewed_in(self.renewed_pair("cluster.pem"))
+    }
+
+    pub fn https_files(&self) -> PairFiles {
+        PairFiles::new(&self.http_tls_cert, &self.http_tls_key).renewed_in(self.renewed_pair("https.pem"))
+    }
+
+    /// `None` for a stateless node that works in a temporary directory.
+    fn renewed_pair(&self, name: &str) -> Option<std::path::PathBuf> {
+        let is_persistent = self.node_roles.shard || self.is_set("node.dir");
+        is_persistent.then(|| self.node_dir.join("tls").join(name))
+    }
+
+    /// This node's store of item media. A stateless node has none of its own, because the files would be lost with it.
+    pub fn item_media_location(&self) -> std::io::Result<Option<StoreLocation>> {
+        let roles = self.node_roles;
+        Ok(match self.items_store.as_str() {
+            "" if roles.shard => Some(self.own_location("items")?),
+            url if !url.is_empty() && (roles.shard || roles.edge) => Some(StoreLocation::shared(url)),
+            _ => None,
+        })
+    }
+
+    /// This node's store of recordings.
+    pub fn recordings_location(&self) -> std::io::Result<Option<StoreLocation>> {
+        Ok(match self.media_record_to.as_str() {
+            "" if self.media_record => Some(self.own_location("recordings")?),
+            "" => None,
+            url => Some(StoreLocation::shared(url)),
+        })
+    }
+
+    fn own_location(&self, name: &str) -> std::io::Result<StoreLocation> {
+        let url = format!("file://{}", std::path::absolute(self.node_dir.join(name))?.display());
+        Ok(StoreLocation { url, is_shared: false })
+    }
+
+    /// Whether the Stripe key is a test key or a live one. `None` if it is neither.
+    fn stripe_mode(&self) -> Option<stripe_client::Mode> {
+        stripe_client::Mode::of_key(&self.payments_stripe_secret_key)
+    }
+
+    /// This node's entry among the initial members: its zone, region and advertised addresses.
+    pub fn own_member(&self) -> Option<Node> {
+        self.initial_members()
+            .into_iter()
+            .find(|node| node.id.0 == self.node_id)
+    }
+
+    /// This node's roster entry, without any load.
+    pub fn roster_entry(&self) -> Member {
+        Member {
+            id: NodeId(self.node_id),
+            roles: self.node_roles,
+            ..self.own_member().as_ref().map(Member::from).unwrap_or_default()
+        }
+    }
+
+    /// The initial members of the cluster, or only this node if `cluster.initial_members` is empty.
+    pub fn initial_members(&self) -> Vec<Node> {
+        if !self.cluster_initial_members.0.is_empty() {
+            return self.cluster_initial_members.0.clone();
+        }
+        vec![Node {
+            id: NodeId(self.node_id),
+            zone: self.node_zone.clone(),
+            region: self.node_region.clone(),
+            weight: 1,
+            grpc: if self.grpc_advertise.is_empty() {
+                self.grpc_listen.to_string()
+            } else {
+                self.grpc_advertise.clone()
+            },
+            http: if self.http_url.is_empty() {
+                let scheme = if self.http_tls_cert.is_empty() { "http" } else { "https" };
+                format!("{scheme}://{}", self.http_listen)
+            } else {
+                self.http_url.clone()
+            },
+            trunk: std::net::SocketAddr::new(self.media_ip, self.media_trunk_port).to_string(),
+        }]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The errors that these three sources produce.
+    fn errors(toml: &str, vars: &[(&str, &str)], sets: &[&str]) -> Vec<ConfigError> {
+        let file = TomlFile::parse("file", toml);
+        let vars = vars.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+        let (vars, sets) = (
+            Environment::from_vars(vars),
+            sets.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        );
+        match read(&[&file, &vars, &Flags::parse(&sets)]) {
+            Ok(_) => Vec::new(),
+            Err(errors) => errors,
+        }
+    }
+
+    fn check(toml: &str, sets: &[&str], expect: &[&str]) {
+        check_all(toml, &[], sets, expect);
+    }
+
+    fn check_all(toml: &str, vars: &[(&str, &str)], sets: &[&str], expect: &[&str]) {
+        let found: Vec<String> = errors(toml, vars, sets)
+            .iter()
+            .map(|e| format!("{} ({})", e.key, e.origin))
+            .collect();
+        assert_eq!(found, expect, "{toml:?} {vars:?} {sets:?}");
+    }
+
+    #[test]
+    fn the_public_url_is_normalized_and_has_no_path() {
+        let public_url = |url: &str| match read(&[&Flags::parse(&[format!("auth.url={url}")])]) {
+            Ok(config) => Ok(config.auth_url),
+            Err(errors) => Err(errors.into_iter().map(|error| error.message).collect::<String>()),
+        };
+        for (url, expected) in [
+            ("https://shop.example.com:443", "https://shop.example.com"),
+            ("HTTPS://Shop.Example.com/", "https://shop.example.com"),
+            ("http://bücher.example:80", "http://xn--bcher-kva.example"),
+            ("https://[0:0::1]:8443", "https://[::1]:8443"),
+        ] {
+            assert_eq!(public_url(url).as_deref(), Ok(expected));
+        }
+        assert!(public_url("https://example.com/shop").unwrap_err().contains("subpath"));
+        for url in [
+            "shop.example.com",
+            "https://ann@example.com",
+            "https://example.com?a",
+            "ftp://example.com",
+        ] {
+            assert!(public_url(url).unwrap_err().contains("base URL"), "{url}");
+        }
+    }
+
+    #[test]
+    fn all_errors_are_reported_with_their_origin() {
+        check("", &[], &[]);
+        check(
+            "[node]\nid = 'x'\nzon = 'a'\n[http]\nlisten = 'here'",
+            &[],
+            &["node.zon (file:3)", "node.id (file:2)", "http.listen (file:5)"],
+        );
+        check("[node]\nid = 'x'", &["node.id=3"], &[]);
+        check(
+            "[clock]\nmax_lead_ms = 250",
+            &["raft.heartbeat_ms=100", "clock.tick_ms=300"],
+            &[
+                "raft.election_min_ms (raft.election_min_ms: default, raft.heartbeat_ms: --set)",
+                "clock.tick_ms (clock.tick_ms: --set, clock.max_lead_ms: file:2)",
+            ],
+        );
+        check(
+            "",
+            &["demo.enabled=true", "http.listen=0.0.0.0:80"],
+            &["demo.enabled (demo.enabled: --set, http.listen: --set)"],
+        );
+        check(
+            "",
+            &["grpc.listen=10.0.0.1:80"],
+            &["grpc.listen (grpc.listen: --set, tls.cert: default, grpc.allow_plaintext: default)"],
+        );
+        check(
+            "",
+            &["cluster.secret=beef", "node.id"],
+            &["node.id (--set)", "cluster.secret (--set)"],
+        );
+        check("", &["telemetry.format=xml"], &["telemetry.format (--set)"]);
+        check("", &["limits.reads_per_s=0"], &["limits.reads_per_s (--set)"]);
+        // A TOML syntax error does not hide errors in flags or variables.
+        check_all(
+            "[node\nid = 3",
+            &[("RUSHROOM_NODE_ID", "three")],
+            &["clock.step_ms=900"],
+            &[
+                "TOML (file:1)",
+                "node.id (RUSHROOM_NODE_ID)",
+                "clock.step_ms (clock.step_ms: --set, clock.max_lead_ms: default)",
+            ],
+        );
+    }
+
+    #[test]
+    fn the_bidder_policy_is_validated() {
+        check(
+            "",
+            &["bidders.new_limits= KRW=5_000, USD=1", "bidders.min_level=address"],
+            &[],
+        );
+        for limits in ["KRW", "won=5", "KRW=0", "KRW=1,KRW=2"] {
+            check(
+                "",
+                &[&format!("bidders.new_limits={limits}")],
+                &["bidders.new_limits (--set)"],
+            );
+        }
+        check("", &["bidders.min_level=members"], &["bidders.min_level (--set)"]);
+        let needs_cards = "bidders.min_level (bidders.min_level: --set, payments.provider: default)";
+        check("", &["bidders.min_level=card"], &[needs_cards]);
+    }
+
+    #[test]
+    fn an_unparsable_value_hides_no_other_error() {
+        check(
+            "[node]\nid = 'x'\n[clock]\ntick_ms = 300\nstep_ms = 'y'",
+            &[],
+            &[
+                "node.id (file:2)",
+                "clock.step_ms (file:5)",
+                "clock.tick_ms (clock.tick_ms: file:4, clock.max_lead_ms: default)",
+            ],
+        );
+        // Rules that depend on the unparsable `max_lead_ms` are skipped.
+        check(
+            "[clock]\nmax_lead_ms = 'long'\ntick_ms = 300",
+            &[],
+            &["clock.max_lead_ms (file:2)"],
+        );
+    }
+
+    #[test]
+    fn toml_types_are_enforced() {
+        for (line, error) in [
+            ("zone = 3", Some("node.zone (file:2)")),
+            ("zone = true", Some("node.zone (file:2)")),
+            ("zone = ['a']", Some("node.zone (file:2)")),
+            ("id = '3'", Some("node.id (file:2)")),
+            ("id = 3.0", Some("node.id (file:2)")),
+            ("id = true", Some("node.id (file:2)")),
+            ("id = 1979-05-27", Some("node.id (file:2)")),
+            ("id = -3", Some("node.id (file:2)")),
+            ("id = 0x10", None),
+            ("id = 1_0", None),
+            ("id.x = 1", Some("node.id.x (file:2)")),
+            ("[demo]\nenabled = 'false'", Some("demo.enabled (file:3)")),
+            (
+                "[cluster]\ninitial_members = [1]",
+                Some("cluster.initial_members (file:3)"),
+            ),
+            (
+                "[cluster]\ninitial_members = ''",
+                Some("cluster.initial_members (file:3)"),
+            ),
+            ("[nodes]", Some("nodes (file:2)")),
+            ("[http]", None),
+        ] {
+            check(&format!("[node]\n{line}"), &[], &error.into_iter().collect::<Vec<_>>());
+        }
+        let message = errors("[node]\nzone = 3", &[], &[])[0].to_string();
+        assert_eq!(message, "node.zone (file:2): expected a string, found an integer");
+    }
+
+    #[test]
+    fn media_and_turn_addresses_are_validated() {
+        let table: &[(&str, &[&str])] = &[
+            (
+                "media.ip=0.0.0.0",
+                &["media.ip (media.ip: --set, media.announce: default)"],
+            ),
+            ("media.ip=0.0.0.0 media.announce=192.0.2.1", &[]),
+            ("media.ip=0.0.0.0 media.announce=sfu.example,10.0.0.5", &[]),
+            ("media.announce=192.0.2.1,::", &["media.announce (--set)"]),
+            ("media.ip=0.0.0.0 media.announce=0.0.0.0", &["media.announce (--set)"]),
+            ("media.secondary_ip=::1 media.tcp_port=443", &[]),
+            (
+                "media.secondary_ip=10.0.0.1",
+                &["media.secondary_ip (media.secondary_ip: --set, media.ip: default)"],
+            ),
+            ("media.secondary_ip=::", &["media.secondary_ip (--set)"]),
+            ("media.publisher_port=65500", &["media.publisher_port (--set)"]),
+            ("turn.urls=stun:[::1]:3478", &[]),
+            ("turn.urls=turn:a.example turn.secret=s", &[]),
+            (
+                "turn.urls=turn:a.example",
+                &["turn.secret (turn.secret: default, turn.urls: --set)"],
+            ),
+            (
+                "turn.secret=s",
+                &["turn.secret (turn.secret: --set, turn.urls: default)"],
+            ),
+        ];
+        for (sets, expect) in table {
+            check("", &sets.split(' ').collect::<Vec<_>>(), expect);
+        }
+        for url in [
+            "turn://a.example",
+            "turn:",
+            "https:a.example",
+            "turn:a>;rel=x",
+            "turn:a.example b",
+        ] {
+            check("", &[format!("turn.urls={url}").as_str()], &["turn.urls (--set)"]);
+        }
+    }
+
+    #[test]
+    fn hls_and_gateway_settings_are_validated() {
+        for (key, value, is_valid) in [
+            ("hls_base_url", "https://video.example/", true),
+            ("hls_base_url", "http://[::1]:6081", true),
+            ("hls_base_url", "video.example", false),
+            ("hls_base_url", "https://video.example/hls", false),
+            ("hls_base_url", "https://video.example;script-src", false),
+            ("hls_base_url", "https://video.example:99999", false),
+            ("hls_part_ms", "500", true),
+            ("hls_part_ms", "0", false),
+            ("hls_part_ms", "2001", false),
+            ("hls_max_streams", "0", false),
+            ("webrtc_reserve_percent", "0", true),
+            ("webrtc_reserve_percent", "100", true),
+            ("webrtc_reserve_percent", "101", false),
+            ("rtmp_url", "rtmp://ingest.example", true),
+            ("rtmp_url", "rtmps://ingest.example:1936", true),
+            ("rtmp_url", "rtmp://", false),
+            ("rtmp_url", "rtmp://ingest.example/live", false),
+            ("rtmp_url", "rtmp://ann:secret@ingest.example", false),
+            ("rtmp_url", "srt://ingest.example:8890", false),
+            ("srt_url", "srt://ingest.example:8890", true),
+            ("srt_url", "srt://ingest.example", false),
+            ("srt_url", "srt://ingest.example:8890?streamid=a", false),
+        ] {
+            let (setting, error) = (format!("media.{key}={value}"), format!("media.{key} (--set)"));
+            let expected = Vec::from_iter((!is_valid).then_some(error.as_str()));
+            check("", &[setting.as_str()], &expected);
+        }
+        check(
+            "",
+            &["media.hls_base_url=http://video.example", "auth.url=https://a.example"],
+            &["media.hls_base_url (media.hls_base_url: --set, auth.url: --set)"],
+        );
+    }
+
+    #[test]
+    fn a_misspelled_variable_is_an_error() {
+        let table: &[(&str, &[&str])] = &[
+            ("RUSHROOM_NODE_ID", &[]),
+            ("RUSHROOM_NOED_ID", &["RUSHROOM_NOED_ID (environment)"]),
+            ("RUSHROOM_NODE_NUMBER", &["RUSHROOM_NODE_NUMBER (environment)"]),
+            // Variables of other tools are ignored.
+            ("RUSHROOM_BIN", &[]),
+            ("RUSHROOM_NETNS", &[]),
+            ("RUSHROOM_TEST_OTLP_GRPC", &[]),
+            ("NODE_ID", &[]),
+        ];
+        for (name, expect) in table {
+            check_all("", &[(name, "7")], &[], expect);
+        }
+        let found = errors("", &[("RUSHROOM_NOED_ID", "7")], &["node.zoen=b"]);
+        let hints: Vec<_> = found
+            .iter()
+            .map(|e| e.message.rsplit_once("did you mean ").map(|(_, key)| key))
+            .collect();
+        assert_eq!(hints, [Some("RUSHROOM_NODE_ID?"), Some("node.zone?")]);
+    }
+
+    #[test]
+    fn kubernetes_service_variables_and_docker_links_are_ignored() {
+        for service in ["rushroom", "rushroom-redis", "rushroom-node", "rushroom-media-udp"] {
+            let path = format!("/web/{service}");
+            let links = [
+                ("SERVICE_HOST", "10.0.0.1"),
+                ("SERVICE_PORT", "6379"),
+                ("SERVICE_PORT_TCP_REDIS", "6379"),
+                ("PORT", "tcp://[fd00::1]:6379"),
+                ("PORT_6379_TCP", "tcp://10.0.0.1:6379"),
+                ("PORT_6379_TCP_PROTO", "tcp"),
+                ("PORT_6379_UDP_PORT", "6379"),
+                ("PORT_6379_SCTP_ADDR", "10.0.0.1"),
+                ("NAME", path.as_str()),
+                ("ENV_REDIS_VERSION", "7"),
+            ];
+            let names = links.map(|(suffix, _)| format!("{service}_{suffix}").replace('-', "_").to_uppercase());
+            let mut vars: Vec<_> = names
+                .iter()
+                .zip(links)
+                .map(|(name, link)| (name.as_str(), link.1))
+                .collect();
+            check_all("", &vars, &[], &[]);
+            vars.push(("RUSHROOM_REDIS_URI", "redis://a"));
+            check_all("", &vars, &[], &["RUSHROOM_REDIS_URI (environment)"]);
+        }
+        for name in ["RUSHROOM_REDIS_PORT", "RUSHROOM_NODE_NAME", "RUSHROOM_NODE_ENV_ID"] {
+            check_all("", &[(name, "6379")], &[], &[&format!("{name} (environment)")]);
+        }
+        for key in KEYS {
+            let environment = Environment::from_vars([(source::variable(key.name), "1".to_owned())]);
+            assert!(environment.get(key.name).is_some(), "{}", key.name);
+        }
+    }
+
+    #[test]
+    fn initial_members_are_validated() {
+        let a = "id=1 zone=a region=x grpc=127.0.0.1:1 http=http://127.0.0.1:2 trunk=127.0.0.1:3";
+        let b = "id=2 zone=b region=x grpc=127.0.0.1:4 http=http://127.0.0.1:5 trunk=127.0.0.1:6";
+        let secret = format!("[cluster]\nsecret = '{}'\n", "07".repeat(32));
+        check(&format!("{secret}initial_members = ['{a}', '{b}']"), &[], &[]);
+        check(
+            &format!("[cluster]\ninitial_members = ['{a}', '{b}']"),
+            &[],
+            &["cluster.secret (cluster.secret: default, cluster.initial_members: file:2)"],
+        );
+        check(
+            &format!("{secret}initial_members = ['{a}', '{a}']"),
+            &[],
+            &["cluster.initial_members (file:3)"],
+        );
+        check(
+            &format!("{secret}initial_members = ['{b}']"),
+            &[],
+            &["cluster.initial_members (cluster.initial_members: file:3, node.id: default)"],
+        );
+        check(
+            &format!("{secret}initial_members = ['id=1 zone=a']"),
+            &[],
+            &["cluster.initial_members (file:3)"],
+        );
+    }
+
+    #[test]
+    fn the_default_file_parses_to_the_defaults() {
+        let file = TomlFile::parse("default", &default_file());
+        let reference = reference_table();
+        assert_eq!(read(&[&file]).err().map(|e| format!("{e:?}")), None);
+        for key in KEYS {
+            let text = file.get(key.name).map(|setting| setting.text);
+            if key.is_adaptive() {
+                let (_, name) = key.name.split_once('.').unwrap();
+                assert_eq!(text, None, "{} is pinned", key.name);
+                assert!(default_file().contains(&format!("\n# {name} = {}\n", key.default_text())));
+            } else {
+                assert_eq!(text.unwrap(), key.default_text(), "{}", key.name);
+            }
+            assert!(reference.contains(key.name));
+            assert_eq!(key.is_adaptive(), key.help().contains("Unless set, "), "{}", key.name);
+        }
+    }
+}

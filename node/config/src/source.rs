@@ -1,0 +1,342 @@
+//! Configuration sources: a TOML file, environment variables and `--set` flags, behind one trait for unit testing.
+//!
+//! Later sources override earlier ones: defaults, the file, `RUSHROOM_*`, then `--set`. A source yields raw text and
+//! its origin (file and line, variable or flag), and `resolve` parses the text. Only TOML values are typed, and the type
+//! is enforced: `zone = 3` is not a string, and `"8080"` is not a number.
+
+use super::ConfigError;
+use super::encoding::paste_artifact;
+use super::keys::accepted_names;
+use super::service_links::is_service_link;
+use super::value::{TomlType, Value};
+use std::collections::BTreeMap;
+use toml::de::{DeTable, DeValue};
+
+/// The unparsed value of one setting.
+#[derive(Clone, Debug)]
+pub struct Setting {
+    /// The value as text.
+    pub text: String,
+    /// The origin: file and line, variable or flag.
+    pub origin: String,
+    /// The TOML type, or `None` for an untyped source.
+    toml_type: Option<TomlType>,
+}
+
+impl Setting {
+    /// An untyped value.
+    fn untyped(text: &str, origin: String) -> Setting {
+        Setting {
+            text: text.to_string(),
+            origin,
+            toml_type: None,
+        }
+    }
+
+    /// Checks the TOML type, if there is one, and parses the value.
+    pub fn read<T: Value>(&self) -> Result<T, String> {
+        match self.toml_type {
+            Some(found) if found != T::TOML_TYPE => {
+                Err(format!("expected {}, found {}", T::TOML_TYPE.name(), found.name()))
+            }
+            _ => T::parse(&self.text),
+        }
+    }
+}
+
+/// A source of settings.
+pub trait Source {
+    /// Looks up a key by its dotted name.
+    fn get(&self, key: &str) -> Option<Setting>;
+    /// Syntax errors and unknown keys in this source.
+    fn errors(&self) -> Vec<ConfigError>;
+}
+
+/// The current name of the setting that `name` is a likely typo of. `spell` converts a key to the syntax of `name`.
+fn suggestion(name: &str, spell: fn(&str) -> String) -> Option<String> {
+    let candidates = accepted_names().map(|(accepted, current)| (edit_distance(&spell(accepted), name), current));
+    let (distance, key) = candidates.min()?;
+    (distance <= MAX_TYPO_DISTANCE).then(|| spell(key))
+}
+
+fn unknown_setting(name: &str, origin: &str, suggestion: Option<String>) -> ConfigError {
+    let hint = suggestion.map(|key| format!("; did you mean {key}?"));
+    ConfigError::new(name, origin, format!("unknown setting{}", hint.unwrap_or_default()))
+}
+
+fn unknown_key(key: &str, origin: &str) -> ConfigError {
+    unknown_setting(key, origin, suggestion(key, str::to_owned))
+}
+
+fn is_key(name: &str) -> bool {
+    accepted_names().any(|(accepted, _)| accepted == name)
+}
+
+/// The section of every accepted name.
+fn sections() -> impl Iterator<Item = &'static str> {
+    accepted_names().filter_map(|(name, _)| name.split('.').next())
+}
+
+/// Maximum edit distance at which a name counts as a typo of a known key.
+const MAX_TYPO_DISTANCE: usize = 2;
+
+/// Levenshtein distance.
+fn edit_distance(a: &str, b: &str) -> usize {
+    let b: Vec<char> = b.chars().collect();
+    let mut row: Vec<usize> = (0..=b.len()).collect();
+    for (i, x) in a.chars().enumerate() {
+        let mut corner = std::mem::replace(&mut row[0], i + 1);
+        for (j, y) in b.iter().enumerate() {
+            let change = corner + usize::from(x != *y);
+            corner = row[j + 1];
+            row[j + 1] = change.min(corner + 1).min(row[j] + 1);
+        }
+    }
+    row[b.len()]
+}
+
+/// A TOML file, flattened to dotted keys. An array of strings becomes one string with a line per element.
+#[derive(Debug)]
+pub struct TomlFile {
+    values: BTreeMap<String, Setting>,
+    errors: Vec<ConfigError>,
+}
+
+impl TomlFile {
+    /// Parses `text`, using `name` in error messages. A file with a syntax error sets no values.
+    pub fn parse(name: &str, text: &str) -> TomlFile {
+        let mut file = TomlFile {
+            values: BTreeMap::new(),
+            errors: Vec::new(),
+        };
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let lines = LineIndex { name, text };
+        let (table, errors) = DeTable::parse_recoverable(text);
+        for error in errors {
+            let offset = error.span().map_or(0, |s| s.start);
+            let message = paste_artifact(lines.line(offset)).unwrap_or_else(|| error.message().to_owned());
+            file.errors
+                .push(ConfigError::new("TOML", lines.origin(offset), message));
+        }
+        file.errors
+            .dedup_by(|one, other| one.origin == other.origin && one.message == other.message);
+        if file.errors.is_empty() {
+            file.flatten("", table.get_ref(), &lines);
+        }
+        file
+    }
+
+    fn flatten(&mut self, path: &str, table: &DeTable<'_>, lines: &LineIndex<'_>) {
+        for (key, value) in table {
+            let name = key.get_ref();
+            let dotted = if path.is_empty() {
+                name.to_string()
+            } else {
+                format!("{path}.{name}")
+            };
+            let origin = lines.origin(key.span().start);
+            let (toml_type, text) = match value.get_ref() {
+                DeValue::Table(inner) => {
+                    if inner.is_empty() && !sections().any(|section| section == dotted) {
+                        self.errors.push(unknown_key(&dotted, &origin));
+                    }
+                    self.flatten(&dotted, inner, lines);
+                    continue;
+                }
+                DeValue::Array(items) => match items.iter().map(|i| i.get_ref().as_str()).collect::<Option<Vec<_>>>() {
+                    Some(texts) => (TomlType::StringArray, texts.join("\n")),
+                    None => (TomlType::Other, String::new()),
+                },
+                DeValue::String(text) => (TomlType::String, text.to_string()),
+                DeValue::Boolean(boolean) => (TomlType::Boolean, boolean.to_string()),
+                DeValue::Integer(integer) => (TomlType::Integer, decimal(integer.as_str(), integer.radix())),
+                DeValue::Float(_) | DeValue::Datetime(_) => (TomlType::Other, String::new()),
+            };
+            if !is_key(&dotted) {
+                self.errors.push(unknown_key(&dotted, &origin));
+            }
+            self.values.insert(
+                dotted,
+                Setting {
+                    text,
+                    origin,
+                    toml_type: Some(toml_type),
+                },
+            );
+        }
+    }
+}
+
+/// Converts a TOML integer to decimal. Invalid text is returned unchanged, and the key's parser rejects it.
+fn decimal(text: &str, radix: u32) -> String {
+    i128::from_str_radix(text, radix).map_or_else(|_| text.to_string(), |n| n.to_string())
+}
+
+/// Maps byte offsets to `file:line`.
+struct LineIndex<'a> {
+    name: &'a str,
+    text: &'a str,
+}
+
+impl LineIndex<'_> {
+    fn index(&self, offset: usize) -> usize {
+        self.text.bytes().take(offset).filter(|b| *b == b'\n').count()
+    }
+
+    fn origin(&self, offset: usize) -> String {
+        format!("{}:{}", self.name, 1 + self.index(offset))
+    }
+
+    fn line(&self, offset: usize) -> &str {
+        self.text.lines().nth(self.index(offset)).unwrap_or_default()
+    }
+}
+
+impl Source for TomlFile {
+    fn get(&self, key: &str) -> Option<Setting> {
+        self.values.get(key).cloned()
+    }
+    fn errors(&self) -> Vec<ConfigError> {
+        self.errors.clone()
+    }
+}
+
+/// The environment: `node.id` is `RUSHROOM_NODE_ID`.
+pub struct Environment(BTreeMap<String, String>);
+
+/// Read by `rushroom admin`. They look like keys of the `admin` section, and may share an environment with a node.
+const ADMIN_CLI_VARIABLES: [&str; 3] = ["RUSHROOM_ADMIN_CA", "RUSHROOM_ADMIN_CERT", "RUSHROOM_ADMIN_KEY"];
+
+/// The name of the environment variable for `key`.
+pub(crate) fn variable(key: &str) -> String {
+    format!("RUSHROOM_{}", key.replace('.', "_").to_uppercase())
+}
+
+impl Environment {
+    /// The environment of this process.
+    pub fn from_process() -> Environment {
+        let text = |s: std::ffi::OsString| s.to_string_lossy().into_owned();
+        Environment::from_vars(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
+    }
+
+    /// Keeps the `RUSHROOM_*` variables among `vars`, except those of the admin CLI and of linked services.
+    pub(crate) fn from_vars(vars: impl IntoIterator<Item = (String, String)>) -> Environment {
+        let prefixed: BTreeMap<_, _> = vars
+            .into_iter()
+            .filter(|(name, _)| name.starts_with("RUSHROOM_"))
+            .collect();
+        let mut settings = prefixed.clone();
+        settings.retain(|name, _| !ADMIN_CLI_VARIABLES.contains(&name.as_str()) && !is_service_link(name, &prefixed));
+        Environment(settings)
+    }
+}
+
+impl Source for Environment {
+    fn get(&self, key: &str) -> Option<Setting> {
+        let name = variable(key);
+        self.0.get(&name).map(|text| Setting::untyped(text, name))
+    }
+
+    /// Other tools share the prefix (`RUSHROOM_BIN`, `RUSHROOM_NETNS`). An unknown variable is therefore an error only
+    /// if it names a configuration section or looks like a typo of a key.
+    fn errors(&self) -> Vec<ConfigError> {
+        let is_known = |name: &str| accepted_names().any(|(key, _)| variable(key) == name);
+        let mut errors = Vec::new();
+        for name in self.0.keys().filter(|name| !is_known(name)) {
+            let similar = suggestion(name, variable);
+            if similar.is_some() || sections().any(|section| name.starts_with(&(variable(section) + "_"))) {
+                errors.push(unknown_setting(name, "environment", similar));
+            }
+        }
+        errors
+    }
+}
+
+/// `--set key=value` flags. The last one for a key wins.
+#[derive(Debug, Default)]
+pub struct Flags {
+    values: BTreeMap<String, String>,
+    errors: Vec<ConfigError>,
+}
+
+impl Flags {
+    /// Parses `key=value` arguments.
+    pub fn parse(pairs: &[String]) -> Flags {
+        let mut flags = Flags::default();
+        for pair in pairs {
+            match pair.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
+                Some((key, value)) => {
+                    if !is_key(key) {
+                        flags.errors.push(unknown_key(key, "--set"));
+                    }
+                    flags.values.insert(key.to_string(), value.to_string());
+                }
+                None => flags
+                    .errors
+                    .push(ConfigError::new(leading_key(pair), "--set", "expected key=value")),
+            }
+        }
+        flags
+    }
+}
+
+/// The key at the start of an argument that lacks `=`. The rest is never printed, because it may be a secret.
+fn leading_key(pair: &str) -> &str {
+    let keys = accepted_names().map(|(name, _)| name);
+    let matching = keys.filter(|key| pair.trim_start().starts_with(key));
+    matching.max_by_key(|key| key.len()).unwrap_or("a setting")
+}
+
+impl Source for Flags {
+    fn get(&self, key: &str) -> Option<Setting> {
+        self.values.get(key).map(|text| Setting::untyped(text, "--set".into()))
+    }
+    fn errors(&self) -> Vec<ConfigError> {
+        self.errors.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paste_artifacts_are_named_with_their_line() {
+        for (text, origin, cause) in [
+            ("[node]\nid\u{a0}= 1\n", "file:2", "no-break space"),
+            ("[node]\nid =\u{a0}1\n", "file:2", "no-break space"),
+            ("[node]\n\u{feff}id = 1\n", "file:2", "byte order mark"),
+            ("[node]\nzone = \u{201c}a\u{201d}\n", "file:2", "smart quote"),
+            ("[node]\nzone = \"a\u{201d}\n", "file:2", "smart quote"),
+            ("```toml\n[node]\nid = 1\n```\n", "file:1", "Markdown code fence"),
+        ] {
+            let errors = TomlFile::parse("file", text).errors;
+            let is_named = |error: &ConfigError| error.origin == origin && error.message.contains(cause);
+            assert!(errors.iter().any(is_named), "{text:?}: {errors:?}");
+        }
+    }
+
+    #[test]
+    fn a_leading_byte_order_mark_is_skipped() {
+        let file = TomlFile::parse("file", "\u{feff}[node]\r\nid = 1\r\n");
+        assert!(file.errors.is_empty(), "{:?}", file.errors);
+        assert_eq!(file.get("node.id").map(|setting| setting.text).as_deref(), Some("1"));
+    }
+
+    #[test]
+    fn edit_distance_counts_insertions_deletions_and_substitutions() {
+        for (a, b, distance) in [
+            ("", "", 0),
+            ("node.id", "node.id", 0),
+            ("node.id", "noed.id", 2),
+            ("a", "", 1),
+            ("zone", "zon", 1),
+        ] {
+            assert_eq!(
+                (edit_distance(a, b), edit_distance(b, a)),
+                (distance, distance),
+                "{a} {b}"
+            );
+        }
+    }
+}

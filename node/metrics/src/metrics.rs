@@ -1,0 +1,350 @@
+//! The node's own metrics, and the Prometheus recorder behind `/metrics`. Each other crate declares its own metrics.
+
+mod page;
+
+use anyhow::{Context as _, Result};
+use metric_table::{Metric, MetricKind};
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+
+metric_table::declare! {
+    const TABLE;
+
+    INFO: Gauge = "rushroom_node_info", "Always 1; the labels give the node id and build version";
+    REMOTE_COMMANDS: Counter = "rushroom_node_remote_commands_total", "Commands forwarded to other nodes";
+    REMOTE_SHED: Counter = "rushroom_node_remote_refused_total",
+        "Commands not forwarded because too many were in flight or the peer was not connected";
+    CLOCK_ROUND_TRIP: Histogram = "rushroom_node_clock_round_trip_seconds",
+        "Round-trip time of clock pings to other nodes";
+    SHARD_CALLS: Counter = "rushroom_shard_calls_total",
+        "Requests, responses and stream messages of this node's Shards and Chats gRPC services";
+    SHARD_BYTES: Counter = "rushroom_shard_bytes_total",
+        "Message bytes received and sent by this node's Shards and Chats gRPC services";
+    STREAM_COMMANDS: Counter = "rushroom_node_stream_commands_total",
+        "Stream up and down commands sent to auctions, by result";
+    VIDEO_PLACEMENTS: Counter = "rushroom_node_video_placements_total",
+        "WHIP and WHEP offers received here, by the SFU that accepted (result): local, remote or refused (none)";
+    ARCHIVED: Counter = "rushroom_node_archived_events_total", "Events written to the archive";
+    ARCHIVE_FAILED: Counter = "rushroom_node_archive_failed_total",
+        "Failed attempts to archive a shard; each is retried after a second without data loss";
+    TLS_EXPIRY: Gauge = "rushroom_node_tls_expiry_days" as "rushroom_node_tls_expiry_seconds"
+        or "rushroom_node_tls_left_days",
+        "Time until expiry, by certificate (what): certificate (tls.cert), authority (tls.ca) or https (http.tls_cert)";
+    TLS_FAILED: Counter = "rushroom_node_tls_failed_total",
+        "TLS failures by code and operation (at): accept or dial (handshakes), or rotate (certificate reloads)";
+    TLS_ROTATED: Counter = "rushroom_node_tls_rotated_total", "Successful certificate reloads";
+    UNAUTHORIZED: Counter = "rushroom_node_unauthorized_calls_total" or "rushroom_node_not_allowed_total",
+        "gRPC calls rejected because the caller is not authorized";
+    UPTIME: Gauge = "rushroom_node_uptime_seconds", "Time since the process started";
+    READY: Gauge = "rushroom_node_ready", "1 while /readyz reports ready";
+    LIMIT: Gauge = "rushroom_node_limit", "Capacity limits in effect, by the name of their key in [limits]";
+    LAST_EXIT: Gauge = "rushroom_node_last_exit" or "rushroom_node_last_end",
+        "Always 1; the label (how) gives the previous process's exit: first (none), clean, crashed, failed or diverged";
+    LOG_DROPPED: Counter = "rushroom_node_log_dropped_lines_total",
+        "Log lines dropped because stderr was stalled, closed or full";
+    ADMIN_CHANGES: Counter = "rushroom_node_admin_changes_total",
+        "Cluster changes requested through this node, by whether they were forced and by outcome: done, shown (dry run) or a rejection code";
+    BACKUP_ENABLED: Gauge = "rushroom_backup_enabled",
+        "1 if this shard node runs continuous backup (backup.url), else 0";
+    BACKUP_AGE: Gauge = "rushroom_backup_age_seconds",
+        "Time since the end of the restore window or, without a window, since this node started backing up";
+    BACKUP_WINDOW_START: Gauge = "rushroom_backup_window_start_timestamp_seconds",
+        "The earliest Unix time to which the cluster can be restored; 0 if there is none";
+    BACKUP_WINDOW_END: Gauge = "rushroom_backup_window_end_timestamp_seconds",
+        "The latest Unix time to which the cluster can be restored; 0 if there is none";
+    BACKUP_UPLOADED: Counter = "rushroom_backup_uploaded_bytes_total",
+        "Bytes of log and snapshots that this node has backed up";
+    MEDIA_BACKUP_AGE: Gauge = "rushroom_backup_media_age_seconds",
+        "Age of the oldest file of item media or recordings that this node still has to back up; 0 if there is none";
+    MEDIA_BACKUP_FAILURES: Counter = "rushroom_backup_media_failures_total",
+        "Failed attempts to back up item media or recordings; each is retried";
+    BACKUP_FAILURES: Counter = "rushroom_backup_failures_total",
+        "Failed attempts of continuous backup; each is retried";
+}
+
+/// The tables of all crates.
+const TABLES: &[&[Metric]] = &[
+    TABLE,
+    archive::METRICS,
+    raft_store::metrics::TABLE,
+    router_core::metrics::TABLE,
+    commerce_core::metrics::TABLE,
+    sfu::metrics::TABLE,
+];
+
+const SECONDS_PER_DAY: f64 = 86_400.0;
+
+/// Histogram buckets for `_ms` metrics, which are measured on a shard's clock.
+const BUCKETS_MS: &[f64] = &[
+    1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 250.0, 500.0, 1000.0, 2500.0, 10_000.0,
+];
+/// Histogram buckets for counts of commands or records.
+const BUCKETS_COUNTS: &[f64] = &[
+    1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0,
+];
+/// Histogram buckets for `_seconds` metrics.
+const BUCKETS_SECONDS: &[f64] = &[
+    0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
+];
+
+/// Installs the recorder and describes every metric of every crate. Once per process.
+pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
+    let by_unit = [
+        ("_seconds", BUCKETS_SECONDS),
+        ("_ms", BUCKETS_MS),
+        ("_commands", BUCKETS_COUNTS),
+        ("_records", BUCKETS_COUNTS),
+    ];
+    let by_unit = by_unit.map(|(unit, buckets)| (Matcher::Suffix(unit.into()), buckets));
+    // The exporter prefers a match of the full name.
+    let by_name = declared().filter_map(|metric| Some((Matcher::Full(metric.name.into()), metric.buckets?)));
+    let mut builder = PrometheusBuilder::new();
+    for (matcher, buckets) in by_name.chain(by_unit) {
+        builder = builder
+            .set_buckets_for_metric(matcher, buckets)
+            .context("metric buckets")?;
+    }
+    let handle = builder.install_recorder().context("installing the metrics recorder")?;
+    describe();
+    // The `sfu` crate initializes its series when the media plane starts.
+    raft_store::metrics::initialize();
+    router_core::metrics::initialize();
+    ShardTraffic::register().add(0, 0);
+    // Export the series at zero, so that an alert can detect its first increase.
+    admin_change_counter("done".into(), true).increment(0);
+    metrics::gauge!(INFO, "version" => raft_store::state::cluster_version::BUILD_VERSION, "node" => node.to_string())
+        .set(1.0);
+    Ok(Exporter {
+        handle,
+        with_deprecated,
+    })
+}
+
+fn declared() -> impl Iterator<Item = &'static Metric> {
+    TABLES.iter().copied().flatten()
+}
+
+fn describe() {
+    for metric in declared() {
+        match metric.kind {
+            MetricKind::Counter => metrics::describe_counter!(metric.name, metric.help),
+            MetricKind::Gauge => metrics::describe_gauge!(metric.name, metric.help),
+            MetricKind::Histogram => metrics::describe_histogram!(metric.name, metric.help),
+        }
+    }
+}
+
+/// The source of `/metrics`.
+#[derive(Clone)]
+pub struct Exporter {
+    handle: PrometheusHandle,
+    with_deprecated: bool,
+}
+
+impl Exporter {
+    pub fn render(&self) -> String {
+        page::render(&self.handle.render(), TABLES, self.with_deprecated)
+    }
+
+    /// Folds the raw samples of histograms into their buckets.
+    pub fn run_upkeep(&self) {
+        self.handle.run_upkeep();
+    }
+}
+
+/// Exports the number of log lines dropped since the start.
+pub fn log_lines_dropped(total: u64) {
+    metrics::counter!(LOG_DROPPED).absolute(total);
+}
+
+/// Counts a WHIP or WHEP offer, by where it was placed.
+pub fn video_placement(result: &'static str) {
+    metrics::counter!(VIDEO_PLACEMENTS, "result" => result).increment(1);
+}
+
+/// Exports a capacity limit.
+pub fn limit(name: &'static str, value: u32) {
+    metrics::gauge!(LIMIT, "name" => name).set(f64::from(value));
+}
+
+/// The counters of the traffic between other nodes' edges and this node's shards.
+#[derive(Clone)]
+pub struct ShardTraffic {
+    messages: metrics::Counter,
+    bytes: metrics::Counter,
+}
+
+impl ShardTraffic {
+    pub fn register() -> ShardTraffic {
+        ShardTraffic {
+            messages: metrics::counter!(SHARD_CALLS),
+            bytes: metrics::counter!(SHARD_BYTES),
+        }
+    }
+
+    pub fn add(&self, messages: u64, bytes: u64) {
+        self.messages.increment(messages);
+        self.bytes.increment(bytes);
+    }
+}
+
+/// Counts commands forwarded to a peer.
+pub fn remote_commands(n: usize) {
+    metrics::counter!(REMOTE_COMMANDS).increment(n as u64);
+}
+
+/// Counts a command that was shed instead of forwarded.
+pub fn remote_command_shed() {
+    metrics::counter!(REMOTE_SHED).increment(1);
+}
+
+/// Records the RTT of a clock ping.
+pub fn clock_round_trip(micros: u64) {
+    metrics::histogram!(CLOCK_ROUND_TRIP).record(micros as f64 / 1e6);
+}
+
+/// Counts a stream up or down command, by result.
+pub fn stream_command(result: &'static str) {
+    metrics::counter!(STREAM_COMMANDS, "result" => result).increment(1);
+}
+
+/// Sets the uptime and readiness gauges.
+pub fn node_status(uptime: std::time::Duration, ready: bool) {
+    metrics::gauge!(UPTIME).set(uptime.as_secs_f64());
+    metrics::gauge!(READY).set(f64::from(u8::from(ready)));
+}
+
+/// Reports how the previous process exited.
+pub fn last_exit(how: &'static str) {
+    metrics::gauge!(LAST_EXIT, "how" => how).set(1.0);
+}
+
+/// Counts an admin change request, by outcome.
+pub fn admin_change(outcome: String, forced: bool) {
+    admin_change_counter(outcome, forced).increment(1);
+}
+
+fn admin_change_counter(outcome: String, forced: bool) -> metrics::Counter {
+    metrics::counter!(ADMIN_CHANGES, "outcome" => outcome, "forced" => if forced { "yes" } else { "no" })
+}
+
+/// Sets the time until a certificate expires.
+pub fn tls_expiry(what: &'static str, seconds: i64) {
+    metrics::gauge!(TLS_EXPIRY, "what" => what).set(seconds as f64 / SECONDS_PER_DAY);
+}
+
+/// Counts a failed handshake or certificate reload.
+pub fn tls_failed(at: &'static str, code: &'static str) {
+    metrics::counter!(TLS_FAILED, "at" => at, "code" => code).increment(1);
+}
+
+/// Exports all TLS failure counters at zero. An alert sees no increase in a series that starts with its first failure.
+pub fn initialize_tls(codes: &[&'static str]) {
+    for at in ["dial", "accept", "rotate"] {
+        for &code in codes {
+            metrics::counter!(TLS_FAILED, "at" => at, "code" => code).increment(0);
+        }
+    }
+}
+
+/// Counts a certificate rotation.
+pub fn tls_rotated() {
+    metrics::counter!(TLS_ROTATED).increment(1);
+}
+
+/// Counts a call that failed authorization.
+pub fn unauthorized_call() {
+    metrics::counter!(UNAUTHORIZED).increment(1);
+}
+
+/// Exports the state of continuous backup. While it is off there is no age, which would read as a fresh backup.
+pub fn backup_status(health: &proto::cluster::v1::BackupHealth, uploaded_bytes: u64, failures: u64) {
+    metrics::gauge!(BACKUP_ENABLED).set(f64::from(u8::from(health.enabled)));
+    if !health.enabled {
+        return;
+    }
+    let seconds = |ms: Option<u64>| ms.unwrap_or_default() as f64 / 1_000.0;
+    metrics::gauge!(BACKUP_AGE).set(seconds(health.age_ms));
+    metrics::gauge!(BACKUP_WINDOW_START).set(seconds(health.restorable_from_ms));
+    metrics::gauge!(BACKUP_WINDOW_END).set(seconds(health.restorable_until_ms));
+    metrics::counter!(BACKUP_UPLOADED).absolute(uploaded_bytes);
+    metrics::counter!(BACKUP_FAILURES).absolute(failures);
+}
+
+pub fn media_backup(age: std::time::Duration, failures: u64) {
+    metrics::gauge!(MEDIA_BACKUP_AGE).set(age.as_secs_f64());
+    metrics::counter!(MEDIA_BACKUP_FAILURES).absolute(failures);
+}
+
+pub fn archived(events: u64) {
+    metrics::counter!(ARCHIVED).increment(events);
+}
+
+pub fn archive_failed() {
+    metrics::counter!(ARCHIVE_FAILED).increment(1);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each deprecated alias, with its metric.
+    fn aliases() -> impl Iterator<Item = (&'static str, &'static Metric)> {
+        declared().flat_map(|metric| metric.aliases.iter().map(move |alias| (*alias, metric)))
+    }
+
+    #[test]
+    fn every_name_is_declared_once() {
+        let current = declared().flat_map(|metric| metric.in_seconds.into_iter().chain([metric.name]));
+        let mut seen = std::collections::BTreeSet::new();
+        for name in current.chain(aliases().map(|(alias, _)| alias)) {
+            assert!(seen.insert(name), "{name}");
+        }
+    }
+
+    /// The type line and samples of the family `name`, with the name removed.
+    fn family(page: &str, name: &str) -> Vec<String> {
+        let type_line = format!("# TYPE {name} ");
+        let lines = page.lines().skip_while(|line| !line.starts_with(&type_line));
+        let lines = lines.take_while(|line| !line.is_empty());
+        lines.map(|line| line.replace(name, "")).collect()
+    }
+
+    #[test]
+    fn each_deprecated_name_has_the_type_labels_and_values_of_its_metric() {
+        let kinds: [fn(&'static str, u32); 3] = [
+            |name, value| metrics::counter!(name, "shard" => value.to_string()).increment(value.into()),
+            |name, value| metrics::gauge!(name).set(f64::from(value)),
+            |name, value| metrics::histogram!(name, "leg" => "hop").record(f64::from(value)),
+        ];
+        for record in kinds {
+            let builder = PrometheusBuilder::new().set_buckets(BUCKETS_MS).unwrap();
+            let recorder = builder.build_recorder();
+            metrics::with_local_recorder(&recorder, || {
+                describe();
+                for ((_, metric), value) in aliases().zip(1..) {
+                    record(metric.name, value);
+                    record(metric.name, value + 100);
+                }
+            });
+            let (handle, with_deprecated) = (recorder.handle(), true);
+            let page = Exporter {
+                handle,
+                with_deprecated,
+            }
+            .render();
+            for (old, metric) in aliases() {
+                let new = metric.name;
+                assert!(family(&page, new).len() > 1, "{new} has no samples");
+                assert_eq!(family(&page, old), family(&page, new), "{old}");
+                let current = metric.in_seconds.unwrap_or(new);
+                assert!(
+                    page.contains(&format!("# HELP {old} Deprecated: use {current}\n")),
+                    "{old}"
+                );
+                for header in ["HELP", "TYPE"] {
+                    assert_eq!(page.matches(&format!("# {header} {old} ")).count(), 1, "{old}");
+                }
+            }
+        }
+    }
+}

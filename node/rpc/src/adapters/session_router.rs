@@ -1,0 +1,288 @@
+//! Places new WHIP and WHEP sessions on an SFU, and routes later requests to it, so that clients need no redirect and a
+//! load balancer needs no affinity.
+//!
+//! Only the node that received an offer chooses. The SFU that it calls accepts or refuses and never forwards, so an
+//! offer cannot loop. The id that clients see is `NODE-ID`, where `ID` is the SFU's own. An id without a known node is
+//! looked up locally.
+
+use super::sfu_ranking::{Observed, SessionKind, SessionRequest};
+use super::spare_capacity::{self, SfuLoad};
+use super::streams::StreamAdapter;
+use crate::grpc::PeerPool;
+use async_trait::async_trait;
+use auction::AuctionId;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use placement::{ClusterMap, NodeId, roster::Roster};
+use router_core::ports::{
+    CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, MediaRefusal, PortError,
+    Refusal, Streams,
+};
+use rushroom_metrics as metrics;
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{Semaphore, watch};
+
+/// How long an SFU that refused is tried last. The roster has its new load by then.
+const REFUSAL_TTL: Duration = Duration::from_secs(2);
+/// How long an SFU is assumed to have a stream after it accepted a session for it.
+const PLACEMENT_TTL: Duration = Duration::from_secs(300);
+/// Maximum remembered refusals, and likewise placements.
+const HINTS_MAX: usize = 8_192;
+/// Maximum capture mappings being fetched from other nodes. Further viewers go without until they ask again.
+const CAPTURE_FETCHES_MAX: usize = 256;
+
+/// A bounded set whose keys expire. It only guides the ranking, so it may forget early.
+struct ExpiringSet<K>(Mutex<HashMap<K, Instant>>);
+
+impl<K: Hash + Eq> ExpiringSet<K> {
+    fn insert(&self, key: K, ttl: Duration) {
+        let mut keys = self.0.lock();
+        if keys.len() >= HINTS_MAX {
+            keys.clear();
+        }
+        keys.insert(key, Instant::now() + ttl);
+    }
+
+    fn contains(&self, key: &K, now: Instant) -> bool {
+        self.0.lock().get(key).is_some_and(|expiry| now < *expiry)
+    }
+}
+
+/// The `Streams` port over the whole cluster.
+pub struct SessionRouter {
+    me: NodeId,
+    local: Option<StreamAdapter>,
+    peers: Arc<PeerPool>,
+    map: watch::Receiver<Arc<ClusterMap>>,
+    roster: watch::Receiver<Arc<Roster>>,
+    refusals: ExpiringSet<NodeId>,
+    placements: ExpiringSet<(AuctionId, NodeId)>,
+    capture_fetches: Arc<Semaphore>,
+    /// The share of a region's viewer capacity that spectators may not use.
+    reserve_percent: u32,
+}
+
+/// Splits an id of the form `NODE-REST`.
+pub(super) fn split_owner(id: &str) -> Option<(NodeId, &str)> {
+    let (node, rest) = id.split_once('-')?;
+    Some((NodeId(node.parse().ok()?), rest))
+}
+
+/// Whether the error is about the SFU and not the offer, so that another SFU may accept it.
+fn is_retryable(error: &PortError) -> bool {
+    match error {
+        PortError::Refused(why) => matches!(
+            why,
+            Refusal::Media {
+                kind: MediaRefusal::Busy | MediaRefusal::Unavailable,
+                ..
+            }
+        ),
+        PortError::Unreachable(_) | PortError::NotLeader { .. } => true,
+        PortError::NotFound => false,
+    }
+}
+
+impl SessionRouter {
+    /// `media` is `None` on a node without the `sfu` role.
+    pub fn new(
+        me: NodeId,
+        media: Option<sfu::Media>,
+        peers: Arc<PeerPool>,
+        map: watch::Receiver<Arc<ClusterMap>>,
+        roster: watch::Receiver<Arc<Roster>>,
+        reserve_percent: u32,
+    ) -> SessionRouter {
+        SessionRouter {
+            me,
+            local: media.map(|media| StreamAdapter { media }),
+            peers,
+            map,
+            roster,
+            refusals: ExpiringSet(Mutex::default()),
+            placements: ExpiringSet(Mutex::default()),
+            capture_fetches: Arc::new(Semaphore::new(CAPTURE_FETCHES_MAX)),
+            reserve_percent,
+        }
+    }
+
+    fn local(&self) -> Result<&StreamAdapter, PortError> {
+        self.local.as_ref().ok_or(PortError::NotFound)
+    }
+
+    /// Offers the session to one SFU after another, until one accepts it or finds fault with the offer.
+    async fn open(
+        &self,
+        auction: &AuctionId,
+        kind: SessionKind,
+        region: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        let (roster, now) = (self.roster.borrow().clone(), Instant::now());
+        let request = SessionRequest {
+            auction: auction.as_str(),
+            kind,
+            region,
+            me: self.me,
+            cluster_version: self.map.borrow().cluster_version(),
+        };
+        let mut nodes = request.rank(&roster, |sfu| Observed {
+            is_down: self.peers.is_down(sfu.id),
+            has_refused: self.refusals.contains(&sfu.id, now),
+            has_stream: self.placements.contains(&(auction.clone(), sfu.id), now),
+        });
+        if self.local.is_some() && !nodes.contains(&self.me) {
+            // The roster does not list this node yet.
+            nodes.insert(0, self.me);
+        }
+        let mut refusal = if roster.sfus().any(|sfu| request.is_full(sfu)) {
+            MediaRefusal::Busy.because("no SFU has room for another session")
+        } else {
+            MediaRefusal::Unavailable.because("no SFU is reachable")
+        };
+        for node in nodes {
+            match self.open_at(node, auction, kind, offer.clone()).await {
+                Ok(mut answer) => {
+                    metrics::video_placement(if node == self.me { "local" } else { "remote" });
+                    self.placements.insert((auction.clone(), node), PLACEMENT_TTL);
+                    answer.session = format!("{}-{}", node.0, answer.session);
+                    return Ok(answer);
+                }
+                Err(error) if is_retryable(&error) => {
+                    tracing::debug!(node = node.0, %auction, %error, "an SFU did not accept an offer");
+                    self.refusals.insert(node, REFUSAL_TTL);
+                    if let PortError::Refused(why) = error {
+                        refusal = why;
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        metrics::video_placement("refused");
+        Err(PortError::Refused(refusal))
+    }
+
+    async fn open_at(
+        &self,
+        node: NodeId,
+        auction: &AuctionId,
+        kind: SessionKind,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        match (self.local.as_ref().filter(|_| node == self.me), kind) {
+            (Some(local), SessionKind::Publisher) => local.publish(auction, None, offer).await,
+            (Some(local), SessionKind::Viewer { origin }) => local.watch(auction, origin, None, offer).await,
+            (None, SessionKind::Publisher) => self.peers.get(node)?.publish(auction, offer).await,
+            (None, SessionKind::Viewer { origin }) => self.peers.get(node)?.watch_stream(auction, origin, offer).await,
+        }
+    }
+
+    /// The session's owner if it is another node, and the id to look up there.
+    fn locate<'a>(&self, session: &'a str) -> (Option<NodeId>, &'a str) {
+        let is_sfu = |node| self.roster.borrow().get(node).is_some_and(|member| member.roles.sfu);
+        match split_owner(session) {
+            Some((node, id)) if node == self.me => (None, id),
+            Some((node, id)) if is_sfu(node) => (Some(node), id),
+            _ => (None, session),
+        }
+    }
+}
+
+#[async_trait]
+impl Streams for SessionRouter {
+    async fn publish(
+        &self,
+        auction: &AuctionId,
+        region: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        self.open(auction, SessionKind::Publisher, region, offer).await
+    }
+
+    async fn watch(
+        &self,
+        auction: &AuctionId,
+        origin: Option<NodeId>,
+        region: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        self.open(auction, SessionKind::Viewer { origin }, region, offer).await
+    }
+
+    async fn patch(&self, session: &str, fragment: String) -> Result<Option<String>, PortError> {
+        match self.locate(session) {
+            (Some(node), id) => self.peers.get(node)?.patch_session(id, fragment).await,
+            (None, id) => self.local()?.patch(id, fragment).await,
+        }
+    }
+
+    async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError> {
+        match self.locate(session) {
+            (Some(node), id) => self.peers.get(node)?.select_layer(id, choice).await,
+            (None, id) => self.local()?.select_layer(id, choice).await,
+        }
+    }
+
+    async fn end(&self, session: &str) -> Result<(), PortError> {
+        match self.locate(session) {
+            (Some(node), id) => self.peers.get(node)?.end_session(id).await,
+            (None, id) => self.local()?.end(id).await,
+        }
+    }
+
+    async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
+        if origin == self.me {
+            return self.local()?.encoder_status(auction, origin).await;
+        }
+        self.peers.get(origin)?.encoder_status(auction, origin).await
+    }
+
+    async fn hls(&self, auction: &AuctionId, origin: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {
+        if origin == self.me {
+            let local = self.local.as_ref().ok_or(HlsError::NotFound)?;
+            return local.hls(auction, origin, request).await;
+        }
+        // The auction names a dead origin for a few seconds more. Its requests would queue for connection attempts.
+        if self.peers.is_down(origin) {
+            return Err(HlsError::Unavailable);
+        }
+        let peer = self.peers.get(origin).map_err(|_| HlsError::Unavailable)?;
+        peer.hls_file(auction, origin, request).await
+    }
+
+    fn has_spare_capacity(&self, region: Option<&str>) -> bool {
+        let roster = self.roster.borrow().clone();
+        let mut sfus = Vec::new();
+        for sfu in roster.sfus().filter(|sfu| !sfu.draining && !self.peers.is_down(sfu.id)) {
+            // The roster is a few seconds old, but this node knows its own load exactly.
+            let own = self.local.as_ref().filter(|_| sfu.id == self.me);
+            sfus.push(SfuLoad {
+                region: &sfu.region,
+                viewers: own.map_or(sfu.viewers, |own| own.media.viewer_load()),
+            });
+        }
+        let own_region = roster.get(self.me).map(|me| me.region.as_str());
+        spare_capacity::has_spare_capacity(&sfus, [region, own_region], self.reserve_percent)
+    }
+
+    fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {
+        match self.locate(session) {
+            (Some(_), _) => None,
+            (None, id) => self.local.as_ref()?.capture_mapping(id),
+        }
+    }
+
+    fn fetch_capture_mapping(&self, session: &str) -> Option<BoxFuture<'static, Option<CaptureMapping>>> {
+        let (node, id) = self.locate(session);
+        let (peer, id) = (self.peers.get(node?).ok()?, id.to_owned());
+        let permit = self.capture_fetches.clone().try_acquire_owned().ok()?;
+        Some(Box::pin(async move {
+            let mapping = peer.capture_mapping(id).await;
+            drop(permit);
+            mapping
+        }))
+    }
+}

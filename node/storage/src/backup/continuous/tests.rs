@@ -1,0 +1,188 @@
+//! A real shard's continuous backup in a temporary directory: restores, damage, encryption and retention.
+
+use super::{ClusterId, ContinuousStore, LogReader};
+use crate::backup::encryption::test_keys;
+use crate::backup::tests::{bid, host_with_auction};
+use crate::backup::{BackupError, BackupStore};
+use placement::ShardId;
+use raft_store::Host;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const SHARD: ShardId = ShardId(1);
+const CLUSTER: ClusterId = ClusterId(7);
+
+/// An encrypted backup of six bids, each in a segment of its own, with snapshots before the first and the fourth.
+struct Fixture {
+    dir: tempfile::TempDir,
+    store: ContinuousStore,
+    /// A time just after each bid.
+    moments_ms: Vec<u64>,
+    /// The file that holds each bid.
+    segments: Vec<PathBuf>,
+}
+
+/// Stores a segment that is resolved up to `at_ms`, and returns its file name.
+async fn ship(host: &Host, store: &ContinuousStore, at_ms: u64) -> String {
+    loop {
+        let batch = host.collect_log(1 << 20).await;
+        if batch.shards[0].position.resolved_ms >= at_ms {
+            store.put_segment(host.node(), 1, &batch).await.unwrap();
+            host.log_stored(&batch);
+            return store.segments(0..=u64::MAX).await.unwrap().pop().unwrap().to_string();
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+impl Fixture {
+    async fn new() -> Fixture {
+        let (dir, (recipients, identities)) = (tempfile::tempdir().unwrap(), test_keys());
+        let host = host_with_auction(dir.path()).await;
+        let store = open(&dir)
+            .encrypt_to(recipients)
+            .decrypt_with(identities)
+            .continuous(CLUSTER);
+        let (mut moments_ms, mut segments) = (Vec::new(), Vec::new());
+        for n in 0..6 {
+            if n % 3 == 0 {
+                let (taken_ms, backup) = host.timestamped_backup(SHARD).await.unwrap();
+                store.put_snapshot(SHARD, 1, taken_ms, &backup).await.unwrap();
+            }
+            bid(&host, n).await;
+            let at_ms = host.timestamp_us().div_ceil(1_000);
+            let name = ship(&host, &store, at_ms).await;
+            moments_ms.push(at_ms);
+            segments.push(dir.path().join(format!("backup/continuous/{CLUSTER}/{name}")));
+        }
+        host.shutdown().await;
+        Fixture {
+            dir,
+            store,
+            moments_ms,
+            segments,
+        }
+    }
+
+    /// The number of bids after a restore to just after bid `n`.
+    async fn restore(&self, store: &ContinuousStore, n: usize) -> Result<usize, BackupError> {
+        let mut reader = LogReader::open(store.clone()).await?;
+        reader.prepare(&[SHARD], self.moments_ms[n]).await?;
+        let replay = reader.state_at(SHARD, self.moments_ms[n]).await?;
+        let bids = replay.state.shard.views().next().unwrap().bids;
+        replay.finish()?;
+        Ok(bids as usize)
+    }
+
+    async fn restorable(&self) -> Vec<usize> {
+        let mut restorable = Vec::new();
+        for n in 0..6 {
+            if let Ok(bids) = self.restore(&self.store, n).await {
+                assert_eq!(bids, n + 1);
+                restorable.push(n);
+            }
+        }
+        restorable
+    }
+
+    /// The problems that `verify` finds, and the bids whose moments it proves.
+    async fn verify(&self) -> (Vec<String>, Vec<usize>) {
+        let verified = self.store.survey().await.unwrap().verify(None).await.unwrap();
+        let is_proven = |n: &usize| {
+            verified
+                .windows
+                .iter()
+                .any(|window| window.contains(self.moments_ms[*n]))
+        };
+        let proven = (0..6).filter(is_proven).collect();
+        (verified.problems, proven)
+    }
+}
+
+fn open(dir: &tempfile::TempDir) -> BackupStore {
+    BackupStore::open(&format!("file://{}/backup", dir.path().display())).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_moment_is_restored_exactly_and_only_with_the_key() {
+    let fixture = Fixture::new().await;
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);
+    assert_eq!(fixture.verify().await, (vec![], vec![0, 1, 2, 3, 4, 5]));
+
+    let keyless = open(&fixture.dir).survey_continuous().await.unwrap().remove(0);
+    assert!(keyless.encrypted && keyless.windows_with_data(&[SHARD]).len() == 1);
+    assert!(fixture.moments_ms.iter().all(|at| keyless.windows[0].contains(*at)));
+    assert!(matches!(
+        fixture.restore(&keyless.store, 5).await,
+        Err(BackupError::Key(_))
+    ));
+    assert!(matches!(keyless.verify(None).await, Err(BackupError::Key(_))));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_or_corrupt_segment_is_reported_and_costs_only_the_times_that_need_it() {
+    let fixture = Fixture::new().await;
+    let (file, original) = (&fixture.segments[1], std::fs::read(&fixture.segments[1]).unwrap());
+    let flipped = |at: usize| {
+        let mut bytes = original.clone();
+        bytes[at] ^= 1;
+        Some(bytes)
+    };
+    let truncated = |length: usize| Some(original[..length].to_vec());
+    let last = original.len() - 1;
+    for damage in [
+        flipped(0),
+        flipped(20),
+        flipped(last),
+        truncated(last),
+        truncated(0),
+        None,
+    ] {
+        match &damage {
+            Some(bytes) => std::fs::write(file, bytes).unwrap(),
+            None => std::fs::remove_file(file).unwrap(),
+        }
+        assert_eq!(fixture.restorable().await, [0, 3, 4, 5]);
+        let (problems, proven) = fixture.verify().await;
+        assert!(!problems.is_empty());
+        assert_eq!(proven, [0, 3, 4, 5]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_snapshot_is_reported_and_the_one_before_it_is_used() {
+    let fixture = Fixture::new().await;
+    let newest = fixture.store.snapshots().await.unwrap().pop().unwrap();
+    let part = format!("backup/continuous/{CLUSTER}/{newest}/part-00000");
+    std::fs::write(fixture.dir.path().join(part), "damaged").unwrap();
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);
+    let (problems, proven) = fixture.verify().await;
+    assert!(
+        problems.len() == 1 && problems[0].contains("part-00000"),
+        "{problems:?}"
+    );
+    assert_eq!(proven, [0, 1, 2, 3, 4, 5]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_keeps_every_moment_after_its_horizon_and_the_last_snapshot_forever() {
+    let fixture = Fixture::new().await;
+    fixture.store.expire(fixture.moments_ms[1]).await.unwrap();
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);
+    for horizon_ms in [fixture.moments_ms[4], u64::MAX] {
+        fixture.store.expire(horizon_ms).await.unwrap();
+        assert_eq!(fixture.store.snapshot_files().await.unwrap().len(), 1);
+        assert_eq!(fixture.restorable().await, [3, 4, 5]);
+        assert_eq!(fixture.verify().await, (vec![], vec![3, 4, 5]));
+    }
+
+    let old = raft_store::LogBatch {
+        collected_ms: fixture.moments_ms[0] - 3_600_000,
+        ..raft_store::LogBatch::default()
+    };
+    fixture.store.put_segment(placement::NodeId(1), 1, &old).await.unwrap();
+    let old_segments = async || fixture.store.segments(0..=old.collected_ms).await.unwrap().len();
+    assert_eq!(old_segments().await, 1);
+    fixture.store.expire(u64::MAX).await.unwrap();
+    assert_eq!(old_segments().await, 0);
+}

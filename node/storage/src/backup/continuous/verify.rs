@@ -1,0 +1,89 @@
+//! Proves a continuous backup's windows by restoring through them.
+//!
+//! Every segment and snapshot is read. Each snapshot is verified as a manual backup is, and the log after it is replayed.
+//! The result must have the next snapshot's digest, or pass the same verification where the log ends.
+
+use super::reader::Until;
+use super::window::{Window, of_shard};
+use super::{ClusterSurvey, LogReader, SnapshotName};
+use crate::backup::BackupError;
+use placement::ShardId;
+use serde::Serialize;
+
+/// The result of verifying one cluster's continuous backup.
+#[derive(Default, Debug, Serialize)]
+pub struct Verification {
+    /// The times that were shown to be restorable.
+    pub windows: Vec<Window>,
+    pub snapshots: usize,
+    pub segments: usize,
+    /// The log entries that were replayed.
+    pub entries: u64,
+    pub problems: Vec<String>,
+}
+
+impl ClusterSurvey {
+    /// Verifies all shards, or one.
+    pub async fn verify(&self, only: Option<ShardId>) -> Result<Verification, BackupError> {
+        let mut reader = LogReader::open(self.store.clone()).await?;
+        let snapshots = match only {
+            Some(shard) => of_shard(&reader.snapshots, shard).to_vec(),
+            None => reader.snapshots.clone(),
+        };
+        reader.download_after(&snapshots, |_| false).await?;
+        let mut result = Verification {
+            segments: reader.downloaded.len(),
+            problems: reader.damaged.clone(),
+            ..Verification::default()
+        };
+        let mut valid = reader.snapshots.clone();
+        for (at, snapshot) in snapshots.iter().enumerate() {
+            match verify_snapshot(&reader, snapshot, snapshots.get(at + 1)).await {
+                Ok(entries) => (result.snapshots, result.entries) = (result.snapshots + 1, result.entries + entries),
+                Err(error @ (BackupError::Corrupt(_) | BackupError::Missing(_))) => {
+                    valid.retain(|other| other != snapshot);
+                    // Retention may have deleted it since the listing.
+                    if self.store.snapshots().await?.contains(snapshot) {
+                        result.problems.push(format!("{snapshot}: {error}"));
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let shards = only.map_or_else(|| self.all_shards(), |shard| vec![shard]);
+        result.windows = reader.coverage.windows(&valid, &shards);
+        // The start of a window moves when retention runs, but the end of the last one never goes back.
+        let claimed = self.windows_of(&shards);
+        let is_proven = |claimed: &Window| result.windows.iter().any(|window| window.contains(claimed.until_ms));
+        if result.windows.len() > claimed.len() || !claimed.last().is_none_or(is_proven) {
+            let problem = "the nodes reported more than can be restored: an object is missing or corrupt";
+            result.problems.push(problem.into());
+        }
+        Ok(result)
+    }
+}
+
+/// Verifies a snapshot and the log from it to the `next` one. Returns the number of entries.
+async fn verify_snapshot(
+    reader: &LogReader,
+    snapshot: &SnapshotName,
+    next: Option<&SnapshotName>,
+) -> Result<u64, BackupError> {
+    let directory = reader.store.epoch_directory(snapshot.epoch);
+    let (_, _, mut replay) = directory.read(&snapshot.in_epoch()).await?;
+    let next = next.filter(|next| (next.shard, next.epoch) == (snapshot.shard, snapshot.epoch));
+    let until = Until::Index(next.map_or(u64::MAX, |next| next.index));
+    reader.replay(snapshot.shard, &mut replay, until)?;
+    let entries = replay.state.applied - snapshot.index;
+    if let Some(next) = next.filter(|next| next.index == replay.state.applied)
+        // If the manifest is corrupt, that is reported with its own snapshot.
+        && let Ok(manifest) = directory.manifest(&next.in_epoch()).await
+    {
+        if manifest.digest != hex::encode(replay.state.digest()) {
+            return Err(BackupError::Corrupt(format!("replaying its log does not give {next}")));
+        }
+    } else if let Err(error) = replay.finish() {
+        return Err(BackupError::Corrupt(format!("after replaying its log: {error}")));
+    }
+    Ok(entries)
+}

@@ -1,0 +1,321 @@
+//! Writes, lists, reads and verifies the backups in one object store location.
+
+use super::manifest::{ENCRYPTED_FORMAT, FORMAT, MAX_MANIFEST_BYTES, sha256};
+use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, Identities, Recipients, cluster, run_blocking};
+use crate::location;
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use placement::MAX_SHARDS;
+use raft_store::{ShardReplay, VerifiedBackup};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Maximum size of a part, in bytes.
+const MAX_PART_BYTES: usize = 8 << 20;
+/// Maximum size of a backup that is read back, in bytes.
+const MAX_BACKUP_BYTES: u64 = 4 << 30;
+pub(super) const MANIFEST: &str = "manifest.json";
+/// The directory of the cluster manifests.
+const CLUSTER: &str = "cluster";
+
+/// One backup directory found by `list`.
+#[derive(Clone, Debug)]
+pub struct BackupEntry {
+    /// The path below the location: shard directory, then backup directory.
+    pub name: String,
+    /// `None` if the backup is unfinished. `Err` with the reason if the manifest is corrupt.
+    pub manifest: Option<Result<BackupManifest, String>>,
+}
+
+/// A backup location: an object store and a path prefix.
+#[derive(Clone)]
+pub struct BackupStore {
+    pub store: Arc<dyn ObjectStore>,
+    pub(super) prefix: Path,
+    pub recipients: Recipients,
+    pub identities: Identities,
+    /// Maximum size of a part that is written. Tests lower it.
+    pub(super) part_bytes: usize,
+}
+
+impl BackupStore {
+    /// Opens the location at `url`. See `location::open` for the syntax.
+    pub fn open(url: &str) -> Result<BackupStore, BackupError> {
+        let (store, prefix) = location::open_durable(url)?;
+        Ok(BackupStore::new(store, prefix))
+    }
+
+    /// Validates `url` without creating anything.
+    pub fn validate_url(url: &str) -> Result<(), BackupError> {
+        Ok(location::validate_url(url)?)
+    }
+
+    pub fn new(store: Arc<dyn ObjectStore>, prefix: Path) -> BackupStore {
+        BackupStore {
+            store,
+            prefix,
+            recipients: Recipients::default(),
+            identities: Identities::default(),
+            part_bytes: MAX_PART_BYTES,
+        }
+    }
+
+    /// Encrypts what is written from now on, unless there are no recipients.
+    pub fn encrypt_to(self, recipients: Recipients) -> BackupStore {
+        BackupStore { recipients, ..self }
+    }
+
+    /// Sets the keys for reading encrypted backups.
+    pub fn decrypt_with(self, identities: Identities) -> BackupStore {
+        BackupStore { identities, ..self }
+    }
+
+    /// The location at the relative path `name`.
+    pub(super) fn child(&self, name: &str) -> BackupStore {
+        BackupStore {
+            prefix: self.path(name),
+            ..self.clone()
+        }
+    }
+
+    pub fn path(&self, name: &str) -> Path {
+        name.split('/').fold(self.prefix.clone(), |path, part| path.join(part))
+    }
+
+    /// Writes the parts of a backup and then its manifest. Returns the backup's name and the manifest.
+    pub async fn put(
+        &self,
+        shard: u32,
+        shards: u32,
+        summary: &VerifiedBackup,
+        body: &Bytes,
+        taken_ms: u64,
+    ) -> Result<(String, BackupManifest), BackupError> {
+        let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", summary.index);
+        let dir = self.path(&name);
+        let mut parts = Vec::new();
+        for (n, from) in (0..body.len()).step_by(self.part_bytes).enumerate() {
+            let chunk = body.slice(from..(from + self.part_bytes).min(body.len()));
+            let recipients = self.recipients.clone();
+            let encrypt = move || recipients.encrypt(chunk).map(|stored| (sha256(&stored), stored));
+            let (sha256, chunk) = run_blocking(encrypt).await?;
+            let part = BackupPart {
+                name: format!("part-{n:05}"),
+                bytes: chunk.len() as u64,
+                sha256,
+            };
+            let path = dir.clone().join(part.name.as_str());
+            self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
+            parts.push(part);
+        }
+        let format = if self.recipients.is_empty() {
+            FORMAT
+        } else {
+            ENCRYPTED_FORMAT
+        };
+        let manifest = BackupManifest {
+            format: format.into(),
+            shard,
+            shards,
+            index: summary.index,
+            top: summary.top,
+            auctions: summary.auctions,
+            events: summary.events,
+            digest: hex::encode(summary.digest),
+            taken_ms,
+            bytes: parts.iter().map(|part| part.bytes).sum(),
+            parts,
+            seal: String::new(),
+        };
+        let (manifest, bytes) = manifest.encode()?;
+        let only_new = PutOptions::from(PutMode::Create);
+        let path = dir.join(MANIFEST);
+        self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
+        Ok((name, manifest))
+    }
+
+    /// Declares a backup of all shards, before the first of them is stored.
+    pub async fn begin_cluster_backup(&self, shards: u32, taken_ms: u64, consistent: bool) -> Result<(), BackupError> {
+        let manifest = ClusterManifest {
+            format: cluster::FORMAT.into(),
+            shards,
+            taken_ms,
+            consistent,
+        };
+        let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        let path = self.path(&format!("{CLUSTER}/{taken_ms:018}.json"));
+        self.store.put_opts(&path, bytes.into(), PutMode::Create.into()).await?;
+        Ok(())
+    }
+
+    /// The manifest of the newest `backup --all` in this location, among those up to `until_ms`.
+    pub async fn latest_cluster_backup(&self, until_ms: u64) -> Result<Option<ClusterManifest>, BackupError> {
+        let objects = self.store.list(Some(&self.path(CLUSTER)));
+        let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
+        let is_candidate = |path: &Path| {
+            let taken_ms = path.filename().and_then(|name| name.strip_suffix(".json"));
+            taken_ms.is_some_and(|taken_ms| taken_ms.parse().unwrap_or(0) <= until_ms)
+        };
+        let Some(path) = paths.into_iter().filter(is_candidate).max() else {
+            return Ok(None);
+        };
+        let corrupt = |message: String| BackupError::Corrupt(format!("{path}: {message}"));
+        let bytes = self.read_object(&path, MAX_MANIFEST_BYTES as u64).await?;
+        let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| corrupt(error.to_string()))?;
+        let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
+        if manifest.format != cluster::FORMAT || !named_after_it || !(1..=MAX_SHARDS).contains(&manifest.shards) {
+            return Err(corrupt(format!("not a valid {} manifest", cluster::FORMAT)));
+        }
+        Ok(Some(manifest))
+    }
+
+    /// Lists the backups, including unfinished ones, oldest first within each shard.
+    pub async fn list(&self, shard: Option<u32>) -> Result<Vec<BackupEntry>, BackupError> {
+        let shards = match shard {
+            Some(shard) => vec![self.path(&format!("shard-{shard:04}"))],
+            None => self.shard_directories().await?,
+        };
+        let mut found: BTreeMap<String, bool> = BTreeMap::new();
+        let listings: Vec<_> = shards.iter().map(|dir| self.store.list(Some(dir))).collect();
+        let mut objects = stream::iter(listings).flatten();
+        while let Some(object) = objects.try_next().await? {
+            let Some(parts) = object.location.prefix_match(&self.prefix) else {
+                continue;
+            };
+            let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
+            let [shard, own, file] = parts.as_slice() else { continue };
+            let is_finished = found.entry(format!("{shard}/{own}")).or_default();
+            *is_finished |= file == MANIFEST;
+        }
+        let mut listed = Vec::new();
+        for (name, is_finished) in found {
+            if !is_finished {
+                listed.push(BackupEntry { name, manifest: None });
+                continue;
+            }
+            let manifest = match self.manifest(&name).await {
+                Ok(manifest) => Some(Ok(manifest)),
+                // Deleted since the listing, for example by a lifecycle rule.
+                Err(BackupError::Missing(_)) => None,
+                Err(error @ BackupError::Corrupt(_)) => Some(Err(error.to_string())),
+                Err(error) => return Err(error),
+            };
+            listed.push(BackupEntry { name, manifest });
+        }
+        Ok(listed)
+    }
+
+    /// Other directories are never entered, because they may be unreadable, as a volume's `lost+found` is.
+    async fn shard_directories(&self) -> Result<Vec<Path>, BackupError> {
+        let mut dirs = self
+            .store
+            .list_with_delimiter(Some(&self.prefix))
+            .await?
+            .common_prefixes;
+        dirs.retain(|dir| dir.filename().is_some_and(|name| name.starts_with("shard-")));
+        Ok(dirs)
+    }
+
+    /// Reads and validates a manifest, and checks that it belongs to the directory `name`.
+    pub async fn manifest(&self, name: &str) -> Result<BackupManifest, BackupError> {
+        let bytes = self
+            .read_object(&self.path(name).join(MANIFEST), MAX_MANIFEST_BYTES as u64)
+            .await?;
+        let in_name = |error| match error {
+            BackupError::Corrupt(message) => BackupError::Corrupt(format!("{name}: {message}")),
+            other => other,
+        };
+        let manifest = BackupManifest::decode(&bytes).map_err(in_name)?;
+        let own = format!(
+            "shard-{:04}/{:018}-{:020}",
+            manifest.shard, manifest.taken_ms, manifest.index
+        );
+        if own != name {
+            return Err(BackupError::Corrupt(format!("{name}: its manifest belongs to {own}")));
+        }
+        Ok(manifest)
+    }
+
+    pub(super) async fn read_object(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
+        let got = self.store.get(path).await.map_err(|error| match error {
+            object_store::Error::NotFound { .. } => BackupError::Missing(path.to_string()),
+            other => BackupError::Store(other),
+        })?;
+        if got.meta.size > max {
+            let size = got.meta.size;
+            return Err(BackupError::Corrupt(format!(
+                "{path}: has {size} bytes, expected at most {max}"
+            )));
+        }
+        Ok(got.bytes().await?)
+    }
+
+    /// Reads and decrypts a whole backup, and verifies its checksums.
+    pub(super) async fn read_body(&self, name: &str) -> Result<(BackupManifest, Bytes), BackupError> {
+        let manifest = self.manifest(name).await?;
+        let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
+        if manifest.bytes > MAX_BACKUP_BYTES {
+            return Err(corrupt(format!("{} bytes exceed the 4 GiB limit", manifest.bytes)));
+        }
+        let dir = self.path(name);
+        let mut body = Vec::with_capacity(manifest.bytes as usize);
+        for part in &manifest.parts {
+            let bytes = match self
+                .read_object(&dir.clone().join(part.name.as_str()), part.bytes)
+                .await
+            {
+                Err(BackupError::Missing(path)) => return Err(corrupt(format!("{path} is missing"))),
+                other => other?,
+            };
+            if bytes.len() as u64 != part.bytes {
+                return Err(corrupt(format!(
+                    "{} has {} of {} bytes",
+                    part.name,
+                    bytes.len(),
+                    part.bytes
+                )));
+            }
+            if sha256(&bytes) != part.sha256 {
+                return Err(corrupt(format!("{} fails its checksum", part.name)));
+            }
+            if manifest.is_encrypted() {
+                body.extend_from_slice(&self.identities.decrypt(&bytes)?);
+            } else {
+                body.extend_from_slice(&bytes);
+            }
+        }
+        Ok((manifest, body.into()))
+    }
+
+    /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
+    pub async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, ShardReplay), BackupError> {
+        let (manifest, body) = self.read_body(name).await?;
+        let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
+        let verified = tokio::task::spawn_blocking(move || ShardReplay::verified(body)).await;
+        let (summary, state) = verified
+            .map_err(|error| corrupt(error.to_string()))?
+            .map_err(|error| corrupt(format!("its state failed verification: {error}")))?;
+        let declared = (
+            manifest.index,
+            manifest.top,
+            manifest.auctions,
+            manifest.events,
+            manifest.digest.clone(),
+        );
+        let actual = (
+            summary.index,
+            summary.top,
+            summary.auctions,
+            summary.events,
+            hex::encode(summary.digest),
+        );
+        if declared != actual {
+            return Err(corrupt(format!(
+                "the manifest declares {declared:?}, but the data has {actual:?}"
+            )));
+        }
+        Ok((manifest, summary, state))
+    }
+}

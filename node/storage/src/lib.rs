@@ -1,0 +1,11 @@
+//! Object storage for backups, recordings and item media. The WAL and snapshots belong to `raft-store`.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the node")]
+
+pub mod backup;
+pub mod location;
+pub mod media_backup;
+pub mod recordings;
+mod s3_connector;
+pub mod spool;
+pub mod wall_clock;

@@ -1,0 +1,82 @@
+//! The store from which a cluster serves item media or recordings, as backup and restore see it.
+
+use super::Collection;
+use super::tree::{Listing, Tree, modified_ms};
+use crate::location::has_free_space;
+use anyhow::{Result, ensure};
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
+use std::path::PathBuf;
+
+/// The directory of deletions that have no tombstone yet. It is no valid auction id.
+const JOURNAL: &str = ".deleted";
+
+/// A live store, on this node or behind another's gRPC service.
+#[async_trait]
+pub trait FileStore: Send + Sync {
+    async fn list(&self) -> Result<Listing>;
+    /// `None` if there is no such file.
+    async fn read(&self, key: &str) -> Result<Option<Bytes>>;
+    async fn write(&self, key: &str, content: Bytes) -> Result<()>;
+}
+
+#[derive(Clone, Debug)]
+pub struct LiveStore {
+    pub(super) tree: Tree,
+    /// Whether all nodes use this store.
+    pub is_shared: bool,
+    /// For a local directory: its path, and the free space to leave on its disk, in bytes.
+    pub(super) disk: Option<(PathBuf, u64)>,
+}
+
+impl LiveStore {
+    pub fn open(url: &str, collection: Collection, is_shared: bool, free_bytes: u64) -> Result<LiveStore> {
+        let location = Tree::open(url)?;
+        Ok(LiveStore {
+            tree: match collection {
+                // Unfinished uploads are beside this directory, and are not backed up.
+                Collection::Items => location.child("items"),
+                Collection::Recordings => location,
+            },
+            is_shared,
+            disk: url.strip_prefix("file://").map(|dir| (dir.into(), free_bytes)),
+        })
+    }
+
+    /// Records a deletion where it outlasts a restart and an outage of the backup store.
+    pub(super) async fn record_deletion(&self, directory: &str) -> Result<()> {
+        self.tree.child(JOURNAL).write(directory, Bytes::new()).await
+    }
+
+    pub(super) async fn forget_deletion(&self, directory: &str) -> Result<()> {
+        self.tree.child(JOURNAL).delete(directory).await
+    }
+
+    /// The recorded deletions, as directory and time.
+    pub(super) fn deletions(&self) -> BoxStream<'static, Result<(String, u64)>> {
+        let journal = self.tree.child(JOURNAL);
+        let entries = journal.store.list(Some(&journal.root)).err_into();
+        let deletions = entries.map_ok(move |meta| (journal.key(&meta).unwrap_or_default(), modified_ms(&meta)));
+        deletions.boxed()
+    }
+}
+
+#[async_trait]
+impl FileStore for LiveStore {
+    async fn list(&self) -> Result<Listing> {
+        Ok(self.tree.list())
+    }
+
+    async fn read(&self, key: &str) -> Result<Option<Bytes>> {
+        self.tree.read(key).await
+    }
+
+    async fn write(&self, key: &str, content: Bytes) -> Result<()> {
+        if let Some((dir, free)) = &self.disk {
+            let has_space = has_free_space(dir, *free, content.len() as u64)?;
+            ensure!(has_space, "{} would have less than {free} bytes free", dir.display());
+        }
+        self.tree.write(key, content).await
+    }
+}

@@ -1,0 +1,28 @@
+//! Copies the load and capacity of this node's edge and SFU, and its round trips, into its roster entry.
+
+use router::Edge;
+use rushroom_rpc::grpc::PeerPool;
+use rushroom_rpc::roster::LocalMember;
+use sfu::Media;
+use std::sync::Arc;
+use std::time::Duration;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// `edge` and `media` are `None` on a node without that role.
+pub async fn run(own: LocalMember, peers: Arc<PeerPool>, edge: Option<Edge>, media: Option<Media>) {
+    let mut ticker = tokio::time::interval(SAMPLE_INTERVAL);
+    loop {
+        ticker.tick().await;
+        let round_trips = peers.round_trips();
+        own.update(|member| {
+            member.update_round_trips(round_trips);
+            if let Some(edge) = &edge {
+                member.sockets = edge.socket_load();
+            }
+            if let Some(media) = &media {
+                (member.viewers, member.publishers) = (media.viewer_load(), media.publisher_load());
+            }
+        });
+    }
+}

@@ -1,0 +1,134 @@
+//! This node's stores of item media and recordings, and their continuous backup (`storage::media_backup`).
+
+use anyhow::{Context as _, Result};
+use futures_util::FutureExt as _;
+use placement::{ClusterMap, NodeId, NodeState};
+use rushroom_config::Config;
+use rushroom_metrics as metrics;
+use rushroom_rpc::grpc::PeerPool;
+use rushroom_storage::backup::Recipients;
+use rushroom_storage::media_backup::{ClusterView, Collection, CopyStore, LiveStore, Mirror, MirrorStatus};
+use rushroom_storage::wall_clock::wall_ms;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::{JoinSet, spawn_blocking};
+
+/// A store that hangs reports no failure, so a backlog of this age causes a warning too.
+const BACKLOG_WARNING_MS: u64 = 60_000;
+
+pub struct NodeStore {
+    pub collection: Collection,
+    pub live: LiveStore,
+    /// Whether backups include this store.
+    pub is_included: bool,
+    /// Present if the node backs it up continuously.
+    pub mirror: Option<Arc<Mirror>>,
+}
+
+#[derive(Clone)]
+pub struct MediaBackup(pub Arc<[NodeStore]>);
+
+struct Cluster {
+    me: NodeId,
+    map: watch::Receiver<Arc<ClusterMap>>,
+    peers: Arc<PeerPool>,
+}
+
+impl ClusterView for Cluster {
+    fn cluster_id(&self) -> u64 {
+        self.map.borrow().cluster_id
+    }
+
+    /// The live shard node with the lowest id does. Two nodes that disagree only repeat each other's listings.
+    fn sweeps_shared_stores(&self) -> bool {
+        let map = self.map.borrow().clone();
+        let is_up = |node: &NodeId| map.node_state(*node) != NodeState::Decommissioned && self.peers.is_alive(*node);
+        map.nodes.keys().copied().find(is_up) == Some(self.me)
+    }
+}
+
+impl MediaBackup {
+    /// Opens the node's stores, and spawns their mirrors if `backup.url` is set.
+    pub fn start(
+        config: &Config,
+        map: watch::Receiver<Arc<ClusterMap>>,
+        peers: Arc<PeerPool>,
+        tasks: &mut JoinSet<()>,
+    ) -> Result<MediaBackup> {
+        let recipients = Recipients::parse(&config.backup_recipients).map_err(anyhow::Error::msg)?;
+        let (me, retention) = (NodeId(config.node_id), Duration::from_secs(config.backup_retention_s));
+        let (cluster, mut stores) = (Arc::new(Cluster { me, map, peers }), Vec::new());
+        for collection in Collection::ALL {
+            let Some(store) = open_store(config, collection)? else {
+                continue;
+            };
+            if let Some(mirror) = store.mirror.clone() {
+                let (url, recipients, cluster) = (config.backup_url.clone(), recipients.clone(), cluster.clone());
+                let open = move || {
+                    let (url, recipients) = (url.clone(), recipients.clone());
+                    async move { spawn_blocking(move || CopyStore::open(&url, collection, recipients)).await? }.boxed()
+                };
+                tasks.spawn(async move { mirror.run(open, retention, &*cluster).await });
+            }
+            stores.push(store);
+        }
+        Ok(MediaBackup(stores.into()))
+    }
+
+    pub fn mirror(&self, collection: Collection) -> Option<Arc<Mirror>> {
+        let store = self.0.iter().find(|store| store.collection == collection)?;
+        store.mirror.clone()
+    }
+
+    fn statuses(&self) -> impl Iterator<Item = (Collection, MirrorStatus)> {
+        let stores = self.0.iter();
+        stores.filter_map(|store| Some((store.collection, store.mirror.as_ref()?.status())))
+    }
+
+    pub fn update_metrics(&self) {
+        let age_ms = self.statuses().map(|(_, status)| age_ms(status)).max();
+        let failures = self.statuses().map(|(_, status)| status.failures).sum();
+        metrics::media_backup(Duration::from_millis(age_ms.unwrap_or(0)), failures);
+    }
+
+    /// For `/readyz`. That route is public, so the error, which names the location, is only logged.
+    pub fn warnings(&self) -> Vec<String> {
+        let warning = |(collection, status): (Collection, MirrorStatus)| {
+            let problem = match age_ms(status) {
+                _ if status.is_failing => "is failing; see this node's log",
+                BACKLOG_WARNING_MS.. => "is more than a minute behind",
+                _ => return None,
+            };
+            Some(format!("the backup of {} {problem}", collection.label()))
+        };
+        self.statuses().filter_map(warning).collect()
+    }
+}
+
+fn age_ms(status: MirrorStatus) -> u64 {
+    status.oldest_ms.map_or(0, |ms| wall_ms().saturating_sub(ms))
+}
+
+fn open_store(config: &Config, collection: Collection) -> Result<Option<NodeStore>> {
+    let (location, free_bytes, is_included) = match collection {
+        Collection::Items => (config.item_media_location(), config.items_free_bytes, true),
+        Collection::Recordings => (
+            config.recordings_location(),
+            config.media_record_free_bytes,
+            config.backup_recordings,
+        ),
+    };
+    let Some(location) = location.context("node.dir")? else {
+        return Ok(None);
+    };
+    let live = LiveStore::open(&location.url, collection, location.is_shared, free_bytes);
+    let live = live.with_context(|| format!("opening the store of {}", collection.label()))?;
+    let is_mirrored = is_included && !config.backup_url.is_empty();
+    Ok(Some(NodeStore {
+        mirror: is_mirrored.then(|| Arc::new(Mirror::new(live.clone()))),
+        collection,
+        live,
+        is_included,
+    }))
+}

@@ -1,0 +1,252 @@
+//! Keeps the media plane and the auctions in sync about which stream is live, and on which node.
+//!
+//! ```text
+//!   seller's stream up/down --StreamEvent--> `submit_event`: a command to the auction's shard, as SYSTEM, retried
+//!   auction's `stream` event --feed-->       `follow_origin`: Media::set_origin, while this node carries the video
+//! ```
+//!
+//! Every node that carries an auction's video follows its feed, even a pure relay. Otherwise the relay would keep its
+//! downstream nodes on an origin that the seller has left.
+//!
+//! Stream events are delivered at least once and in order per auction, across leader changes. The idempotency key is
+//! derived from the stream id, so a duplicate has no effect.
+
+use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Phase, Reply, Rights};
+use futures_util::StreamExt as _;
+use parking_lot::Mutex;
+use placement::{ClusterMap, NodeId};
+use router::ports::{Auctions as _, OutgoingCommand, ShardClocks as _};
+use rushroom_metrics as metrics;
+use rushroom_rpc::adapters::ShardAdapter;
+use sfu::{Media, StreamEvent};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinHandle;
+use tracing::Instrument as _;
+
+/// Maximum stream events in flight. Beyond it, backpressure reaches the media plane.
+const MAX_EVENTS_IN_FLIGHT: usize = 256;
+/// Retry delay.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// An event is dropped if its shard is unavailable for this long.
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Interval for checking whether this node still carries a followed auction's video.
+const IDLE_CHECK: Duration = Duration::from_secs(10);
+
+/// Submits stream events to their auctions' shards.
+#[derive(Clone)]
+pub(super) struct StreamReporter {
+    pub(super) shards: ShardAdapter,
+    pub(super) map: watch::Receiver<Arc<ClusterMap>>,
+}
+
+impl StreamReporter {
+    /// Submits one stream event, and retries until it gets a verdict or `SUBMIT_TIMEOUT` expires.
+    pub(super) async fn submit_event(&self, event: StreamEvent) {
+        let me = self.shards.me.0;
+        let (auction, stream, up) = match event {
+            StreamEvent::Up { auction, stream } => (auction, stream, true),
+            StreamEvent::Down { auction, stream } => (auction, stream, false),
+        };
+        let prefix = if up { "up" } else { "down" };
+        let ids = (
+            Id::parse(&auction),
+            Id::parse(&stream),
+            Id::parse("system"),
+            Id::parse(&format!("{prefix}-{stream}")),
+        );
+        let (Some(auction), Some(stream), Some(system), id @ Some(_)) = ids else {
+            tracing::error!("dropping a stream event with an invalid id");
+            return;
+        };
+        let action = if up {
+            Action::StreamUp { node: me, stream }
+        } else {
+            Action::StreamDown { stream }
+        };
+        let actor = Actor {
+            id: system,
+            rights: Rights::SYSTEM,
+        };
+        let command = Command {
+            auction,
+            actor,
+            id,
+            first_sent: None,
+            action,
+        };
+        let span = tracing::info_span!("node.stream_event", auction = %command.auction, up);
+        let outcome = tokio::time::timeout(
+            SUBMIT_TIMEOUT,
+            self.submit_with_retries(&command).instrument(span.clone()),
+        )
+        .await;
+        let result = match outcome {
+            Ok(Ok(())) => "accepted",
+            Ok(Err(reason)) => reason.code(),
+            Err(_) => "gave_up",
+        };
+        metrics::stream_command(result);
+        span.in_scope(|| tracing::info!(result, "submitted a stream event"));
+    }
+
+    /// Retries until the command gets a verdict. Tries the leader hint, the known leader, or else each replica in turn.
+    async fn submit_with_retries(&self, command: &Command) -> Result<(), auction::Reason> {
+        let outgoing = OutgoingCommand::new(&self.shards, command.clone());
+        let mut hint = None;
+        for attempt in 0_usize.. {
+            let map = self.map.borrow().clone();
+            let shard = placement::shard_of(command.auction.as_str(), map.shards);
+            let replicas = map
+                .placement
+                .get(&shard)
+                .map(|p| p.replicas.as_slice())
+                .unwrap_or_default();
+            let next = replicas.get(attempt % replicas.len().max(1)).map(|(node, _)| *node);
+            let Some(node) = hint.take().or_else(|| self.shards.leader(shard)).or(next) else {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            };
+            match self.shards.submit(node, shard, map.epoch, outgoing.clone()).await {
+                Reply::Verdict(verdict) => return verdict.outcome,
+                Reply::NotLeader { hint: Some(leader), .. } => hint = Some(NodeId(leader)),
+                _ => {}
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+}
+
+/// Exchanges stream events between this node's media plane and the shards.
+#[derive(Clone)]
+pub struct StreamSync {
+    media: Media,
+    reporter: StreamReporter,
+    /// The auctions that have a running `follow_origin` task.
+    following: Arc<Mutex<HashSet<AuctionId>>>,
+}
+
+impl StreamSync {
+    pub fn new(media: Media, shards: ShardAdapter, map: watch::Receiver<Arc<ClusterMap>>) -> StreamSync {
+        StreamSync {
+            media,
+            reporter: StreamReporter { shards, map },
+            following: Arc::default(),
+        }
+    }
+
+    /// Submits stream events to their auctions, in order per auction, until the media plane stops.
+    pub async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>) {
+        let permits = Arc::new(Semaphore::new(MAX_EVENTS_IN_FLIGHT));
+        let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
+        while let Some(event) = events.recv().await {
+            let Ok(permit) = permits.clone().acquire_owned().await else {
+                return;
+            };
+            newest.retain(|_, task| !task.is_finished());
+            let (StreamEvent::Up { auction, .. } | StreamEvent::Down { auction, .. }) = &event;
+            let previous = newest.remove(auction);
+            let (auction, sync) = (auction.clone(), self.clone());
+            let task = tokio::spawn(async move {
+                if let Some(previous) = previous {
+                    // Wait for the previous event, whatever its outcome.
+                    let _ = previous.await;
+                }
+                sync.reporter.submit_event(event).await;
+                drop(permit);
+            });
+            newest.insert(auction, task);
+        }
+    }
+
+    /// Follows the origin of each auction whose video this node carries, until the media plane stops.
+    pub async fn follow_origins(self) {
+        let mut carried = self.media.streams_added();
+        while carried.changed().await.is_ok() {
+            let auctions = self.media.stats();
+            for auction in auctions.iter().filter_map(|stats| AuctionId::parse(&stats.auction)) {
+                self.follow_origin(&auction);
+            }
+        }
+    }
+
+    /// Spawns at most one task per auction, which tracks the stream's origin while this node carries the video.
+    fn follow_origin(&self, auction: &AuctionId) {
+        if !self.following.lock().insert(auction.clone()) {
+            return;
+        }
+        let (sync, auction) = (self.clone(), auction.clone());
+        tokio::spawn(async move {
+            loop {
+                let is_closed = sync.apply_origin_changes(&auction).await;
+                let mut following = sync.following.lock();
+                let carried = sync.media.stats().iter().any(|s| s.auction == auction.as_str());
+                if is_closed || !carried {
+                    following.remove(&auction);
+                    return;
+                }
+                drop(following);
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        });
+    }
+
+    /// Disconnects a show's publisher, because the show has ended or its stream was reaped. A show's stage emits no
+    /// `stream` events.
+    fn stop_show_stream(&self, auction: &AuctionId, stream: Option<(u64, Id)>) {
+        if let (router::RoomId::Show(show), Some((_, stream))) = (router::RoomId::of(auction), stream) {
+            self.media.stop_publisher(show.as_id().as_str(), stream.as_str());
+        }
+    }
+
+    /// Applies origin changes from one feed subscription until it ends. Returns true if the auction has closed.
+    async fn apply_origin_changes(&self, auction: &AuctionId) -> bool {
+        let map = self.reporter.map.borrow().clone();
+        let shard = placement::shard_of(auction.as_str(), map.shards);
+        let Some(node) = self.reporter.shards.read_replica(&map, shard) else {
+            return false;
+        };
+        let Ok(mut feed) = self.reporter.shards.follow(node, shard, auction, None).await else {
+            return false;
+        };
+        let mut check = tokio::time::interval_at(tokio::time::Instant::now() + IDLE_CHECK, IDLE_CHECK);
+        let mut stream: Option<(u64, Id)> = None;
+        loop {
+            tokio::select! {
+                item = feed.next() => match item {
+                    Some(FeedItem::Snapshot { view, .. } | FeedItem::Changed(view)) => {
+                        let previous = std::mem::replace(&mut stream, view.stream);
+                        self.media.set_origin(auction.as_str(), stream.as_ref().map(|(node, id)| (*node, id.as_str())));
+                        if stream.is_none() {
+                            self.stop_show_stream(auction, previous);
+                        } else if matches!(view.phase, Phase::Closed(_)) {
+                            self.stop_show_stream(auction, stream.take());
+                        }
+                    }
+                    Some(FeedItem::Event(event)) => match &event.kind {
+                        EventKind::Stream { node, stream } => {
+                            self.media.set_origin(auction.as_str(), node.map(|node| (node, stream.as_str())));
+                            if node.is_none() {
+                                self.media.stop_publisher(auction.as_str(), stream.as_str());
+                            }
+                        }
+                        EventKind::Close { .. } => {
+                            self.stop_show_stream(auction, stream.take());
+                            return true;
+                        }
+                        _ => {}
+                    },
+                    None => return false,
+                },
+                _ = check.tick() => {
+                    if !self.media.stats().iter().any(|s| s.auction == auction.as_str()) {
+                        return false;
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,462 @@
+//! Account data export: the profile, related auctions, orders, bids and chat messages as one JSON document.
+//!
+//! The export is never truncated. Lists are read page by page under backpressure from the client. If a read fails, the
+//! response is aborted and is not valid JSON.
+
+use super::profile;
+use auction::{EventKind, Id};
+use axum::{
+    body::{Body, Bytes},
+    extract::State,
+    http::header,
+    response::IntoResponse,
+};
+use commerce::{
+    orders::aftersale::privacy::orders_to_export,
+    payout_accounts::PayoutAccount,
+    site::{applications, consents::Consents},
+    wallet::Wallet,
+};
+use futures_util::{StreamExt, stream};
+use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
+use router_auth::TokenUser;
+use router_core::{
+    http::problem::Problem,
+    options::Options,
+    ports::Freshness,
+    records::{OwnChatRecord, SaleRecord},
+    routing::{RouteError, ShardRouter},
+};
+use router_live::{auctions::lists::AuctionLists, bidders_api::standing::BidderRecord};
+use router_orders::{
+    aftersale::dto::{OrderMessage, OrderRating},
+    orders::{OrdersState, privacy::CheckoutExport, settings::SellerSettings},
+    payments_api::{payout_account::PayoutAccountBody, wallet::WalletBody},
+};
+use router_services::{
+    account_store::AccountStore,
+    history::{self, HistoryState, archive_unavailable},
+};
+use router_shows::search::{SearchState, scatter_gather::ListReader};
+use router_site::{
+    site::{applications::ApplicationBody, consents::AcceptedDocument},
+    social::{Social, follows, images, profiles, reminders, user_directory},
+};
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io, mem,
+    sync::Arc,
+};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use utoipa::ToSchema;
+
+/// Rows per list read.
+const PAGE_SIZE: u32 = 100;
+/// Events per read.
+const EVENT_BATCH: usize = 500;
+
+/// State of the export endpoint.
+pub struct ExportState {
+    pub options: Arc<Options>,
+    pub routes: Arc<ShardRouter>,
+    pub accounts: Arc<AccountStore>,
+    pub orders: Arc<OrdersState>,
+    pub auction_lists: Arc<AuctionLists>,
+    pub search: Arc<SearchState>,
+    pub history: Arc<HistoryState>,
+    pub social: Arc<Social>,
+}
+
+/// An account and all of its data.
+#[derive(ToSchema)]
+#[schema(as = AccountExport)]
+#[expect(dead_code, reason = "schema only: `ExportWriter` streams it")]
+pub(crate) struct ExportBody {
+    #[serde(flatten)]
+    account: profile::AccountBody,
+    bio: String,
+    /// The address that the identity provider reported, if any.
+    email: Option<String>,
+    following: Vec<follows::FollowedSeller>,
+    /// The `photo` and the `banner`, as `data:` URLs.
+    images: BTreeMap<String, String>,
+    reminders: Vec<reminders::LotReminder>,
+    /// The versions of the terms and the privacy policy that the user has accepted.
+    consents: Vec<AcceptedDocument>,
+    seller_application: Option<ApplicationBody>,
+    auctions: Vec<RelatedAuctionBody>,
+    /// Newest first.
+    orders: Vec<SaleRecord>,
+    checkouts: Vec<CheckoutExport>,
+    seller_settings: SellerSettings,
+    /// The threads of the user's purchases and sales, each oldest first.
+    order_messages: Vec<OrderMessage>,
+    /// The ratings that the user gave.
+    ratings: Vec<OrderRating>,
+    wallet: WalletBody,
+    payout_account: PayoutAccountBody,
+    bidding: BidderRecord,
+    /// Grouped by auction, oldest first within each.
+    bids: Vec<BidBody>,
+    /// The pre-bids on auctions that have not opened.
+    pre_bids: Vec<WaitingPreBid>,
+    /// The user's chat messages, newest first.
+    said: Vec<OwnChatRecord>,
+}
+
+/// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.
+#[derive(Serialize, ToSchema)]
+#[schema(as = RelatedAuction)]
+pub(crate) struct RelatedAuctionBody {
+    auction: String,
+    /// Unix milliseconds.
+    since_ms: u64,
+    watching: bool,
+    bids: bool,
+    sells: bool,
+}
+
+impl RelatedAuctionBody {
+    fn of(auction: &Id, related: AuctionRef) -> RelatedAuctionBody {
+        RelatedAuctionBody {
+            auction: auction.into(),
+            since_ms: related.since_ms,
+            watching: related.relations.any(Relations::WATCHES),
+            bids: related.relations.any(Relations::BIDS),
+            sells: related.relations.any(Relations::SELLS),
+        }
+    }
+}
+
+/// A bid placed by the user.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountBid)]
+pub(crate) struct BidBody {
+    auction: String,
+    /// Sequence number of the bid's event.
+    seq: u64,
+    /// Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_ms: Option<u64>,
+    /// In minor units. For a maximum bid, the resulting price.
+    amount: u64,
+    /// The maximum, revealed once the auction has closed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max: Option<u64>,
+}
+
+/// A pre-bid placed by the user.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountPreBid)]
+pub(crate) struct WaitingPreBid {
+    auction: String,
+    /// The maximum, in minor units.
+    amount: u64,
+}
+
+/// Export all data of the caller's account.
+#[utoipa::path(get, path = "/api/v1/me/export", tag = "export",
+    responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 503, body = Problem)))]
+pub async fn export(
+    State(state): State<Arc<ExportState>>,
+    TokenUser(user): TokenUser,
+) -> Result<impl IntoResponse, Problem> {
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
+    let (out, mut chunks) = mpsc::channel(1);
+    tokio::spawn(write(state, account, out));
+    // A failure before the first chunk can still be an ordinary error response.
+    let first = chunks.recv().await.transpose()?;
+    let rest = ReceiverStream::new(chunks).map(|chunk| chunk.map_err(|why| io::Error::other(why.code)));
+    let body = stream::iter(first.map(Ok)).chain(rest);
+    let attachment = "attachment; filename=\"rushroom-account.json\"";
+    let headers = [
+        (header::CONTENT_TYPE, "application/json"),
+        (header::CONTENT_DISPOSITION, attachment),
+    ];
+    Ok((headers, Body::from_stream(body)))
+}
+
+/// Streams the export until it is complete or the client disconnects.
+async fn write(state: Arc<ExportState>, account: Arc<Account>, out: mpsc::Sender<Result<Bytes, Problem>>) {
+    let mut file = ExportWriter {
+        state,
+        account,
+        out: out.clone(),
+        text: String::new(),
+        separator: "",
+    };
+    let written = tokio::select! {
+        written = file.write() => written,
+        () = out.closed() => return,
+    };
+    if let Err(why) = written {
+        // The client may already be gone.
+        let _ = out.send(Err(why)).await;
+    }
+}
+
+/// Incremental writer of the JSON document.
+struct ExportWriter {
+    state: Arc<ExportState>,
+    account: Arc<Account>,
+    out: mpsc::Sender<Result<Bytes, Problem>>,
+    /// Output that is not yet sent.
+    text: String,
+    /// Separator before the next array element.
+    separator: &'static str,
+}
+
+impl ExportWriter {
+    async fn write(&mut self) -> Result<(), Problem> {
+        let account = profile::AccountBody::from(&*self.account);
+        let account = serde_json::to_string(&account).unwrap_or_default();
+        self.text.push_str(account.strip_suffix('}').unwrap_or_default());
+        let who = self.account.id.clone();
+        self.profile(&who).await?;
+        let bid_on = self.auctions().await?;
+        self.orders().await?;
+        self.checkouts().await?;
+        self.after_sale(&who).await?;
+        self.payment_details(&who).await?;
+        self.begin("bids");
+        let mut unopened = Vec::new();
+        for auction in &bid_on {
+            if self.bids(auction).await? == Some(0) {
+                unopened.push(auction);
+            }
+        }
+        self.text.push(']');
+        self.begin("pre_bids");
+        for auction in unopened {
+            self.pre_bid(auction).await?;
+        }
+        self.text.push(']');
+        // `said` is the deprecated name of `messages`.
+        for name in ["messages", "said"] {
+            self.messages(name).await?;
+        }
+        self.text.push('}');
+        self.send().await;
+        Ok(())
+    }
+
+    async fn profile(&mut self, who: &Id) -> Result<(), Problem> {
+        let social = &self.state.social;
+        let bio = profiles::bio(social, who).await?;
+        let email = user_directory::email(social, who).await?;
+        let following = follows::followed_sellers(social, who).await?;
+        let images = images::export(&social.records, who).await?;
+        let reminders = reminders::of_user(&social.records, who).await?;
+        let consents = AcceptedDocument::all(&Consents::of(&social.commerce, who).await?);
+        let application = applications::of(&social.commerce, who).await?;
+        let application = application.map(|application| ApplicationBody::new(who, application));
+        let fields = serde_json::json!({
+            "bio": bio, "email": email, "following": following, "images": images, "reminders": reminders,
+            "consents": consents, "seller_application": application,
+        });
+        for (name, value) in fields.as_object().into_iter().flatten() {
+            self.text.push_str(&format!(",\"{name}\":{value}"));
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, list: &str) {
+        self.text.push_str(&format!(",\"{list}\":["));
+        self.separator = "";
+    }
+
+    fn row(&mut self, row: &impl Serialize) {
+        self.text.push_str(mem::replace(&mut self.separator, ","));
+        self.text.push_str(&serde_json::to_string(row).unwrap_or_default());
+    }
+
+    async fn send(&mut self) {
+        if !self.text.is_empty() {
+            let text = mem::take(&mut self.text);
+            // If the client is gone, the caller cancels this future.
+            let _ = self.out.send(Ok(text.into())).await;
+        }
+    }
+
+    /// Writes the auctions in the account's index and older ones from the archive. Returns those that the user bid on.
+    async fn auctions(&mut self) -> Result<BTreeSet<Id>, Problem> {
+        let (state, account) = (self.state.clone(), self.account.clone());
+        self.begin("auctions");
+        let mut bid_on = BTreeSet::new();
+        for (id, related) in &account.auctions {
+            self.row(&RelatedAuctionBody::of(id, *related));
+            if related.relations.any(Relations::BIDS) {
+                bid_on.insert(id.clone());
+            }
+        }
+        for (kind, relations) in [("seller", Relations::SELLS), ("bidder", Relations::BIDS)] {
+            let (list, mut lists, mut after) =
+                ([format!("{kind}/{}", account.id)], ListReader::of(&state.search)?, None);
+            loop {
+                let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
+                if !lists.missing.is_empty() {
+                    return Err(archive_unavailable());
+                }
+                for row in chunk.rows {
+                    let Some(id) = Id::parse(&row.auction) else { continue };
+                    let since_ms = row.at_ms;
+                    if !account.auctions.contains_key(&id) {
+                        self.row(&RelatedAuctionBody::of(&id, AuctionRef { relations, since_ms }));
+                    }
+                    if relations == Relations::BIDS {
+                        bid_on.insert(id);
+                    }
+                }
+                self.send().await;
+                after = chunk.next;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        self.text.push(']');
+        Ok(bid_on)
+    }
+
+    async fn orders(&mut self) -> Result<(), Problem> {
+        let (orders, who, mut next) = (self.state.orders.clone(), self.account.id.clone(), None::<String>);
+        self.begin("orders");
+        loop {
+            let (rows, more) = orders
+                .sale_records(Some(&who), next.as_deref(), Some(PAGE_SIZE), true)
+                .await?;
+            rows.iter().for_each(|row| self.row(row));
+            self.send().await;
+            next = more;
+            if next.is_none() {
+                break;
+            }
+        }
+        self.text.push(']');
+        Ok(())
+    }
+
+    /// Writes the user's chat messages from the archive.
+    async fn messages(&mut self, name: &str) -> Result<(), Problem> {
+        let (list, mut next) = (format!("said/{}", self.account.id), None::<String>);
+        self.begin(name);
+        loop {
+            let page = history::handlers::page::<OwnChatRecord>(
+                &self.state.history,
+                &list,
+                Some(PAGE_SIZE),
+                next.as_deref(),
+                true,
+            );
+            let (rows, more) = page.await?;
+            rows.iter().for_each(|row| self.row(row));
+            self.send().await;
+            next = more;
+            if next.is_none() {
+                break;
+            }
+        }
+        self.text.push(']');
+        Ok(())
+    }
+
+    /// Writes the user's shipping addresses and seller settings.
+    async fn checkouts(&mut self) -> Result<(), Problem> {
+        let (orders, who) = (self.state.orders.clone(), self.account.id.clone());
+        self.begin("checkouts");
+        for checkout in orders.checkouts(&who).await? {
+            self.row(&checkout);
+        }
+        let settings = serde_json::to_string(&SellerSettings::of(&orders.commerce, &who).await?).unwrap_or_default();
+        self.text.push_str(&format!("],\"seller_settings\":{settings}"));
+        Ok(())
+    }
+
+    /// Writes the saved address and card, and the status of the payout account.
+    async fn payment_details(&mut self, who: &Id) -> Result<(), Problem> {
+        let cx = &self.state.orders.commerce;
+        let wallet = serde_json::json!(WalletBody::from(Wallet::of(cx, who).await?));
+        let account = serde_json::json!(PayoutAccountBody::from(PayoutAccount::of(cx, who).await?));
+        let bidding = serde_json::json!(BidderRecord::read(&self.state.options.bidders, cx, who).await?);
+        self.text.push_str(&format!(
+            ",\"wallet\":{wallet},\"payout_account\":{account},\"bidding\":{bidding}"
+        ));
+        Ok(())
+    }
+
+    /// Writes the threads of the user's orders, and the user's ratings.
+    async fn after_sale(&mut self, who: &Id) -> Result<(), Problem> {
+        let (commerce, mut ratings) = (self.state.orders.commerce.clone(), Vec::new());
+        self.begin("order_messages");
+        for read in orders_to_export(&commerce, who).await? {
+            let order = commerce.call(&read).await?;
+            for message in order.messages {
+                self.row(&OrderMessage::from(message));
+            }
+            ratings.extend(order.rating.map(OrderRating::from));
+            self.send().await;
+        }
+        self.text
+            .push_str(&format!("],\"ratings\":{}", serde_json::json!(ratings)));
+        Ok(())
+    }
+
+    /// Writes the user's pre-bid on one auction, if it has not opened.
+    async fn pre_bid(&mut self, auction: &Id) -> Result<(), Problem> {
+        let (state, who) = (self.state.clone(), self.account.id.clone());
+        if let Some(amount) = state.routes.standing(auction, &who).await?.pre_bid {
+            let auction = auction.into();
+            self.row(&WaitingPreBid { auction, amount });
+        }
+        Ok(())
+    }
+
+    /// Writes the user's bids in one auction, and returns the auction's number of events.
+    async fn bids(&mut self, auction: &Id) -> Result<Option<u64>, Problem> {
+        let state = self.state.clone();
+        let view = match state.routes.read(auction, Freshness::AtLeast(0)).await {
+            // The auction's record no longer exists.
+            Err(RouteError::NotFound | RouteError::Lost) => return Ok(None),
+            read => read?,
+        };
+        let (mut after_seq, mut epoch_ms) = (0, None);
+        while after_seq < view.seq {
+            // Share the permits with list requests, so that an export cannot starve them.
+            let permit = state.auction_lists.page_permits.acquire().await.ok();
+            let events = state.routes.events(auction, after_seq, EVENT_BATCH, view.seq).await?;
+            drop(permit);
+            for event in &events {
+                let amount = match &event.kind {
+                    EventKind::Bid { amount, .. } => *amount,
+                    EventKind::Raise { .. } => event.price,
+                    EventKind::Open(_) => {
+                        epoch_ms = event.at_ms.map(|at_ms| at_ms.saturating_sub(event.shard_time.0));
+                        continue;
+                    }
+                    EventKind::ClockStall { duration_ms: dms } => {
+                        epoch_ms = epoch_ms.map(|epoch_ms| epoch_ms + dms);
+                        continue;
+                    }
+                    _ => continue,
+                };
+                if event.actor.as_ref() != Some(&self.account.id) {
+                    continue;
+                }
+                let max = view.proxy_bids.iter().find(|maximum| maximum.seq == event.seq);
+                self.row(&BidBody {
+                    auction: auction.into(),
+                    seq: event.seq,
+                    at_ms: epoch_ms.map(|epoch_ms| epoch_ms + event.shard_time.0),
+                    amount,
+                    max: max.map(|maximum| maximum.amount),
+                });
+            }
+            self.send().await;
+            after_seq = events.last().map_or(u64::MAX, |event| event.seq);
+        }
+        Ok(Some(view.seq))
+    }
+}

@@ -1,0 +1,164 @@
+//! Guest tokens. A guest has no account, only a token that the cluster signed. For registered users see
+//! [`super::login`].
+
+use super::AccountsState;
+use auction::{Id, Reason, Rights};
+use axum::extract::State;
+use router_auth::{Caller, User};
+use router_core::{
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem},
+    },
+    util::{
+        home_shard::{first_in_market, guest_tails},
+        ids::{base32, is_guest},
+    },
+};
+use router_services::vetting::standing;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// A request for a guest token.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(default)]
+pub(crate) struct Guest {
+    /// Display name. Generated if absent.
+    #[schema(max_length = 40, pattern = r"^[^\x00-\x1f\x7f-\x9f]*$")]
+    name: Option<String>,
+    /// `bidder` (default) or `seller`.
+    #[schema(pattern = "^(bidder|seller)$")]
+    role: Option<String>,
+}
+
+/// A guest token and its user.
+#[derive(Serialize, ToSchema)]
+#[schema(as = GuestSession)]
+pub(crate) struct TokenBody {
+    token: String,
+    user: api::User,
+    expires_at_ms: u64,
+}
+
+/// Default display names.
+const NAMES: [&str; 16] = [
+    "amber", "birch", "cedar", "clover", "coral", "fern", "hazel", "heron", "indigo", "lark", "maple", "olive",
+    "otter", "robin", "willow", "wren",
+];
+
+/// Issue a guest token. A request with a valid guest token renews it for the same guest.
+#[utoipa::path(post, path = "/api/v1/auth/guest", tag = "signin", request_body = Guest,
+    responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn guest(
+    State(state): State<Arc<AccountsState>>,
+    Peer(peer): Peer,
+    Caller(caller): Caller,
+    Json(request): Json<Guest>,
+) -> Result<axum::Json<TokenBody>, Problem> {
+    state.limits.check_guest(peer)?;
+    // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
+    if let Some(User { id, name, rights, .. }) = caller.filter(|caller| is_guest(&caller.id)) {
+        let standing = Box::pin(standing::for_token(&state.options, &state.commerce, &id)).await;
+        return token(&state, &id, &name, rights, standing);
+    }
+    let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
+    let mut rights = Rights::BIDDER;
+    match request.role.as_deref() {
+        None | Some("bidder") => {}
+        Some("seller") if state.options.guest_sellers => rights = rights.and(Rights::SELLER),
+        Some("seller") => return Err(Problem::reason(Reason::Auth).with_detail("guests may not sell here")),
+        Some(_) => return Err(invalid("role must be bidder or seller")),
+    }
+    let name = match request.name.as_deref().filter(|name| !name.trim().is_empty()) {
+        Some(name) => display_name(name)?,
+        None => random_name(),
+    };
+    let candidates = guest_tails().map_while(|tail| id_with_tail(&name, &tail));
+    let id = first_in_market(&state.routes.map(), &state.options.region, candidates).or_else(|| guest_id(&name));
+    let id = id.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    token(&state, &id, &name, rights, 0)
+}
+
+fn token(
+    state: &AccountsState,
+    id: &Id,
+    name: &str,
+    rights: Rights,
+    standing: u16,
+) -> Result<axum::Json<TokenBody>, Problem> {
+    let minted = state
+        .tokens
+        .mint_for(id, name, rights, standing, state.options.token_ttl_ms);
+    let (token, user) = minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    Ok(axum::Json(TokenBody {
+        token,
+        expires_at_ms: user.expires_at_ms,
+        user: api::User::from(&user),
+    }))
+}
+
+/// Trims and validates a display name.
+pub(crate) fn display_name(name: &str) -> Result<String, Problem> {
+    let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
+    match name.trim() {
+        "" => invalid("name: at least one character"),
+        name if name.chars().count() > router_services::chat::NAME_MAX => invalid("name: at most 40 characters"),
+        name if name.chars().any(char::is_control) => invalid("name: no control characters"),
+        name => Ok(name.to_owned()),
+    }
+}
+
+pub(crate) fn random_name() -> String {
+    NAMES[rand::random_range(0..NAMES.len())].to_owned()
+}
+
+/// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
+/// impersonation by requesting the same name repeatedly.
+fn guest_id(name: &str) -> Option<Id> {
+    id_with_tail(name, &base32(rand::random::<u64>(), 8))
+}
+
+/// Guests are not stored, so other viewers read the name from the id. A name with other characters therefore also
+/// appears as hex-encoded UTF-8 before the random part, if it fits.
+fn id_with_tail(name: &str, random: &str) -> Option<Id> {
+    let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
+    let is_complete = plain == name;
+    plain.make_ascii_lowercase();
+    if plain.is_empty() {
+        plain.push_str("anon");
+    }
+    let encoded = (!is_complete).then(|| format!("guest-{plain}-{}{random}", hex::encode(name)));
+    let with_full_name = encoded.and_then(|id| Id::parse(&id));
+    with_full_name.or_else(|| Id::parse(&format!("guest-{plain}-{random}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_any_script_are_accepted() {
+        for name in ["O'Brien", "प्रिया", "minji_", "J.R.", "민지🌸"] {
+            assert_eq!(display_name(name).ok().as_deref(), Some(name));
+            assert!(guest_id(name).is_some(), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_guests_id_is_always_an_id_and_tells_the_name() {
+        let long = "x".repeat(40);
+        let table = [
+            ("Ann", "guest-ann-"),
+            ("민지", "guest-anon-ebafbceca780"),
+            ("J.R.", "guest-jr-4a2e522e"),
+            ("가나다라마바사아", "guest-anon-"),
+            (&long, "guest-xxxxxxxxxxxxxxxxxxxx-"),
+        ];
+        for (name, prefix) in table {
+            let id = guest_id(name).unwrap();
+            let tail = id.as_str().strip_prefix(prefix).unwrap();
+            assert_eq!(tail.len(), 8, "{id}");
+        }
+    }
+}

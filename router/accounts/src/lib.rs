@@ -1,0 +1,51 @@
+//! Account endpoints: guests, login, profiles, handles, linked identities, a user's auctions and data export.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
+
+pub mod export;
+pub(crate) mod guest;
+pub(crate) mod handles;
+mod home;
+pub(crate) mod identities;
+pub(crate) mod login;
+pub mod my_auctions;
+pub(crate) mod profile;
+mod routes;
+
+pub use routes::AccountRoutes;
+
+use auction::Id;
+use commerce::Commerce;
+use router_auth::{Authorizer, Tokens, login::ProviderEntry, rate_limits::RateLimits, signer::Signer};
+use router_core::{options::Options, routing::ShardRouter, util::time::wall_ms};
+use router_live::auctions::AuctionsState;
+use router_services::{account_store::AccountStore, audit::AuditLog, redis_state::RedisState};
+use router_site::social::Social;
+use std::sync::Arc;
+
+/// State of the login and profile endpoints.
+pub struct AccountsState {
+    pub options: Arc<Options>,
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub tokens: Arc<Tokens>,
+    pub authorizer: Arc<Authorizer>,
+    pub signer: Arc<Signer>,
+    pub providers: Arc<Vec<ProviderEntry>>,
+    pub redis: RedisState,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub commerce: Arc<Commerce>,
+    pub auctions: Arc<AuctionsState>,
+    pub social: Arc<Social>,
+}
+
+impl AccountsState {
+    /// Revokes all of a user's access tokens: immediately on this edge, and within a second on edges that share Redis.
+    fn revoke_tokens(&self, account: &Id) {
+        let until_ms = wall_ms() + self.options.access_token_ttl_ms;
+        self.tokens.revoke(account, until_ms);
+        let (redis, account) = (self.redis.clone(), account.clone());
+        tokio::spawn(async move { redis.publish_revocations(&[(account, until_ms)]).await });
+    }
+}

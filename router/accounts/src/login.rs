@@ -1,0 +1,468 @@
+//! Endpoints for login, token refresh and logout.
+//!
+//! The browser makes two requests: one is redirected to the provider, and the other is the callback with the code. The
+//! callback returns a single-use refresh token in the URL fragment, which is never sent to a server, and the page
+//! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
+
+use super::{AccountsState, guest::display_name, home};
+use auction::Id;
+use axum::{
+    extract::{Path, Query, State, rejection::QueryRejection},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use marketplace::account::{Account, AccountOp, LinkOp};
+use router_auth::{
+    JsonWebKeySet, VerifiedToken, granted_rights,
+    login::{
+        LoginError, ProviderEntry, VerifiedIdentity,
+        flow_state::{FLOW_TTL_MS, LoginFlow},
+        link,
+    },
+    refresh_token::RefreshToken,
+};
+use router_core::{
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem},
+        query,
+    },
+    util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
+};
+use router_services::vetting::standing;
+use router_site::social::user_directory;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+const COOKIE: &str = "rushroom-signin";
+/// Lets the page check that the URL fragment was issued to this browser. Otherwise a link could log a victim in to an
+/// attacker's account.
+const ARRIVED: &str = "rushroom-arrived";
+/// Number of trailing characters of the fragment that the cookie repeats.
+const ARRIVED_TAIL: usize = 16;
+const ARRIVED_S: u64 = 60;
+/// Maximum length of `login_hint`.
+const HINT_MAX: usize = 128;
+
+/// An identity provider.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Provider)]
+pub(crate) struct ProviderBody {
+    /// The `{provider}` in `/auth/{provider}`.
+    id: String,
+    /// Display name.
+    label: String,
+    /// The `issuer` of the accounts and identities from this provider.
+    issuer: String,
+}
+
+/// List the identity providers.
+#[utoipa::path(get, path = "/api/v1/auth/providers", tag = "signin",
+    responses((status = 200, body = Vec<ProviderBody>)))]
+pub(crate) async fn providers(State(state): State<Arc<AccountsState>>) -> axum::Json<Vec<ProviderBody>> {
+    let to_body = |entry: &ProviderEntry| ProviderBody {
+        id: entry.id.clone(),
+        label: entry.label.clone(),
+        issuer: entry.issuer.clone(),
+    };
+    axum::Json(state.providers.iter().map(to_body).collect())
+}
+
+/// Get the public keys that verify the cluster's tokens (RFC 7517).
+#[utoipa::path(get, path = "/.well-known/jwks.json", tag = "signin",
+    responses((status = 200, body = JsonWebKeySet)))]
+pub(crate) async fn jwks(State(state): State<Arc<AccountsState>>) -> axum::Json<JsonWebKeySet> {
+    axum::Json(state.tokens.jwks())
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct LoginQuery {
+    back: Option<String>,
+    login_hint: Option<String>,
+    /// A link ticket, to add the identity to an existing account.
+    link: Option<String>,
+    /// Set after the redirect to the public URL, to prevent a redirect loop.
+    here: Option<u8>,
+}
+
+/// Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`.
+#[utoipa::path(get, path = "/auth/{provider}", tag = "signin",
+    params(("provider" = String, Path), ("back" = Option<String>, Query),
+    ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
+    responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn begin(
+    State(state): State<Arc<AccountsState>>,
+    Peer(peer): Peer,
+    Path(id): Path<String>,
+    params: Result<Query<LoginQuery>, QueryRejection>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    state.limits.check_guest(peer)?;
+    let params = query(params)?;
+    let entry = find_provider(&state, &id)?;
+    let base = state.routes.public_url(&state.options.public_url);
+    let back = params.back.unwrap_or_else(|| "/".into());
+    // The cookie must be set on the host that receives the callback.
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let public_host = base.split("://").nth(1).unwrap_or_default();
+    if params.here.is_none() && host != Some(public_host) {
+        let mut to = format!(
+            "{base}/auth/{id}?here=1&back={}",
+            router_auth::login::percent_encode(&back)
+        );
+        if let Some(ticket) = &params.link {
+            to = format!("{to}&link={}", router_auth::login::percent_encode(ticket));
+        }
+        return Ok(see_other(&to, None));
+    }
+    let redirect = format!("{base}/auth/{id}/callback");
+    let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
+    let now = wall_ms();
+    let account = match &params.link {
+        Some(ticket) => Some(
+            link::verify_ticket(&state.signer, ticket, now)
+                .ok_or_else(|| invalid("link: invalid or expired ticket"))?,
+        ),
+        None => None,
+    };
+    let begun = LoginFlow::begin(
+        &state.signer,
+        &id,
+        &back,
+        &redirect,
+        account.as_ref(),
+        now,
+        rand::random(),
+    );
+    let (flow, cookie) = begun.ok_or_else(|| invalid("back: must be a path on this server"))?;
+    let hint = params.login_hint.filter(|hint| hint.len() <= HINT_MAX);
+    Ok(match entry.provider.authorization_url(&flow, hint.as_deref()).await {
+        Ok(to) => see_other(&to, Some(&flow_cookie(&base, &cookie, FLOW_TTL_MS / 1_000))),
+        Err(failure) => failed(&id, &back, &failure, &base),
+    })
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct CallbackQuery {
+    code: Option<String>,
+    state: Option<String>,
+    iss: Option<String>,
+    error: Option<String>,
+}
+
+/// Finish a login. Redirects (303) to the original page with `#signed-in=KEY` for `/api/v1/auth/refresh`,
+/// `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
+#[utoipa::path(get, path = "/auth/{provider}/callback", tag = "signin",
+    params(("provider" = String, Path), ("code" = Option<String>, Query),
+    ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
+    responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn callback(
+    State(state): State<Arc<AccountsState>>,
+    Peer(peer): Peer,
+    Path(id): Path<String>,
+    params: Result<Query<CallbackQuery>, QueryRejection>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    state.limits.check_guest(peer)?;
+    let params = query(params)?;
+    let entry = find_provider(&state, &id)?;
+    let base = state.routes.public_url(&state.options.public_url);
+    let redirect = format!("{base}/auth/{id}/callback");
+    let cookie = read_flow_cookie(&headers);
+    let flow = cookie.and_then(|cookie| LoginFlow::read(&state.signer, cookie, &redirect, wall_ms()));
+    let Some(flow) = flow.filter(|flow| flow.provider == id) else {
+        return Ok(failed(
+            &id,
+            "/",
+            &LoginError::Invalid("the flow cookie is missing or expired"),
+            &base,
+        ));
+    };
+    Ok(match finish_login(&state, entry, &flow, &params, &headers).await {
+        Ok(fragment) => {
+            let mut response = see_other(
+                &format!("{}#{fragment}", flow.return_path),
+                Some(&flow_cookie(&base, "", 0)),
+            );
+            let tail = &fragment[fragment.len().saturating_sub(ARRIVED_TAIL)..];
+            let secure = secure(&base);
+            let arrived = format!("{ARRIVED}={tail}; Path=/; Max-Age={ARRIVED_S}; SameSite=Lax{secure}");
+            if let Ok(arrived) = HeaderValue::from_str(&arrived) {
+                response.headers_mut().append(header::SET_COOKIE, arrived);
+            }
+            response
+        }
+        Err(failure) => failed(&id, &flow.return_path, &failure, &base),
+    })
+}
+
+/// Validates the callback and returns the URL fragment for the page: a refresh token or a link proof.
+async fn finish_login(
+    state: &Arc<AccountsState>,
+    entry: &ProviderEntry,
+    flow: &LoginFlow,
+    params: &CallbackQuery,
+    headers: &HeaderMap,
+) -> Result<String, LoginError> {
+    if params.state.as_deref() != Some(&flow.state) {
+        return Err(LoginError::Invalid("state mismatch"));
+    }
+    if let Some(error) = &params.error {
+        let message: String = error.chars().filter(char::is_ascii_graphic).take(64).collect();
+        return Err(LoginError::Denied(message));
+    }
+    let code = params.code.as_deref().ok_or(LoginError::Invalid("no code"))?;
+    let verified = entry.provider.exchange_code(flow, code, params.iss.as_deref()).await?;
+    if let Some(account) = &flow.link {
+        let proof = link::proof(&state.signer, account, &verified, wall_ms());
+        return Ok(format!("linked={proof}"));
+    }
+    let email = verified.email.clone();
+    let key = sign_in(state, verified, device(headers)).await?;
+    if let Ok(account) = state.accounts.command(&key.account, AccountOp::Read).await {
+        user_directory::update(&state.social, &account, email.as_deref()).await;
+    }
+    tracing::info!(account = %key.account, provider = entry.id, "signed in");
+    Ok(format!("signed-in={}", key.encode(&state.signer)))
+}
+
+/// Creates a session in the identity's own account, or in the account that it is linked to.
+async fn sign_in(
+    state: &Arc<AccountsState>,
+    verified: VerifiedIdentity,
+    device: String,
+) -> Result<RefreshToken, LoginError> {
+    let identity = verified.id().ok_or(LoginError::Invalid("no subject"))?;
+    let session = Id::parse(&format!("s-{}", base32(rand::random(), 12)));
+    let session = session.ok_or(LoginError::Invalid("no session"))?;
+    let command = AccountOp::SignIn {
+        name: verified
+            .name
+            .as_deref()
+            .and_then(|name| display_name(name).ok())
+            .unwrap_or_else(super::guest::random_name),
+        issuer: verified.issuer,
+        subject: verified.subject,
+        session: session.clone(),
+        device: device.clone(),
+        idle_timeout_ms: state.options.session_ttl_ms,
+    };
+    let failed = |problem: Problem| match problem.code {
+        "blocked" => LoginError::Denied("blocked here".into()),
+        code => LoginError::Provider(format!("the account's shard: {code}")),
+    };
+    let rotation = 0;
+    let found = home::sign_in(state, &identity, command.clone()).await.map_err(failed)?;
+    // A home id takes the identity's place.
+    let identity = found.id.clone();
+    let Some(account) = found.alias_of.clone() else {
+        let account = identity;
+        return Ok(RefreshToken {
+            account,
+            session,
+            rotation,
+        });
+    };
+    let enter = AccountOp::Link(LinkOp::SignIn {
+        by: identity.clone(),
+        session: session.clone(),
+        device,
+        idle_timeout_ms: state.options.session_ttl_ms,
+    });
+    match state.accounts.command(&account, enter).await {
+        Ok(_) => {
+            return Ok(RefreshToken {
+                account,
+                session,
+                rotation,
+            });
+        }
+        Err(problem) if problem.code == "no_account" => {}
+        Err(problem) => return Err(failed(problem)),
+    }
+    // The link is dangling: the account was deleted or does not list this identity.
+    super::identities::release(state, &account, [&identity]).await;
+    let found = state.accounts.command(&identity, command).await.map_err(failed)?;
+    let own = found.alias_of.is_none().then_some(identity);
+    let account = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
+    Ok(RefreshToken {
+        account,
+        session,
+        rotation,
+    })
+}
+
+/// A refresh token.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RefreshRequest {
+    /// The most recently issued refresh token.
+    #[serde(alias = "key")]
+    refresh_token: String,
+    /// On logout, ends all of the user's sessions.
+    #[serde(default)]
+    everywhere: bool,
+}
+
+with_standard_names! {
+    /// An access token, its user and the next refresh token.
+    pub(crate) struct SessionBody(api::Session) {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        refresh_token: Option<String> = key,
+    }
+}
+
+/// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
+/// within 30 seconds, so that a lost response can be retried.
+#[utoipa::path(post, path = "/api/v1/auth/refresh", tag = "signin", request_body = RefreshRequest,
+    responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 429, body = Problem)))]
+pub(crate) async fn refresh(
+    State(state): State<Arc<AccountsState>>,
+    Json(body): Json<RefreshRequest>,
+) -> Result<axum::Json<SessionBody>, Problem> {
+    let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
+    state.limits.check_account(&refresh_token.account)?;
+    let command = AccountOp::Refresh {
+        session: refresh_token.session.clone(),
+        generation: refresh_token.rotation,
+        idle_timeout_ms: state.options.session_ttl_ms,
+    };
+    let account = state.accounts.command(&refresh_token.account, command).await?;
+    let ended = || Problem::edge(EdgeCode::SessionEnded);
+    let rotation = account
+        .sessions
+        .get(&refresh_token.session)
+        .ok_or_else(ended)?
+        .generation;
+    let (token, user) = token(&state, &account).await?;
+    let key = RefreshToken {
+        rotation,
+        ..refresh_token
+    }
+    .encode(&state.signer);
+    Ok(axum::Json(SessionBody(api::Session {
+        token,
+        expires_at_ms: user.expires_at_ms,
+        user: api::User::from(&user),
+        key: Some(key),
+    })))
+}
+
+async fn token(state: &AccountsState, account: &Account) -> Result<(String, VerifiedToken), Problem> {
+    let (rights, lasts_ms) = (
+        granted_rights(&state.options, account),
+        state.options.access_token_ttl_ms,
+    );
+    let standing = Box::pin(standing::for_token(&state.options, &state.commerce, &account.id)).await;
+    let minted = state
+        .tokens
+        .mint_for(&account.id, &account.name, rights, standing, lasts_ms);
+    minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
+}
+
+/// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
+/// expire within minutes.
+#[utoipa::path(post, path = "/api/v1/auth/sign-out", tag = "signin", request_body = RefreshRequest,
+    responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn sign_out(
+    State(state): State<Arc<AccountsState>>,
+    Json(body): Json<RefreshRequest>,
+) -> Result<StatusCode, Problem> {
+    let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
+    state.limits.check_account(&refresh_token.account)?;
+    let session = Some(refresh_token.session).filter(|_| !body.everywhere);
+    state
+        .accounts
+        .command(&refresh_token.account, AccountOp::SignOut { session })
+        .await?;
+    if body.everywhere {
+        state.revoke_tokens(&refresh_token.account);
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn find_provider<'a>(state: &'a AccountsState, id: &str) -> Result<&'a ProviderEntry, Problem> {
+    let found = state.providers.iter().find(|entry| entry.id == id);
+    found.ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))
+}
+
+fn failed(provider: &str, back: &str, failure: &LoginError, base: &str) -> Response {
+    router_core::metrics::login_failed(provider, failure.code());
+    tracing::warn!(provider, %failure, "login failed");
+    see_other(
+        &format!("{back}#sign-in-failed={}", failure.code()),
+        Some(&flow_cookie(base, "", 0)),
+    )
+}
+
+fn see_other(to: &str, cookie: Option<&str>) -> Response {
+    let mut response = StatusCode::SEE_OTHER.into_response();
+    let headers = response.headers_mut();
+    if let Ok(to) = HeaderValue::from_str(to) {
+        headers.insert(header::LOCATION, to);
+    }
+    if let Some(Ok(cookie)) = cookie.map(HeaderValue::from_str) {
+        headers.insert(header::SET_COOKIE, cookie);
+    }
+    response
+}
+
+/// `SameSite=Lax`, because the cookie must accompany the provider's cross-site redirect.
+fn flow_cookie(base: &str, value: &str, lasts_s: u64) -> String {
+    let secure = secure(base);
+    format!("{COOKIE}={value}; Path=/auth; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}")
+}
+
+fn secure(base: &str) -> &'static str {
+    if base.starts_with("https://") { "; Secure" } else { "" }
+}
+
+fn read_flow_cookie(headers: &HeaderMap) -> Option<&str> {
+    let all = headers
+        .get_all(header::COOKIE)
+        .iter()
+        .filter_map(|value| value.to_str().ok());
+    let mut pairs = all
+        .flat_map(|line| line.split(';'))
+        .filter_map(|pair| pair.trim().split_once('='));
+    pairs.find(|(name, _)| *name == COOKIE).map(|(_, value)| value)
+}
+
+/// A short browser and OS label for the session list.
+fn device(headers: &HeaderMap) -> String {
+    let agent = headers
+        .get(header::USER_AGENT)
+        .and_then(|agent| agent.to_str().ok())
+        .unwrap_or_default();
+    // Order matters, because user agents also name the browsers that they derive from.
+    let browsers = [
+        ("Edg", "Edge"),
+        ("OPR", "Opera"),
+        ("Firefox", "Firefox"),
+        ("Chrome", "Chrome"),
+        ("Safari", "Safari"),
+    ];
+    let systems = [
+        ("Android", "Android"),
+        ("iPhone", "iPhone"),
+        ("iPad", "iPad"),
+        ("Windows", "Windows"),
+        ("Mac", "macOS"),
+        ("Linux", "Linux"),
+    ];
+    let found = |table: &[(&str, &'static str)]| {
+        table
+            .iter()
+            .find(|(part, _)| agent.contains(part))
+            .map(|(_, name)| *name)
+    };
+    match (found(&browsers), found(&systems)) {
+        (Some(browser), Some(system)) => format!("{browser}, {system}"),
+        (Some(one), None) | (None, Some(one)) => one.into(),
+        (None, None) => String::new(),
+    }
+}

@@ -1,0 +1,270 @@
+//! Account endpoints: read, rename and delete one's own account, look up names, and administer other accounts.
+
+use super::{
+    AccountsState,
+    guest::display_name,
+    identities::{self, IdentityBody},
+};
+use auction::{Id, Reason, Rights};
+use axum::{
+    extract::{Path, Query, State, rejection::QueryRejection},
+    http::StatusCode,
+};
+use marketplace::account::{Account, AccountOp};
+use router_auth::{AuthUser, TokenUser};
+use router_core::http::{
+    Json, Peer,
+    problem::{EdgeCode, Problem},
+};
+use router_services::account_store::handles;
+use router_site::social::user_directory;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+use utoipa::ToSchema;
+
+/// Maximum ids per name lookup.
+const NAMES_MAX: usize = 50;
+
+/// An account, as its owner sees it.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Account)]
+pub(crate) struct AccountBody {
+    id: String,
+    name: String,
+    /// The unique handle. The profile page is at `/u/{handle}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    handle: Option<String>,
+    /// The identity provider.
+    issuer: String,
+    /// The user's id at that provider.
+    subject: String,
+    /// Creation time, in Unix milliseconds.
+    since_ms: u64,
+    roles: Vec<&'static str>,
+    sessions: Vec<SessionRow>,
+    /// Additional linked identities.
+    identities: Vec<IdentityBody>,
+    /// The reason for the ban, if the account is banned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocked: Option<String>,
+}
+
+/// A login session.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountSession)]
+pub(crate) struct SessionRow {
+    id: String,
+    device: String,
+    since_ms: u64,
+    used_ms: u64,
+    ends_ms: u64,
+}
+
+impl From<&Account> for AccountBody {
+    fn from(account: &Account) -> AccountBody {
+        let session = |(id, session): (&Id, &marketplace::account::Session)| SessionRow {
+            id: id.into(),
+            device: session.device.clone(),
+            since_ms: session.created_ms,
+            used_ms: session.refreshed_ms,
+            ends_ms: session.expires_ms,
+        };
+        AccountBody {
+            id: (&account.id).into(),
+            name: account.name.clone(),
+            handle: account.handle.as_ref().map(handles::from_record_id),
+            issuer: account.issuer.clone(),
+            subject: account.subject.clone(),
+            since_ms: account.created_ms,
+            roles: router_auth::roles(account.rights),
+            sessions: account.sessions.iter().map(session).collect(),
+            identities: IdentityBody::all(account),
+            blocked: account.ban_reason.clone(),
+        }
+    }
+}
+
+/// Get the caller's account.
+#[utoipa::path(get, path = "/api/v1/me", tag = "me",
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<AccountsState>>,
+    TokenUser(user): TokenUser,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
+    Ok(axum::Json(AccountBody::from(&*account)))
+}
+
+/// The editable fields of an account.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AccountChange)]
+pub(crate) struct RenameRequest {
+    #[schema(
+        min_length = 1,
+        max_length = 40,
+        pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$"
+    )]
+    name: String,
+}
+
+/// Change the caller's display name. Existing tokens keep the old name until they expire.
+#[utoipa::path(put, path = "/api/v1/me", tag = "me", request_body = RenameRequest,
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 422, body = Problem)))]
+pub(crate) async fn change(
+    State(state): State<Arc<AccountsState>>,
+    AuthUser(user): AuthUser,
+    Json(command): Json<RenameRequest>,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    let name = display_name(&command.name)?;
+    let account = state.accounts.own_command(&user, AccountOp::Rename { name }).await?;
+    state.accounts.cache_name(&user.id, Some(account.name.clone()));
+    user_directory::update(&state.social, &account, None).await;
+    Ok(axum::Json(AccountBody::from(&*account)))
+}
+
+/// Delete the caller's account and end its sessions and shows. Bids and chat messages remain under an anonymous id.
+/// Refused while the account has a scheduled or running auction, an unfinished sale, or a charge in progress.
+#[utoipa::path(delete, path = "/api/v1/me", tag = "me",
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
+        (status = 409, body = Problem)))]
+pub(crate) async fn erase(
+    State(state): State<Arc<AccountsState>>,
+    TokenUser(user): TokenUser,
+) -> Result<StatusCode, Problem> {
+    let before = state.accounts.own_command(&user, AccountOp::Read).await?;
+    commerce::accounts::check_erasable(&state.commerce, &before).await?;
+    Box::pin(commerce::accounts::withdraw_pre_bids(&state.commerce, &before)).await?;
+    Box::pin(commerce::shows::end_all(&state.commerce, &user.id)).await?;
+    Box::pin(state.social.erase_report_notes(&user.id)).await?;
+    Box::pin(commerce::accounts::erase_records(&state.commerce, &user.id)).await?;
+    state.social.erase(&user.id).await?;
+    let after = state.accounts.own_command(&user, AccountOp::Erase).await?;
+    // A banned account keeps its identities, so that they stay banned.
+    let released: Vec<&Id> = before
+        .linked
+        .keys()
+        .filter(|id| !after.linked.contains_key(*id))
+        .chain(&before.handle)
+        .collect();
+    identities::release(&state, &user.id, released).await;
+    state.accounts.cache_name(&user.id, None);
+    state.revoke_tokens(&user.id);
+    Ok(StatusCode::NO_CONTENT)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct NamesQuery {
+    id: String,
+}
+
+/// Display names.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Names {
+    /// By id. Ids without an account are omitted.
+    names: BTreeMap<String, String>,
+}
+
+/// Look up display names. `id` takes up to 50 comma-separated account ids.
+#[utoipa::path(get, path = "/api/v1/users", tag = "me", params(("id" = String, Query)),
+    responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn names(
+    State(state): State<Arc<AccountsState>>,
+    Peer(peer): Peer,
+    query: Result<Query<NamesQuery>, QueryRejection>,
+) -> Result<axum::Json<Names>, Problem> {
+    state.limits.check_names(peer)?;
+    let invalid = || Problem::reason(Reason::Invalid).with_detail("id: must be 1 to 50 comma-separated ids");
+    let Query(query) = query.map_err(|_| invalid())?;
+    let ids: Option<Vec<Id>> = query.id.split(',').map(Id::parse).collect();
+    let ids = ids.filter(|ids| ids.len() <= NAMES_MAX).ok_or_else(invalid)?;
+    let names = state.accounts.names_of(ids).await;
+    Ok(axum::Json(Names { names }))
+}
+
+/// Get any account. For operators and auditors.
+#[utoipa::path(get, path = "/api/v1/admin/users/{id}", tag = "me", params(("id" = String, Path)),
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn get_any(
+    State(state): State<Arc<AccountsState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    state.limits.check_command(&user)?;
+    if !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
+    }
+    let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    let account = state.accounts.command(&id, AccountOp::Read).await?;
+    Ok(axum::Json(AccountBody::from(&*account)))
+}
+
+/// An operator's change to an account.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AdminAccountChange)]
+pub(crate) struct AdministerRequest {
+    /// The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
+    /// without roles can only watch.
+    roles: Option<Vec<String>>,
+    /// Bans the account with this reason. An empty string lifts the ban.
+    blocked: Option<String>,
+}
+
+/// Set an account's roles or ban it. For operators. Recorded in the audit log.
+#[utoipa::path(put, path = "/api/v1/admin/users/{id}", tag = "me",
+    params(("id" = String, Path)), request_body = AdministerRequest,
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn administer(
+    State(state): State<Arc<AccountsState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<AdministerRequest>,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    state.limits.check_command(&user)?;
+    if !user.rights.has(Rights::OPERATOR) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
+    }
+    let target_id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    // The body may have been held back until after a demotion, in order to undo it.
+    state.authorizer.recheck(&user).await?;
+    let before = state.accounts.command(&target_id, AccountOp::Read).await?;
+    let mut commands = Vec::new();
+    if let Some(roles) = &request.roles {
+        let known = "roles: bidder, seller, moderator, auditor, operator";
+        let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
+        let rights = router_auth::rights(roles).ok_or_else(unknown)?;
+        let what = format!("roles of {target_id}: {}", router_auth::roles(rights).join(" "));
+        commands.push((AccountOp::SetRights { rights }, what, None));
+    }
+    let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
+    if let Some(reason) = request.blocked {
+        let reason = Some(reason).filter(|reason| !reason.is_empty());
+        let what = match reason {
+            Some(_) => format!("ban {target_id}"),
+            None => format!("unban {target_id}"),
+        };
+        commands.push((AccountOp::Ban { reason: reason.clone() }, what, reason));
+    }
+    let (mut account, mut entries) = (before.clone(), Vec::new());
+    for (command, what, why) in commands {
+        tracing::info!(who = %user.id, %target_id, ?command, "an operator is changing an account");
+        account = state.accounts.command(&target_id, command).await?;
+        entries.push(state.audit.record(&user, &what, why.as_deref()));
+    }
+    // Bids read no account, so only a revocation takes the bidder role from a token before it expires.
+    if blocked == Some(true) || !account.rights.has(before.rights) {
+        state.revoke_tokens(&target_id);
+    }
+    if let Some(blocked) = blocked {
+        router_live::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
+    }
+    for entry in entries {
+        entry.await?;
+    }
+    Ok(axum::Json(AccountBody::from(&*account)))
+}

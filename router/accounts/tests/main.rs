@@ -1,0 +1,9 @@
+//! Accounts: handles, linked identities, auction lists, data export and push notifications.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+mod export;
+mod handles;
+mod identities;
+mod my_auctions;
+mod push;

@@ -1,0 +1,61 @@
+//! The list of a user's own auctions: when a new auction enters it, and pagination.
+
+use auction::Id;
+use marketplace::account::DEFAULT_RIGHTS;
+use reqwest::Method;
+use router::Options;
+use router_testkit::harness::{TestEdge, TestUser, item, options, send_json};
+use serde_json::json;
+
+#[tokio::test]
+async fn a_cursor_survives_the_removal_of_its_auction() {
+    let kit = TestEdge::new().await;
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    let watch = async |id: &str, watching: bool| {
+        let (path, watch) = (format!("/api/v1/me/auctions/{id}"), json!({"watching": watching}));
+        let (status, response) = kit.call(Method::PUT, &path, Some(&ann), watch).await;
+        assert_eq!(status, 204, "{response}");
+    };
+    // Entries with the same time sort by id, descending.
+    for id in ["cup", "jar", "pot"] {
+        kit.live(&seller, id).await;
+        watch(id, true).await;
+    }
+    let mut cursor = String::new();
+    for (id, is_last) in [("pot", false), ("jar", false), ("cup", true)] {
+        let path = format!("/api/v1/me/auctions?limit=1&cursor={cursor}");
+        let (_, page) = kit.call(Method::GET, &path, Some(&ann), json!({})).await;
+        assert_eq!(page["items"][0]["auction"]["id"], id, "{page}");
+        assert_eq!(page["next"].is_null(), is_last, "{page}");
+        cursor = page["next"].as_str().unwrap_or_default().into();
+        watch(id, false).await;
+    }
+}
+
+#[tokio::test]
+async fn a_creation_is_acknowledged_only_once_the_sellers_account_lists_it() {
+    let short_deadline = Options {
+        deadline_ms: 200,
+        ..options()
+    };
+    let kit = TestEdge::with(short_deadline).await;
+    let member = kit.member("sue");
+    let id = Id::parse(&member.id).unwrap();
+    let (token, _) = kit.edge.tokens().mint(&id, "sue", DEFAULT_RIGHTS).unwrap();
+    let sue = TestUser { token, ..member };
+    let create = async || {
+        let request = kit.http.post(kit.url("/api/v1/auctions")).bearer_auth(&sue.token);
+        send_json(request.header("idempotency-key", "k").json(&item("tea"))).await
+    };
+
+    kit.fake.accounts.reject_writes(true);
+    let (status, problem) = create().await;
+    assert_eq!(status, 504, "{problem}");
+
+    kit.fake.accounts.reject_writes(false);
+    let (status, created) = create().await;
+    assert_eq!(status, 201, "{created}");
+    let path = "/api/v1/me/auctions";
+    let (_, page) = kit.call(Method::GET, path, Some(&sue), json!({})).await;
+    assert_eq!(page["items"][0]["auction"]["id"], "tea", "{page}");
+}

@@ -1,0 +1,285 @@
+//! Web Push, end to end: a local push service decrypts each message as a browser would.
+
+use auction::{Action, Id};
+use axum::{
+    body::Bytes,
+    extract::State,
+    http::{HeaderMap, StatusCode},
+    routing::post,
+};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use marketplace::account::{AccountOp, PushSubscription, Relations};
+use reqwest::Method;
+use router::Options;
+use router_testkit::{
+    fake::accounts::sign_in,
+    harness::{TestEdge, TestUser, options},
+};
+use serde_json::{Value, json};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use testkit::timing;
+use tokio::{net::TcpListener, sync::mpsc, time::timeout};
+use web_push_native::{
+    Auth, decrypt,
+    p256::{SecretKey, elliptic_curve::sec1::ToEncodedPoint},
+};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const AUTH: [u8; 16] = [7; 16];
+
+type Posted = (HeaderMap, Bytes);
+
+/// A push service that accepts `/ann` and returns 404 for other endpoints.
+async fn service() -> (String, mpsc::UnboundedReceiver<Posted>) {
+    let (posted, received) = mpsc::unbounded_channel();
+    let take = |State(posted): State<mpsc::UnboundedSender<Posted>>, headers: HeaderMap, body: Bytes| async move {
+        posted.send((headers, body)).unwrap();
+        StatusCode::CREATED
+    };
+    let app = axum::Router::new().route("/ann", post(take)).with_state(posted);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let origin = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, app).await });
+    (origin, received)
+}
+
+fn id(text: &str) -> Id {
+    Id::parse(text).unwrap()
+}
+
+/// A browser with no page open.
+struct Browser {
+    origin: String,
+    received: mpsc::UnboundedReceiver<Posted>,
+    key: SecretKey,
+    /// The edge's VAPID key.
+    ours: String,
+}
+
+impl Browser {
+    /// The command that subscribes this browser at `path`.
+    fn subscription(&self, path: &str) -> AccountOp {
+        let to = PushSubscription {
+            endpoint: format!("{}{path}", self.origin),
+            key: BASE64.encode(self.key.public_key().to_encoded_point(false)),
+            auth: BASE64.encode(AUTH),
+            vapid_key: self.ours.clone(),
+        };
+        AccountOp::SetPush {
+            session: id("s"),
+            to: Some(to),
+        }
+    }
+
+    /// The next notification, decrypted.
+    async fn next(&mut self) -> Value {
+        let (headers, body) = timeout(timing::limit(TIMEOUT), self.received.recv())
+            .await
+            .unwrap()
+            .unwrap();
+        assert_eq!(headers["content-encoding"], "aes128gcm");
+        assert!(headers["authorization"].to_str().unwrap().starts_with("vapid t="));
+        let text = decrypt(body.to_vec(), &self.key, &Auth::from(AUTH)).unwrap();
+        serde_json::from_slice(&text).unwrap()
+    }
+}
+
+/// An edge with a short polling interval, and a browser.
+async fn setup() -> (TestEdge, Browser) {
+    let (origin, received) = service().await;
+    let kit = TestEdge::with(Options {
+        push: router::PushOptions::allowing([origin.as_str()]),
+        intervals: router::TaskIntervals {
+            push_poll_ms: 10,
+            ..Default::default()
+        },
+        ..options()
+    })
+    .await;
+    let (_, ours) = kit.get("/api/v1/push").await;
+    let browser = Browser {
+        origin,
+        received,
+        key: SecretKey::from_slice(&[3; 32]).unwrap(),
+        ours: ours["key"].as_str().unwrap().into(),
+    };
+    (kit, browser)
+}
+
+/// An auction that begins in a minute.
+async fn begins_soon(kit: &TestEdge, seller: &TestUser) {
+    kit.draft(seller, "tea").await;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let body = json!({"start_at_ms": now.as_millis() as u64 + 60_000});
+    let path = "/api/v1/auctions/tea/schedule";
+    let (status, response) = kit.call(Method::POST, path, Some(seller), body).await;
+    assert_eq!(status, 200, "{response}");
+}
+
+#[tokio::test]
+async fn a_subscriber_is_notified_about_their_auctions() {
+    let (kit, mut browser) = setup().await;
+    let seller = kit.guest("seller").await;
+    begins_soon(&kit, &seller).await;
+    let (ann, session) = (id("m-ann"), id("s"));
+    let watches = AccountOp::Relate {
+        auction: id("tea"),
+        add: Relations::WATCHES,
+        drop: Relations::default(),
+    };
+    for command in [sign_in("ann"), watches, browser.subscription("/ann")] {
+        kit.fake.accounts.apply(&ann, command).unwrap();
+    }
+    let response = browser.next().await;
+    assert_eq!(
+        response,
+        json!({"kind": "soon", "auction": "tea", "title": "A teapot", "price": 1_000, "currency": "KRW"})
+    );
+    let (_, body) = kit
+        .call(Method::POST, "/api/v1/auctions/tea/start", Some(&seller), json!({}))
+        .await;
+    assert_eq!(body["phase"], "live");
+    assert_eq!(browser.next().await["kind"], "begun");
+    kit.fake.act("tea", "m-ann", Action::Bid { amount: 1_000 });
+    kit.fake.act("tea", "bob", Action::Bid { amount: 1_500 });
+    let response = browser.next().await;
+    assert_eq!(
+        (&response["kind"], &response["price"]),
+        (&json!("outbid"), &json!(1_500))
+    );
+    kit.fake.act("tea", "m-ann", Action::Bid { amount: 2_000 });
+    // The push service no longer knows the subscription, so the account must drop it.
+    kit.fake.accounts.apply(&ann, browser.subscription("/gone")).unwrap();
+    kit.fake.advance(70_000);
+    kit.fake
+        .accounts
+        .wait_for_command(&AccountOp::SetPush { session, to: None })
+        .await;
+    assert!(browser.received.try_recv().is_err(), "no notification was sent twice");
+}
+
+#[tokio::test]
+async fn the_next_bidder_is_notified_of_an_offer() {
+    let (kit, mut browser) = setup().await;
+    kit.fake.run_jobs();
+    let seller = kit.guest("seller").await;
+    let [cyd, ann, bob] = ["cyd", "ann", "bob"].map(|name| kit.member(name));
+    kit.live(&seller, "tea").await;
+    for (who, amount) in [(&cyd, 1_000), (&ann, 1_100), (&bob, 1_500)] {
+        kit.fake.act("tea", &who.id, Action::Bid { amount });
+    }
+    kit.fake.advance(60_000);
+    // They share a browser.
+    for who in [&cyd, &ann] {
+        kit.fake
+            .accounts
+            .apply(&id(&who.id), browser.subscription("/ann"))
+            .unwrap();
+    }
+    for (who, step, status, price) in [
+        (&bob, "decline", 200, None),
+        (&seller, "offer", 200, Some(1_100)),
+        // A double click notifies once.
+        (&seller, "offer", 409, None),
+        (&ann, "decline", 200, None),
+        (&seller, "offer", 200, Some(1_000)),
+    ] {
+        let (path, wanted) = ("/api/v1/auctions/tea/order", json!({ "step": step }));
+        let (got, order) = kit.call(Method::POST, path, Some(who), wanted).await;
+        assert_eq!(got.as_u16(), status, "{step}: {order}");
+        if let Some(price) = price {
+            assert_eq!(
+                browser.next().await,
+                json!({"kind": "offered", "auction": "tea", "title": "A teapot", "price": price, "currency": "KRW"})
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_buyer_is_notified_once_of_a_run_of_messages_and_when_the_seller_reports_delivery() {
+    let (kit, mut browser) = setup().await;
+    kit.fake.run_jobs();
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    kit.live(&seller, "tea").await;
+    kit.fake.act("tea", &ann.id, Action::Bid { amount: 1_000 });
+    kit.fake.advance(60_000);
+    kit.fake.finish_jobs().await;
+    kit.fake
+        .accounts
+        .apply(&id(&ann.id), browser.subscription("/ann"))
+        .unwrap();
+    for who in [&seller, &seller, &ann] {
+        let sent = kit.call(
+            Method::POST,
+            "/api/v1/orders/tea/messages",
+            Some(who),
+            json!({"text": "Hello"}),
+        );
+        assert_eq!(sent.await.0, 200);
+        kit.fake.finish_jobs().await;
+    }
+    assert_eq!(
+        browser.next().await,
+        json!({"kind": "message", "auction": "tea", "offer": 1, "title": "A teapot"})
+    );
+    assert!(browser.received.try_recv().is_err());
+
+    let steps = [
+        (&ann, json!({"step": "pay", "method": "card"})),
+        (&seller, json!({"step": "settle"})),
+    ];
+    for (who, step) in steps {
+        let taken = kit.call(Method::POST, "/api/v1/auctions/tea/order", Some(who), step);
+        assert_eq!(taken.await.0, 200);
+        kit.fake.finish_jobs().await;
+    }
+    assert_eq!(
+        browser.next().await,
+        json!({"kind": "delivered", "auction": "tea", "offer": 1, "title": "A teapot"})
+    );
+}
+
+#[tokio::test]
+async fn a_follower_is_notified_about_a_show() {
+    let (kit, mut browser) = setup().await;
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    kit.fake
+        .accounts
+        .apply(&id(&ann.id), browser.subscription("/ann"))
+        .unwrap();
+    router_testkit::shows::store_follow(&kit, &ann.id, &seller);
+    router_testkit::shows::go_live(&kit, &seller, "tea").await;
+    let message = browser.next().await;
+    assert_eq!(json!([message["kind"], message["title"]]), json!(["live", "tea"]));
+}
+
+#[tokio::test]
+async fn a_reminder_is_pushed_once() {
+    let (kit, mut browser) = setup().await;
+    kit.fake.run_jobs();
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    let subscribe = browser.subscription("/ann");
+    kit.fake.accounts.apply(&id(&ann.id), subscribe).unwrap();
+    let send = async |method: Method, path: &str, who: &TestUser, body: Value| {
+        let (status, reply) = kit.call(method, &format!("/api/v1/{path}"), Some(who), body).await;
+        assert!(status.is_success(), "{path}: {reply}");
+        kit.fake.finish_jobs().await;
+        reply
+    };
+    let show = send(Method::POST, "shows", &seller, json!({"title": "Tea"})).await;
+    let [lots, next] = ["lots", "next"].map(|action| format!("shows/{}/{action}", show["id"].as_str().unwrap()));
+    for lot in ["cup", "pot"] {
+        kit.draft(&seller, lot).await;
+        send(Method::POST, &lots, &seller, json!({"auction": lot})).await;
+    }
+    send(Method::PUT, "me/reminders/pot", &ann, json!({})).await;
+    for _ in 0..2 {
+        send(Method::POST, &next, &seller, json!({})).await;
+        kit.fake.advance(60_000);
+        kit.fake.finish_jobs().await;
+    }
+    let expected = json!({"kind": "reminder", "show": show["id"], "auction": "pot", "title": "A teapot"});
+    assert_eq!(browser.next().await, expected);
+    assert!(browser.received.try_recv().is_err());
+}

@@ -1,0 +1,54 @@
+//! Periodically probes the item media store and the identity providers.
+//!
+//! The edge uses them only occasionally, so a probe lets operators see an outage before users do. Redis and the archive
+//! report their own failures. The results only produce warnings and never block a request.
+
+use parking_lot::Mutex;
+use router_auth::login::{LoginError, ProviderEntry};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+use tokio::time;
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The dependencies to probe, and the latest results.
+pub struct DependencyProbe {
+    pub providers: Arc<Vec<ProviderEntry>>,
+    pub store: Option<media_store::MediaStore>,
+    pub warnings: Mutex<Vec<String>>,
+}
+
+/// Runs until the edge is dropped.
+pub async fn run(state: Weak<DependencyProbe>) {
+    loop {
+        let Some(state) = state.upgrade() else { return };
+        let warnings = probe(&state).await;
+        *state.warnings.lock() = warnings;
+        drop(state);
+        time::sleep(PROBE_INTERVAL).await;
+    }
+}
+
+/// Returns a warning for each unreachable dependency.
+async fn probe(state: &DependencyProbe) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(store) = &state.store {
+        let result = time::timeout(PROBE_TIMEOUT, store.ping()).await;
+        if !matches!(result, Ok(Ok(()))) {
+            warnings.push("the item media store is unavailable: uploads and downloads fail".to_owned());
+        }
+    }
+    for entry in state.providers.iter() {
+        let result = time::timeout(PROBE_TIMEOUT, entry.provider.probe()).await;
+        let problem = match result {
+            Ok(Ok(())) => continue,
+            Ok(Err(LoginError::Invalid(why))) => format!("misconfigured ({why})"),
+            _ => "unavailable".to_owned(),
+        };
+        warnings.push(format!("{} is {problem}: new logins fail", entry.label));
+    }
+    warnings
+}

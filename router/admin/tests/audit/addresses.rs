@@ -1,0 +1,158 @@
+//! Every route that shows a buyer's address to somebody else records the read.
+
+use super::{KIND, Outage, wait_for_entries};
+use auction::Rights;
+use reqwest::Method;
+use router::ports::Records as _;
+use router_testkit::{
+    harness::TestUser,
+    shop::{STREET, Shop},
+    staff::{audit_log, call, staff},
+};
+use serde_json::{Value, json};
+
+const WINDOW_MS: u64 = 15 * 60_000;
+
+/// A shop in which `ann` has checked out `jar` and `pot`, but not `cup`.
+async fn shop_with_orders() -> (Shop, TestUser) {
+    let shop = Shop::at_version(6).await;
+    let ann = shop.edge.member("ann");
+    for (minute, lot) in [(1, "jar"), (2, "pot"), (3, "cup")] {
+        shop.sell_and_archive(lot, lot, &ann, minute).await;
+    }
+    for lot in ["jar", "pot"] {
+        shop.check_out(lot, &ann).await;
+    }
+    (shop, ann)
+}
+
+fn has_address(body: &Value) -> bool {
+    body.to_string().contains(STREET)
+}
+
+#[tokio::test]
+async fn each_reading_route_writes_one_entry_without_the_address() {
+    let (shop, _) = shop_with_orders().await;
+    let (seller, operator) = (&shop.seller, &shop.staff(Rights::OPERATOR));
+    let mut expected = Vec::new();
+    for (who, path, what) in [
+        (seller, "orders/jar", "order jar: read the address"),
+        (seller, "me/sales", "orders pot jar: read the addresses"),
+        (seller, "me/sales.csv", "export sales.csv: read the addresses"),
+        (seller, "me/sales.xlsx", "export sales.xlsx: read the addresses"),
+        (operator, "orders/jar", "order jar: read the address"),
+        (operator, "admin/orders", "orders pot jar: read the addresses"),
+    ] {
+        shop.edge.fake.skip_wall_time(WINDOW_MS);
+        shop.get(path, who).await;
+        expected.insert(0, format!("{}: {what}", who.id));
+        assert_eq!(audit_log(&shop.edge, "kind=read").await, expected, "{path}");
+    }
+    assert!(audit_log(&shop.edge, "kind=action").await.is_empty());
+    for record in shop.edge.fake.led_records(KIND) {
+        let stored = str::from_utf8(&record.value).unwrap();
+        assert!(!stored.contains(STREET) && !stored.contains("1234-5678"), "{stored}");
+    }
+}
+
+#[tokio::test]
+async fn the_owner_and_responses_without_an_address_write_no_entry() {
+    let (shop, ann) = shop_with_orders().await;
+    for path in ["orders/jar", "orders/jar/quote", "me/purchases", "me/export"] {
+        assert!(has_address(&shop.get(path, &ann).await), "{path}");
+    }
+    let (seller, operator) = (&shop.seller, &shop.staff(Rights::OPERATOR));
+    for (who, path) in [
+        (seller, "orders/cup"),
+        (seller, "orders/jar/history"),
+        (seller, "auctions/jar/order"),
+        (seller, "orders"),
+        (operator, "auctions/jar/order"),
+        (operator, "orders?who=all"),
+        (operator, "me/sales.csv"),
+        (&shop.staff(Rights::AUDITOR), "admin/orders"),
+    ] {
+        assert!(!has_address(&shop.get(path, who).await), "{path}");
+    }
+    assert!(audit_log(&shop.edge, "").await.is_empty());
+}
+
+#[tokio::test]
+async fn repeated_reads_share_an_entry_but_other_orders_readers_and_exports_do_not() {
+    let (shop, _) = shop_with_orders().await;
+    let (seller, operator) = (&shop.seller, &shop.staff(Rights::OPERATOR));
+    for path in ["orders/jar", "me/sales", "orders/pot", "me/sales.csv"] {
+        shop.get(path, seller).await;
+        shop.get(path, seller).await;
+    }
+    shop.act("jar", seller, "confirm_payment", "paid").await;
+    shop.get("orders/jar", operator).await;
+    let export = format!("{}: export sales.csv: read the addresses", seller.id);
+    let read = |who: &TestUser, lot: &str| format!("{}: order {lot}: read the address", who.id);
+    assert_eq!(
+        audit_log(&shop.edge, "").await,
+        [
+            read(operator, "jar"),
+            export.clone(),
+            export,
+            read(seller, "pot"),
+            read(seller, "jar")
+        ]
+    );
+}
+
+#[tokio::test]
+async fn the_response_to_an_action_counts_as_a_read() {
+    let (shop, _) = shop_with_orders().await;
+    let (seller, operator) = (&shop.seller, &shop.staff(Rights::OPERATOR));
+    assert!(has_address(&shop.act("jar", seller, "confirm_payment", "paid").await));
+    wait_for_entries(&shop.edge, 1).await;
+    assert!(has_address(&shop.act("pot", operator, "confirm_payment", "paid").await));
+    assert_eq!(
+        audit_log(&shop.edge, "").await,
+        [
+            "olga: order pot: read the address".into(),
+            "olga: order pot: ConfirmPayment".into(),
+            format!("{}: order jar: read the address", seller.id),
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
+    let (shop, ann) = shop_with_orders().await;
+    let message = json!({"text": "hello"});
+    shop.ok(Method::POST, "orders/jar/messages", &ann, message).await;
+    let (edge, outage) = Outage::edge(&shop.edge.fake, &[1, 2], false).await;
+    let (seller, operator) = (&shop.seller, &staff(&edge, "olga", Rights::OPERATOR));
+    let get = async |who: &TestUser, path: &str| call(&edge, Method::GET, path, who, json!({})).await;
+    let refused = [
+        (operator, "orders/jar"),
+        (operator, "orders/jar/messages"),
+        (seller, "me/sales"),
+        (seller, "me/sales.csv"),
+    ];
+    for (status, body) in futures_util::future::join_all(refused.map(|(who, path)| get(who, path))).await {
+        let names_cause = body["detail"].as_str().is_some_and(|text| text.contains("audit log"));
+        assert!(status == 503 && names_cause && !has_address(&body), "{status} {body}");
+    }
+
+    assert!(has_address(&get(&ann, "orders/jar").await.1));
+    edge.live(seller, "tea").await;
+    assert_eq!(edge.bid("tea", &ann, "k", 1_000).await.0, 200);
+    let confirm = json!({"action": "confirm_payment"});
+    let (status, order) = call(&edge, Method::POST, "orders/pot/actions", seller, confirm).await;
+    assert!(status == 200 && has_address(&order), "{order}");
+
+    // The seller's entry has waited. A refused read left none, and does not count as recorded.
+    outage.end();
+    wait_for_entries(&edge, 1).await;
+    assert_eq!(get(operator, "orders/jar").await.0, 200);
+    assert_eq!(
+        audit_log(&edge, "").await,
+        [
+            "olga: order jar: read the address".into(),
+            format!("{}: order pot: read the address", seller.id)
+        ]
+    );
+}

@@ -1,0 +1,139 @@
+//! Login through external identity providers: the OAuth 2 authorization code flow with PKCE.
+//!
+//! ```text
+//!   page --/auth/google?back=/a/x--> edge --flow cookie, redirect--> provider: user consents
+//!                                     ^                                        |
+//!        page <--back#signed-in=KEY-- edge <--/auth/google/callback?code&state-'
+//!                                      |--code, verifier--> provider --ID token--> account's shard: new session
+//! ```
+//!
+//! Edges keep no state between the two requests. State, nonce and verifier are derived from the cookie and the cluster
+//! secret (see [`flow_state`]), so any edge behind the same address can finish a flow, and a forged callback matches no
+//! cookie.
+//!
+//! A user is identified by issuer and subject, never by email address, so control of a mailbox cannot take over an
+//! account. There are no passwords.
+
+pub mod client;
+pub mod flow_state;
+pub mod link;
+pub(crate) mod naver;
+pub(crate) mod oidc;
+#[cfg(test)]
+mod tests;
+
+pub use oidc::percent_encode;
+
+use async_trait::async_trait;
+use auction::Id;
+use flow_state::LoginFlow;
+use router_core::options::{LoginProtocol, ProviderOptions, SecretString};
+use std::{sync::Arc, time::Duration};
+
+/// An identity that a provider has authenticated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifiedIdentity {
+    pub issuer: String,
+    pub subject: String,
+    pub name: Option<String>,
+    /// Only for staff to find the account. It may be unverified.
+    pub email: Option<String>,
+}
+
+impl VerifiedIdentity {
+    /// The account id, a hash of issuer and subject.
+    pub fn id(&self) -> Option<Id> {
+        let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+        // The length prefix makes the concatenation unambiguous.
+        hash.update(&(self.issuer.len() as u64).to_le_bytes());
+        hash.update(self.issuer.as_bytes());
+        hash.update(self.subject.as_bytes());
+        Id::parse(&format!("m-{}", &hex::encode(hash.finish())[..32]))
+    }
+}
+
+/// Why a login failed. The user gets the code, and the log gets the message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LoginError {
+    /// The user or the provider denied the request.
+    #[error("the provider refused: {0}")]
+    Denied(String),
+    /// The provider is unreachable or sent an invalid response.
+    #[error("provider error: {0}")]
+    Provider(String),
+    /// The response failed validation or belongs to another flow.
+    #[error("validation failed: {0}")]
+    Invalid(&'static str),
+}
+
+impl LoginError {
+    /// The error code for the page.
+    pub fn code(&self) -> &'static str {
+        match self {
+            LoginError::Denied(_) => "denied",
+            LoginError::Provider(_) => "provider",
+            LoginError::Invalid(_) => "unproven",
+        }
+    }
+}
+
+/// An identity provider.
+#[async_trait]
+pub trait Provider: Send + Sync {
+    /// The authorization URL to redirect the browser to.
+    async fn authorization_url(&self, flow: &LoginFlow, hint: Option<&str>) -> Result<String, LoginError>;
+    /// Exchanges an authorization code for an identity. `issuer` is the callback's `iss` parameter (RFC 9207).
+    async fn exchange_code(
+        &self,
+        flow: &LoginFlow,
+        code: &str,
+        issuer: Option<&str>,
+    ) -> Result<VerifiedIdentity, LoginError>;
+    /// Uses this client secret from now on.
+    fn replace_secret(&self, secret: SecretString);
+    /// Checks that the provider is reachable and is the configured issuer, if its protocol allows that.
+    async fn probe(&self) -> Result<(), LoginError> {
+        Ok(())
+    }
+}
+
+/// A configured provider.
+pub struct ProviderEntry {
+    pub id: String,
+    pub label: String,
+    pub issuer: String,
+    pub provider: Arc<dyn Provider>,
+}
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Builds the configured providers.
+pub fn providers(options: &[ProviderOptions]) -> Vec<ProviderEntry> {
+    if options.is_empty() {
+        return Vec::new();
+    }
+    let http = match client::HttpClient::new(REQUEST_TIMEOUT) {
+        Ok(http) => http,
+        Err(error) => {
+            tracing::error!(%error, "failed to create the HTTP client; identity providers are disabled");
+            return Vec::new();
+        }
+    };
+    let entry = |config: &ProviderOptions| ProviderEntry {
+        id: config.id.clone(),
+        label: config.label.clone(),
+        issuer: match &config.protocol {
+            LoginProtocol::Oidc { issuer, .. } => issuer.clone(),
+            LoginProtocol::Naver { .. } => naver::ISSUER.into(),
+        },
+        provider: match &config.protocol {
+            LoginProtocol::Oidc {
+                issuer,
+                scope,
+                algorithms,
+            } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, algorithms, config)),
+            LoginProtocol::Naver { login, api } => Arc::new(naver::Naver::new(http.clone(), login, api, config)),
+        },
+    };
+    options.iter().map(entry).collect()
+}

@@ -1,0 +1,316 @@
+//! An OpenID Connect relying party. ID tokens are validated as in OpenID Connect Core 1.0, section 3.1.3.7.
+//!
+//! The discovery document and key set are cached for an hour. An unknown key id triggers a refresh, which handles key
+//! rotation. Refreshes happen at most every ten seconds, even if they fail, so bogus tokens cannot flood the issuer.
+//! Cached keys stay valid while the issuer is slow or down.
+
+use super::{
+    LoginError, Provider, VerifiedIdentity,
+    client::{HttpClient, fetch_json},
+    flow_state::LoginFlow,
+};
+use arc_swap::{ArcSwap, ArcSwapOption};
+use async_trait::async_trait;
+use jsonwebtoken::{
+    Algorithm, DecodingKey, Validation,
+    jwk::{Jwk, JwkSet},
+};
+use router_core::options::{ProviderOptions, SecretString};
+use serde::Deserialize;
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::Mutex, time::Instant};
+
+const METADATA_TTL: Duration = Duration::from_secs(3_600);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+/// Tolerated clock skew.
+const LEEWAY_S: u64 = 60;
+/// From OpenID Connect Core, section 2.
+const SUBJECT_MAX: usize = 255;
+
+pub(crate) struct Oidc {
+    issuer: Arc<Issuer>,
+    client: String,
+    secret: ArcSwap<SecretString>,
+    scope: String,
+    /// Accepted signature algorithms.
+    algorithms: Vec<Algorithm>,
+}
+
+/// An issuer and its cached metadata.
+struct Issuer {
+    http: HttpClient,
+    name: String,
+    metadata: ArcSwapOption<Metadata>,
+    /// Time of the last fetch. Locked during a fetch, so that only one runs.
+    last_fetch: Mutex<Option<Instant>>,
+}
+
+struct Metadata {
+    at: Instant,
+    discovery: DiscoveryDocument,
+    keys: JwkSet,
+}
+
+/// The fields of the discovery document that the edge uses.
+#[derive(Deserialize)]
+struct DiscoveryDocument {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    jwks_uri: String,
+    #[serde(default)]
+    authorization_response_iss_parameter_supported: bool,
+    /// If absent, the default is HTTP Basic authentication.
+    token_endpoint_auth_methods_supported: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+}
+
+#[derive(Deserialize)]
+struct Claims {
+    sub: String,
+    aud: serde_json::Value,
+    azp: Option<String>,
+    nonce: Option<String>,
+    name: Option<String>,
+    nickname: Option<String>,
+    email: Option<String>,
+    preferred_username: Option<String>,
+}
+
+impl Issuer {
+    async fn discovery(&self) -> Result<DiscoveryDocument, LoginError> {
+        let document = format!("{}/.well-known/openid-configuration", self.name.trim_end_matches('/'));
+        let discovery: DiscoveryDocument = fetch_json(self.http.get(&document)).await?;
+        if discovery.issuer != self.name {
+            return Err(LoginError::Invalid("issuer mismatch in the discovery document"));
+        }
+        Ok(discovery)
+    }
+
+    async fn fetch(&self) -> Result<Metadata, LoginError> {
+        let discovery = self.discovery().await?;
+        let keys = fetch_json(self.http.get(&discovery.jwks_uri)).await?;
+        Ok(Metadata {
+            at: Instant::now(),
+            discovery,
+            keys,
+        })
+    }
+
+    /// Fetches the metadata unless that was tried recently, and returns the latest known version.
+    async fn refresh_metadata(self: Arc<Issuer>) -> Result<Arc<Metadata>, LoginError> {
+        let mut last_fetch = self.last_fetch.lock().await;
+        if last_fetch.is_none_or(|at| at.elapsed() >= MIN_REFRESH_INTERVAL) {
+            let fetched = self.fetch().await;
+            *last_fetch = Some(Instant::now());
+            match fetched {
+                Ok(metadata) => self.metadata.store(Some(Arc::new(metadata))),
+                Err(failure) => {
+                    tracing::warn!(issuer = self.name, %failure, "failed to fetch an issuer's keys; cached keys stay valid");
+                }
+            }
+        }
+        let none = || LoginError::Provider("failed to fetch its keys".into());
+        self.metadata.load_full().ok_or_else(none)
+    }
+}
+
+impl Oidc {
+    pub(super) fn new(
+        http: HttpClient,
+        issuer: &str,
+        scope: &str,
+        algorithms: &[String],
+        options: &ProviderOptions,
+    ) -> Oidc {
+        crate::install();
+        Oidc {
+            issuer: Arc::new(Issuer {
+                http,
+                name: issuer.into(),
+                metadata: ArcSwapOption::empty(),
+                last_fetch: Mutex::new(None),
+            }),
+            client: options.client_id.clone(),
+            secret: ArcSwap::from_pointee(options.secret.clone()),
+            scope: scope.into(),
+            algorithms: algorithms.iter().filter_map(|name| name.parse().ok()).collect(),
+        }
+    }
+
+    /// Returns the issuer's metadata. `refresh` bypasses the cache.
+    async fn metadata(&self, refresh: bool) -> Result<Arc<Metadata>, LoginError> {
+        let cached = self.issuer.metadata.load_full().filter(|_| !refresh);
+        if let Some(metadata) = cached.as_ref().filter(|metadata| metadata.at.elapsed() < METADATA_TTL) {
+            return Ok(metadata.clone());
+        }
+        // A separate task, so that one cancelled request does not abort the fetch for other waiters.
+        let task = tokio::spawn(self.issuer.clone().refresh_metadata());
+        match cached {
+            // Serve stale metadata while it is revalidated.
+            Some(metadata) => Ok(metadata),
+            None => task.await.map_err(|error| LoginError::Provider(error.to_string()))?,
+        }
+    }
+
+    /// The key with this id, or the issuer's only key if the token names none.
+    async fn key(&self, kid: Option<&str>) -> Result<Jwk, LoginError> {
+        for refresh in [false, true] {
+            let metadata = self.metadata(refresh).await?;
+            let keys = &metadata.keys;
+            let key = match kid {
+                Some(kid) => keys.find(kid),
+                None => keys.keys.first().filter(|_| keys.keys.len() == 1),
+            };
+            if let Some(key) = key {
+                return Ok(key.clone());
+            }
+        }
+        Err(LoginError::Invalid("unknown signing key"))
+    }
+
+    async fn claims(&self, token: &str, flow: &LoginFlow) -> Result<Claims, LoginError> {
+        let header = jsonwebtoken::decode_header(token).map_err(|_| LoginError::Invalid("malformed ID token"))?;
+        if !self.algorithms.contains(&header.alg) {
+            return Err(LoginError::Invalid("unsupported signature algorithm"));
+        }
+        let secret = self.secret.load_full();
+        let key = match header.alg {
+            Algorithm::HS256 if secret.0.is_empty() => return Err(LoginError::Invalid("HS256 without a secret")),
+            // The key is the client secret (OpenID Connect Core, section 10.1), never a published key.
+            Algorithm::HS256 => DecodingKey::from_secret(secret.0.as_bytes()),
+            _ => {
+                let key = self.key(header.kid.as_deref()).await?;
+                DecodingKey::from_jwk(&key).map_err(|_| LoginError::Invalid("unusable signing key"))?
+            }
+        };
+        let mut validation = Validation::new(header.alg);
+        validation.set_issuer(&[&self.issuer.name]);
+        validation.set_audience(&[&self.client]);
+        validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
+        validation.leeway = LEEWAY_S;
+        validation.validate_nbf = true;
+        let claims = jsonwebtoken::decode::<Claims>(token, &key, &validation)
+            .map_err(|error| LoginError::Invalid(crate::describe_jwt_error(&error)))?
+            .claims;
+        let several = claims.aud.as_array().is_some_and(|all| all.len() > 1);
+        match &claims.azp {
+            Some(azp) if *azp != self.client => return Err(LoginError::Invalid("azp mismatch")),
+            None if several => return Err(LoginError::Invalid("multiple audiences without azp")),
+            _ => {}
+        }
+        if claims.nonce.as_deref() != Some(&flow.nonce) {
+            return Err(LoginError::Invalid("nonce mismatch"));
+        }
+        if claims.sub.is_empty() || claims.sub.len() > SUBJECT_MAX {
+            return Err(LoginError::Invalid("no subject"));
+        }
+        Ok(claims)
+    }
+}
+
+#[async_trait]
+impl Provider for Oidc {
+    fn replace_secret(&self, secret: SecretString) {
+        self.secret.store(secret.into());
+    }
+
+    async fn authorization_url(&self, flow: &LoginFlow, hint: Option<&str>) -> Result<String, LoginError> {
+        let metadata = self.metadata(false).await?;
+        let challenge = flow.challenge();
+        let mut query = vec![
+            ("response_type", "code"),
+            ("client_id", &self.client),
+            ("redirect_uri", &flow.redirect),
+            ("scope", &self.scope),
+            ("state", &flow.state),
+            ("nonce", &flow.nonce),
+            ("code_challenge", &challenge),
+            ("code_challenge_method", "S256"),
+        ];
+        query.extend(hint.map(|hint| ("login_hint", hint)));
+        with_query(&metadata.discovery.authorization_endpoint, &query)
+    }
+
+    async fn exchange_code(
+        &self,
+        flow: &LoginFlow,
+        code: &str,
+        issuer: Option<&str>,
+    ) -> Result<VerifiedIdentity, LoginError> {
+        let metadata = self.metadata(false).await?;
+        let discovery = &metadata.discovery;
+        // Prevents a mix-up attack, in which one issuer's code is sent to another.
+        match issuer {
+            Some(issuer) if issuer != self.issuer.name => {
+                return Err(LoginError::Invalid("issuer mismatch in the callback"));
+            }
+            None if discovery.authorization_response_iss_parameter_supported => {
+                return Err(LoginError::Invalid("the callback has no iss parameter"));
+            }
+            _ => {}
+        }
+        let secret = self.secret.load_full();
+        let mut form = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &flow.redirect),
+            ("code_verifier", &flow.verifier),
+        ];
+        let mut request = self.issuer.http.post(&discovery.token_endpoint);
+        let methods = discovery.token_endpoint_auth_methods_supported.as_ref();
+        let takes_header = methods.is_none_or(|all| all.iter().any(|method| method == "client_secret_basic"));
+        if secret.0.is_empty() {
+            form.push(("client_id", &self.client));
+        } else if !takes_header {
+            form.extend([("client_id", &*self.client), ("client_secret", &*secret.0)]);
+        } else {
+            // The credentials are form-encoded first (RFC 6749, section 2.3.1).
+            request = request.basic_auth(percent_encode(&self.client), Some(percent_encode(&secret.0)));
+        }
+        let request = request
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(form_encode(&form));
+        let tokens: Tokens = fetch_json(request).await?;
+        let claims = self.claims(&tokens.id_token, flow).await?;
+        Ok(VerifiedIdentity {
+            issuer: self.issuer.name.clone(),
+            subject: claims.sub,
+            name: claims.name.or(claims.nickname).or(claims.preferred_username),
+            email: claims.email,
+        })
+    }
+
+    async fn probe(&self) -> Result<(), LoginError> {
+        self.issuer.discovery().await.map(drop)
+    }
+}
+
+/// Appends query parameters to a URL, which may already have some.
+pub(super) fn with_query(url: &str, query: &[(&str, &str)]) -> Result<String, LoginError> {
+    if !url.starts_with("https://") && !url.starts_with("http://") {
+        return Err(LoginError::Provider("invalid endpoint URL".into()));
+    }
+    let mark = if url.contains('?') { '&' } else { '?' };
+    Ok(format!("{url}{mark}{}", form_encode(query)))
+}
+
+pub(super) fn form_encode(pairs: &[(&str, &str)]) -> String {
+    let pairs = pairs
+        .iter()
+        .map(|(name, value)| format!("{name}={}", percent_encode(value)));
+    pairs.collect::<Vec<_>>().join("&")
+}
+
+/// Percent-encodes everything but unreserved characters (RFC 3986).
+pub fn percent_encode(text: &str) -> String {
+    let encode = |byte: u8| match byte {
+        b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}

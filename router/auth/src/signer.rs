@@ -1,0 +1,118 @@
+//! HMAC-SHA256 signatures for values that round-trip through clients, and values derived from them.
+//!
+//! The key is derived from the cluster secret, so any edge verifies what another signed. After a rotation the newest
+//! key signs and the old ones still verify. Every signature covers a purpose string, so a value signed for one purpose
+//! is invalid for another.
+
+use arc_swap::ArcSwap;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use ring::hmac;
+use router_core::options::{Options, Secret};
+use std::sync::Arc;
+
+/// Holds the cluster's keys, newest first.
+pub struct Signer(ArcSwap<Vec<hmac::Key>>);
+
+/// A verified value and the key that signed it.
+pub struct VerifiedValue<'a> {
+    pub text: &'a str,
+    key: hmac::Key,
+}
+
+impl Signer {
+    pub fn new(options: &Options) -> Signer {
+        Signer(ArcSwap::from_pointee(keys(&options.secrets())))
+    }
+
+    /// Rotates the keys: the first secret signs, and all of them verify.
+    pub fn replace(&self, secrets: &[Secret]) {
+        self.0.store(Arc::new(keys(secrets)));
+    }
+
+    /// Returns `text.SIGNATURE`. The text is not encrypted and must not contain control characters.
+    pub fn sign(&self, purpose: &str, text: &str) -> String {
+        self.0
+            .load()
+            .first()
+            .map_or_else(String::new, |key| format!("{text}.{}", derive(key, purpose, text)))
+    }
+
+    /// Verifies a value that was signed for the same purpose.
+    pub fn verify<'a>(&self, purpose: &str, signed: &'a str) -> Option<VerifiedValue<'a>> {
+        let (text, signature) = signed.rsplit_once('.')?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let fits = |key: &&hmac::Key| hmac::verify(key, &message(purpose, text), &signature).is_ok();
+        let key = self.0.load().iter().find(fits)?.clone();
+        Some(VerifiedValue { text, key })
+    }
+}
+
+impl VerifiedValue<'_> {
+    /// Derives a secret value from the text, as 43 base64url characters.
+    pub(crate) fn derive(&self, purpose: &str) -> String {
+        derive(&self.key, purpose, self.text)
+    }
+}
+
+fn keys(secrets: &[Secret]) -> Vec<hmac::Key> {
+    let key = |secret: &Secret| {
+        let master = hmac::Key::new(hmac::HMAC_SHA256, &secret.0);
+        // Domain separation from the key that signs JWTs.
+        hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&master, b"rushroom seals 1").as_ref())
+    };
+    secrets.iter().map(key).collect()
+}
+
+fn message(purpose: &str, text: &str) -> Vec<u8> {
+    [purpose.as_bytes(), b"\n", text.as_bytes()].concat()
+}
+
+fn derive(key: &hmac::Key, purpose: &str, text: &str) -> String {
+    URL_SAFE_NO_PAD.encode(hmac::sign(key, &message(purpose, text)).as_ref())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn signer(secret: &[u8], old: &[&[u8]]) -> Signer {
+        Signer::new(&Options {
+            token_secret: Secret::of(secret),
+            previous_token_secrets: old.iter().map(|old| Secret::of(old)).collect(),
+            ..Options::default()
+        })
+    }
+
+    #[test]
+    fn verification_needs_the_same_key_purpose_and_text() {
+        let ours = signer(b"ours", &[]);
+        let signed = ours.sign("a", "x.1");
+        assert_eq!(ours.verify("a", &signed).unwrap().text, "x.1");
+        let other = signed.replacen("x.1", "x.2", 1);
+        for (case, by, purpose, text) in [
+            ("another text", &ours, "a", other.as_str()),
+            ("another use", &ours, "b", &signed),
+            ("another cluster", &signer(b"theirs", &[]), "a", &signed),
+            ("cut", &ours, "a", &signed[..signed.len() - 1]),
+            ("no seal", &ours, "a", "x.1"),
+            ("empty", &ours, "a", ""),
+        ] {
+            assert!(by.verify(purpose, text).is_none(), "{case}");
+        }
+    }
+
+    #[test]
+    fn old_signatures_verify_after_a_rotation() {
+        let signed = signer(b"old", &[]).sign("a", "x");
+        let rotated = signer(b"new", &[b"old"]);
+        let (before, old) = (rotated.verify("a", &signed).unwrap(), signer(b"old", &[]));
+        assert_eq!(
+            before.derive("state"),
+            old.verify("a", &signed).unwrap().derive("state")
+        );
+        assert!(
+            old.verify("a", &rotated.sign("a", "x")).is_none(),
+            "the newest key signs"
+        );
+    }
+}

@@ -1,0 +1,161 @@
+//! Operations: requests that run as one serializable transaction on one partition, at the leader of its shard.
+//!
+//! Forwarding only saves round trips. An operation is correct on any node, because its commit is conditional on the
+//! partition's head record.
+
+mod locks;
+mod restore;
+pub mod site;
+#[cfg(test)]
+mod tests;
+mod transaction;
+
+pub use restore::Restore;
+pub use transaction::PartitionHead;
+pub use transaction::Transaction;
+
+use crate::{
+    options::Options,
+    ports::Ports,
+    records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
+};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_types::error::{Error, Result};
+use futures_util::future::BoxFuture;
+use locks::PartitionLocks;
+use marketplace::outbox::OUTBOX_VERSION;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::value::RawValue;
+use site::SiteCopy;
+
+/// A transaction on one partition. Its JSON and that of its output cross between nodes, which may run different
+/// releases, so a new field needs a default. Register each operation in its feature's `register`.
+#[async_trait]
+pub trait Operation: Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// The unique name of the operation.
+    const NAME: &'static str;
+    /// Whether it never writes, and so need not queue behind the partition's other operations.
+    const IS_READ_ONLY: bool = false;
+    /// The result.
+    type Output: Serialize + DeserializeOwned + Send;
+
+    /// The partition that it reads and writes.
+    fn partition(&self) -> &Id;
+
+    /// The transaction's body. It may run several times, also after its own commit, so it must recognize a repeat and
+    /// have no effect outside `tx`. An error discards its writes.
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Self::Output>;
+}
+
+/// An operation on its way to the leader.
+#[derive(Serialize, Deserialize)]
+pub struct ForwardedOperation {
+    /// Its [`Operation::NAME`].
+    pub name: String,
+    /// The operation as JSON.
+    pub input: Box<RawValue>,
+}
+
+/// Erases what the host stores about a user outside that user's partition. It must be safe to repeat.
+pub type ErasureHook = for<'a> fn(&'a Context, &'a Id) -> BoxFuture<'a, Result<()>>;
+
+/// What every feature works with.
+pub struct Context {
+    /// The operator's settings.
+    pub options: Options,
+    /// The host's services.
+    pub ports: Ports,
+    /// Linearizable access to single records.
+    pub records: RecordStore,
+    /// The kinds of records that declare `Erasure::Delete`.
+    pub erased_kinds: Vec<&'static str>,
+    /// The host's part of an erasure that is repeated after a restore.
+    pub erasure_hook: Option<ErasureHook>,
+    /// This node's copy of the site's settings.
+    pub site: SiteCopy,
+    locks: PartitionLocks,
+}
+
+impl Context {
+    /// The last two arguments come from the `Registry` of all features.
+    pub fn new(
+        options: Options,
+        ports: Ports,
+        erased_kinds: Vec<&'static str>,
+        erasure_hook: Option<ErasureHook>,
+    ) -> Context {
+        Context {
+            options,
+            records: RecordStore::new(ports.cluster.clone()),
+            ports,
+            erased_kinds,
+            erasure_hook,
+            site: SiteCopy::default(),
+            locks: PartitionLocks::default(),
+        }
+    }
+
+    /// Unix time in milliseconds.
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        self.ports.cluster.now_ms()
+    }
+
+    /// Whether the cluster version has the outbox. Below it, nodes of older releases may share the records.
+    #[must_use]
+    pub fn has_outbox(&self) -> bool {
+        self.ports.cluster.version() >= OUTBOX_VERSION
+    }
+
+    /// Runs an operation at the leader of its partition. After a transient error it may or may not have committed.
+    pub async fn call<O: Operation>(&self, operation: &O) -> Result<O::Output> {
+        if self.has_outbox() {
+            let request = serde_json::value::to_raw_value(operation).and_then(|input| {
+                let name = O::NAME.into();
+                serde_json::to_vec(&ForwardedOperation { name, input })
+            });
+            let request = request.map_err(|_| unreadable(O::NAME))?.into();
+            if let Some(response) = self.ports.cluster.forward(operation.partition(), request).await? {
+                return serde_json::from_slice(&response).map_err(|_| unreadable(O::NAME))?;
+            }
+        }
+        self.execute(operation).await
+    }
+
+    /// Runs an operation on this node.
+    pub(crate) async fn execute<O: Operation>(&self, operation: &O) -> Result<O::Output> {
+        let partition = operation.partition();
+        for attempt in 0..MAX_ATTEMPTS {
+            // A read queues only after a conflict, so that a stream of writes cannot starve it.
+            let _turn = match (O::IS_READ_ONLY, attempt) {
+                (true, 0) => None,
+                _ => Some(self.locks.lock(partition).await),
+            };
+            let mut tx = Transaction::begin(self, partition).await?;
+            let result = operation.apply(&mut tx).await;
+            let is_current = match &result {
+                Ok(_) => tx.commit().await?,
+                Err(error) if error.is_transient() => true,
+                Err(_) => tx.validate().await?,
+            };
+            if is_current {
+                return result;
+            }
+            back_off(&*self.ports.cluster, attempt).await;
+        }
+        Err(contention())
+    }
+}
+
+/// The error of a node that meets the work of cluster version 6 before it has learned of that version.
+pub fn upgrade_pending() -> Error {
+    Error::Unavailable("a node has not seen the cluster upgrade yet".into())
+}
+
+/// The error for a message that this node and the leader do not both understand.
+pub fn unreadable(operation: &str) -> Error {
+    Error::Unavailable(format!(
+        "the shard's leader does not support the operation {operation}; finish the upgrade"
+    ))
+}

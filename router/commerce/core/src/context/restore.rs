@@ -1,0 +1,51 @@
+//! What a shard knows about its own restores. `marketplace::outbox` writes the record before the shard serves anything.
+
+use super::Context;
+use crate::{
+    ports::Consistency,
+    records::{Erasure, Export, Page, RecordKind, Retention},
+};
+use auction::Id;
+use commerce_types::error::Result;
+use marketplace::outbox::shard_partition;
+use serde::{Deserialize, Serialize};
+
+/// A restore or an unsafe recovery of one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restore {
+    /// The Unix time at which it was made. It exceeds that of every earlier restore.
+    pub epoch: u64,
+    /// The shard has lost nothing from before this Unix time.
+    pub since_ms: u64,
+    /// The card processor's charges since then have been compared with the shard's orders.
+    #[serde(default)]
+    pub is_scanned: bool,
+}
+
+impl RecordKind for Restore {
+    const KIND: &'static str = "restore";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("belongs to a shard");
+    const ERASURE: Erasure = Erasure::Keep("holds no personal data");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+impl Restore {
+    /// A number above all that a partition's counter has reached in any history before this restore, given fewer than a
+    /// million numbers a second. It has 16 digits, and is exact in JavaScript.
+    pub(super) fn sequence_floor(self) -> u64 {
+        self.epoch.saturating_mul(1_000)
+    }
+}
+
+impl Context {
+    /// The latest restore of a partition's shard. A deposed leader has it too, because a restore replaces all replicas.
+    pub async fn last_restore(&self, partition: &Id) -> Result<Option<Restore>> {
+        let Some(shard) = shard_partition(self.ports.cluster.shard_number(partition)) else {
+            return Ok(None);
+        };
+        let records = self.records.with_consistency(Consistency::Leader);
+        let last = records.list::<Restore>(&shard, Page::last(1)).await?.pop();
+        Ok(last.map(|stored| stored.value))
+    }
+}

@@ -1,0 +1,208 @@
+//! The site's replicated settings, and this node's copy of them. `crate::site` reads and changes them.
+
+use crate::records::{Erasure, Export, RecordKind, Retention};
+use auction::Currency;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Replaced commissions that are kept. A lot's terms are frozen within moments, so only the latest matter.
+const MAX_EARLIER_COMMISSIONS: usize = 16;
+
+/// The id, English name and Korean name of the categories of a new site.
+const DEFAULT_CATEGORIES: [(&str, &str, &str); 8] = [
+    ("cards", "Trading cards", "트레이딩 카드"),
+    ("collectibles", "Collectibles", "수집품"),
+    ("fashion", "Fashion", "패션"),
+    ("jewelry", "Jewelry and watches", "주얼리·시계"),
+    ("art", "Art and crafts", "미술·공예"),
+    ("electronics", "Electronics", "전자기기"),
+    ("home", "Home", "리빙"),
+    ("other", "Other", "기타"),
+];
+
+/// Who may sell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Selling {
+    /// Every user with the seller role.
+    Open,
+    /// Only those whom an operator has approved as well.
+    Approval,
+}
+
+/// A category of shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Category {
+    /// What shows store.
+    pub id: String,
+    /// The name in English, or in the site's only language.
+    pub name: String,
+    /// The name in Korean, or empty.
+    pub name_ko: String,
+}
+
+/// The settings that an operator edits together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// The site's name.
+    pub name: String,
+    /// The accent colour, as `#rrggbb`.
+    pub accent: Option<String>,
+    /// The currencies of new lots. Empty allows any.
+    pub currencies: Vec<Currency>,
+    /// Overrides `Options::commission_bps`.
+    pub commission_bps: Option<u32>,
+    /// In the order in which they are shown.
+    pub categories: Vec<Category>,
+    /// Who may sell.
+    pub selling: Selling,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        let categories = DEFAULT_CATEGORIES.map(|(id, name, name_ko)| Category {
+            id: id.into(),
+            name: name.into(),
+            name_ko: name_ko.into(),
+        });
+        Settings {
+            name: "Rushroom".into(),
+            accent: None,
+            currencies: Vec::new(),
+            commission_bps: None,
+            categories: categories.into(),
+            selling: Selling::Open,
+        }
+    }
+}
+
+/// A legal document that the site hosts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Document {
+    /// The terms of service.
+    Terms,
+    /// The privacy policy.
+    Privacy,
+}
+
+impl Document {
+    /// The name in URLs and record names.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Document::Terms => "terms",
+            Document::Privacy => "privacy",
+        }
+    }
+}
+
+/// The version of a document that is in force.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publication {
+    /// Versions increase, but not by one. A restore cannot give one to another text.
+    pub version: u64,
+    /// The oldest version whose acceptance still counts.
+    pub consent_version: u64,
+}
+
+/// Identifies the site's logo.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogoRef {
+    /// A hash of the image.
+    pub id: String,
+    /// The width and the height.
+    pub size_px: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct EarlierCommission {
+    until_ms: u64,
+    bps: Option<u32>,
+}
+
+/// What every node knows about the site. The logo and the documents' texts are records of their own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Site {
+    /// Increases with each change of `settings`.
+    pub revision: u64,
+    /// The settings.
+    pub settings: Settings,
+    /// The logo.
+    pub logo: Option<LogoRef>,
+    /// The hosted documents.
+    pub documents: BTreeMap<Document, Publication>,
+    /// Oldest first.
+    earlier_commissions: Vec<EarlierCommission>,
+}
+
+impl RecordKind for Site {
+    const KIND: &'static str = "site";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("belongs to the site");
+    const ERASURE: Erasure = Erasure::Keep("it holds no personal data");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+impl Site {
+    /// Whether a category has this id.
+    #[must_use]
+    pub fn has_category(&self, id: &str) -> bool {
+        self.settings.categories.iter().any(|category| category.id == id)
+    }
+
+    /// The commission that was set at `at_ms`, if one was.
+    pub(crate) fn commission_at(&self, at_ms: u64) -> Option<u32> {
+        let earlier = self.earlier_commissions.iter().find(|earlier| at_ms < earlier.until_ms);
+        earlier.map_or(self.settings.commission_bps, |earlier| earlier.bps)
+    }
+
+    /// Replaces the settings, and remembers the old commission for lots that opened before `now_ms`.
+    pub fn replace_settings(&mut self, settings: Settings, revision: u64, now_ms: u64) {
+        let (earlier, bps) = (&mut self.earlier_commissions, self.settings.commission_bps);
+        if bps != settings.commission_bps {
+            earlier.push(EarlierCommission { until_ms: now_ms, bps });
+            earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_COMMISSIONS));
+        }
+        (self.settings, self.revision) = (settings, revision);
+    }
+}
+
+/// A node's copy of the [`Site`].
+#[derive(Default)]
+pub struct SiteCopy(Mutex<CopyState>);
+
+#[derive(Default)]
+struct CopyState {
+    site: Option<Arc<Site>>,
+    /// The number of edits through this node. Revisions cannot order the copies, because a restore rewinds them.
+    edits: u64,
+}
+
+impl SiteCopy {
+    /// `None` until the first read has succeeded.
+    pub fn get(&self) -> Option<Arc<Site>> {
+        self.0.lock().site.clone()
+    }
+
+    /// What a reader notes before it starts, for [`SiteCopy::store_read`].
+    pub(crate) fn edit_count(&self) -> u64 {
+        self.0.lock().edits
+    }
+
+    /// Keeps the result of a read, unless an edit has overtaken it.
+    pub(crate) fn store_read(&self, site: Arc<Site>, edit_count: u64) {
+        let mut state = self.0.lock();
+        if state.edits == edit_count {
+            state.site = Some(site);
+        }
+    }
+
+    /// Keeps the result of an edit.
+    pub(crate) fn store_edit(&self, site: Arc<Site>) {
+        let mut state = self.0.lock();
+        state.site = Some(site);
+        state.edits += 1;
+    }
+}

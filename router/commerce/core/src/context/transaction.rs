@@ -1,0 +1,226 @@
+//! An optimistic transaction on one partition: buffered writes, and a commit that is conditional on the head record.
+//!
+//! The head covers every record that is only ever written in transactions. Each overwritten record is checked by its
+//! own version too, which covers `RecordStore`'s writes and those of older releases.
+
+use super::{Context, Restore};
+use crate::{
+    ports::Consistency,
+    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, write},
+};
+use auction::Id;
+use commerce_types::{error::Result, record_kind as kind};
+use marketplace::record::{Change, Record, RecordWrite};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use tokio::sync::OnceCell;
+
+/// The record that every transaction of a partition rewrites.
+#[derive(Default, Serialize, Deserialize)]
+pub struct PartitionHead {
+    /// The last number from `Transaction::next_sequence`.
+    sequence: u64,
+}
+
+impl RecordKind for PartitionHead {
+    const KIND: &'static str = "head";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("only a counter");
+    const ERASURE: Erasure = Erasure::Keep("only a counter, whose numbers must never repeat");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+type RecordKey = (&'static str, String);
+
+/// The reads and writes of one attempt of an operation.
+pub struct Transaction<'a> {
+    cx: &'a Context,
+    partition: &'a Id,
+    now_ms: u64,
+    store: RecordStore,
+    /// The head and its version. `None` below cluster version 6, where older nodes would not maintain it.
+    head: Option<(PartitionHead, u64)>,
+    /// The latest restore of the partition's shard, once it has been read.
+    restore: OnceCell<Option<Restore>>,
+    reads: BTreeMap<RecordKey, Option<Record>>,
+    /// Kinds to clear, before `writes`.
+    cleared: Vec<&'static str>,
+    writes: BTreeMap<RecordKey, RecordWrite>,
+    is_forced: bool,
+}
+
+impl<'a> Transaction<'a> {
+    pub(super) async fn begin(cx: &'a Context, partition: &'a Id) -> Result<Transaction<'a>> {
+        let (mut store, mut head) = (cx.records.clone(), None);
+        if cx.has_outbox() {
+            store = store.with_consistency(Consistency::Leader);
+            let stored = store.get::<PartitionHead>(partition, "").await?;
+            head = Some(stored.map_or_else(Default::default, |stored| (stored.value, stored.version)));
+        }
+        Ok(Transaction {
+            cx,
+            partition,
+            now_ms: cx.now_ms(),
+            store,
+            head,
+            restore: OnceCell::new(),
+            reads: BTreeMap::new(),
+            cleared: Vec::new(),
+            writes: BTreeMap::new(),
+            is_forced: false,
+        })
+    }
+
+    /// The settings and ports. Whatever is read through them is outside the transaction.
+    #[must_use]
+    pub fn context(&self) -> &'a Context {
+        self.cx
+    }
+
+    /// The transaction's partition.
+    #[must_use]
+    pub fn partition(&self) -> &'a Id {
+        self.partition
+    }
+
+    /// The Unix time at which this attempt began.
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    /// Whether this transaction runs at cluster version 6 or later. Otherwise it must write only the formats of release
+    /// 0.2.0, its jobs are dropped, and it is serializable only with respect to the records that it writes.
+    #[must_use]
+    pub fn has_outbox(&self) -> bool {
+        self.head.is_some()
+    }
+
+    /// The latest restore of the partition's shard.
+    pub async fn last_restore(&self) -> Result<Option<Restore>> {
+        let read = || self.cx.last_restore(self.partition);
+        self.restore.get_or_try_init(read).await.copied()
+    }
+
+    /// The next number of a counter that belongs to the partition, from 1. Always 0 without the outbox. After a restore
+    /// it skips ahead, so that no number from the discarded history gets another meaning.
+    pub async fn next_sequence(&mut self) -> Result<u64> {
+        let floor = self.last_restore().await?.map_or(0, Restore::sequence_floor);
+        Ok(self.head.as_mut().map_or(0, |(head, _)| {
+            head.sequence = head.sequence.max(floor) + 1;
+            head.sequence
+        }))
+    }
+
+    /// Reads a record, or this transaction's own write to it.
+    pub async fn get<T: RecordKind>(&mut self, name: &str) -> Result<Option<T>> {
+        let record = match self.writes.get(&(T::KIND, name.to_owned())).map(|write| &write.change) {
+            Some(Change::Put(value)) => Some(Record {
+                kind: T::KIND.into(),
+                partition: self.partition.clone(),
+                name: name.into(),
+                version: 0,
+                value: value.clone(),
+            }),
+            Some(Change::Delete | Change::Clear) => None,
+            None if self.cleared.contains(&T::KIND) => None,
+            None => self.read(T::KIND, name).await?,
+        };
+        let stored = record.as_ref().map(kind::decode::<T>).transpose()?;
+        Ok(stored.map(|stored| stored.value))
+    }
+
+    /// Lists records as they were before this transaction's writes.
+    pub async fn list<T: RecordKind>(&mut self, page: Page<'_>) -> Result<Vec<Stored<T>>> {
+        let records = self.store.list_raw(T::KIND, self.partition, page).await?;
+        let decoded = records.iter().map(kind::decode).collect();
+        for record in records {
+            self.reads.entry((T::KIND, record.name.clone())).or_insert(Some(record));
+        }
+        decoded
+    }
+
+    /// Counts records as they were before this transaction's writes.
+    pub async fn count<T: RecordKind>(&mut self) -> Result<u64> {
+        self.store.count::<T>(self.partition).await
+    }
+
+    /// Creates or replaces a record. An unchanged value is not written.
+    pub async fn put<T: RecordKind>(&mut self, name: &str, value: &T) -> Result<()> {
+        let (current, encoded) = (self.read(T::KIND, name).await?, kind::encode(value)?);
+        current.as_ref().map(kind::check_writable::<T>).transpose()?;
+        let is_unchanged = current.as_ref().is_some_and(|record| record.value == encoded);
+        if is_unchanged && !self.cleared.contains(&T::KIND) {
+            self.writes.remove(&(T::KIND, name.to_owned()));
+        } else {
+            let version = current.map_or(0, |record| record.version);
+            self.buffer(T::KIND, name, Some(version), Change::Put(encoded));
+        }
+        Ok(())
+    }
+
+    /// Creates a record whose name has never been used, such as an entry of an append-only list.
+    pub fn append<T: RecordKind>(&mut self, name: &str, value: &T) -> Result<()> {
+        self.buffer(T::KIND, name, Some(0), Change::Put(kind::encode(value)?));
+        Ok(())
+    }
+
+    /// Deletes a record if it exists.
+    pub async fn delete<T: RecordKind>(&mut self, name: &str) -> Result<()> {
+        match self.read(T::KIND, name).await? {
+            Some(record) => self.buffer(T::KIND, name, Some(record.version), Change::Delete),
+            None => drop(self.writes.remove(&(T::KIND, name.to_owned()))),
+        }
+        Ok(())
+    }
+
+    /// Deletes all of the partition's records of one kind.
+    pub fn clear(&mut self, kind: &'static str) {
+        self.writes.retain(|(written, _), _| *written != kind);
+        self.cleared.push(kind);
+    }
+
+    /// Rewrites the head even if nothing else is written, so that every transaction that began earlier must run again.
+    pub fn force_commit(&mut self) {
+        self.is_forced = true;
+    }
+
+    /// Adds a write that needs no format check.
+    pub fn buffer(&mut self, kind: &'static str, name: &str, if_version: Option<u64>, change: Change) {
+        self.writes
+            .insert((kind, name.into()), write(kind, name, if_version, change));
+    }
+
+    async fn read(&mut self, kind: &'static str, name: &str) -> Result<Option<Record>> {
+        let key = (kind, name.to_owned());
+        if let Some(known) = self.reads.get(&key) {
+            return Ok(known.clone());
+        }
+        let record = self.store.get_raw(kind, self.partition, name).await?;
+        self.reads.insert(key, record.clone());
+        Ok(record)
+    }
+
+    /// Whether the reads were current, which a quorum confirms.
+    pub(super) async fn validate(self) -> Result<bool> {
+        let Some((_, version)) = self.head else { return Ok(true) };
+        let current = self.cx.records.get_raw(PartitionHead::KIND, self.partition, "").await?;
+        Ok(current.map_or(0, |record| record.version) == version)
+    }
+
+    /// Applies the writes. Returns `false` after a conflict.
+    pub async fn commit(self) -> Result<bool> {
+        if self.writes.is_empty() && self.cleared.is_empty() && !self.is_forced {
+            return self.validate().await;
+        }
+        let (version, change) = match &self.head {
+            Some((head, version)) => (*version, Change::Put(kind::encode(head)?)),
+            // Only a condition: a write that began before the upgrade must not land after one that began after it.
+            None => (0, Change::Delete),
+        };
+        let mut writes = vec![write(PartitionHead::KIND, "", Some(version), change)];
+        writes.extend(self.cleared.iter().map(|kind| write(kind, "", None, Change::Clear)));
+        writes.extend(self.writes.into_values());
+        self.store.commit(self.partition, writes).await
+    }
+}

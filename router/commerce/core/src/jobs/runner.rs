@@ -1,0 +1,173 @@
+//! The job runner: one task per node, for the shards that the node leads.
+//!
+//! It keeps no durable state. What is due is read from the local replicas each time a job is written, a job finishes,
+//! leadership changes or the earliest timer fires, so a new leader simply carries on.
+
+use super::{JobAttempt, JobBody, JobOutcome};
+use crate::{context::Context, records::write};
+use auction::Id;
+use commerce_types::error::{Error, Result};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use marketplace::{
+    outbox::{JOB_KIND, due_and_body, queue_and_type},
+    record::{Change, Record},
+};
+use parking_lot::Mutex;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    panic::AssertUnwindSafe,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{task::JoinSet, time::sleep};
+
+/// Jobs of one queue that a node runs at a time.
+const QUEUE_CONCURRENCY: usize = 32;
+const FIRST_RETRY_MS: u64 = 100;
+const MAX_RETRY_MS: u64 = 30_000;
+/// Consecutive failures after which a job is reported. Fewer are normal during a failover.
+const FAILURES_TO_REPORT: u32 = 6;
+/// How long a job stays blocked if its outcome cannot be stored, which would otherwise repeat it at once.
+const UNRECORDED_PAUSE: Duration = Duration::from_secs(1);
+const VERSION_RECHECK: Duration = Duration::from_millis(100);
+/// Timers are in wall time, which can step.
+const MAX_SLEEP_MS: u64 = 60_000;
+
+/// Decodes a job's JSON and runs it.
+pub type JobHandler = for<'a> fn(&'a Context, &'a str, JobAttempt<'a>) -> BoxFuture<'a, Result<JobOutcome>>;
+
+/// A job's partition and record name.
+type JobId = (Id, String);
+
+/// Runs the due jobs of the shards that this node leads.
+pub struct JobRunner {
+    cx: Arc<Context>,
+    handlers: BTreeMap<&'static str, JobHandler>,
+    /// For each job that keeps failing on this node: when its next attempt is overdue, which means that it has moved.
+    failing: Mutex<BTreeMap<JobId, u64>>,
+}
+
+impl JobRunner {
+    /// A runner for these job types. It starts no job until [`JobRunner::run`] is polled.
+    pub fn new(cx: Arc<Context>, handlers: BTreeMap<&'static str, JobHandler>) -> Arc<JobRunner> {
+        Arc::new(JobRunner {
+            cx,
+            handlers,
+            failing: Mutex::default(),
+        })
+    }
+
+    /// The number of jobs that keep failing on this node, by queue.
+    pub fn failing(&self) -> BTreeMap<String, usize> {
+        let (mut failing, now_ms, mut counts) = (self.failing.lock(), self.cx.now_ms(), BTreeMap::new());
+        failing.retain(|_, overdue_ms| *overdue_ms > now_ms);
+        for (_, name) in failing.keys() {
+            *counts.entry(queue_and_type(name).0.to_owned()).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Runs jobs until the future is dropped, which also cancels those in progress.
+    pub async fn run(self: Arc<Self>) {
+        let mut changes = self.cx.ports.cluster.job_changes();
+        let mut tasks: JoinSet<JobId> = JoinSet::new();
+        let mut running: BTreeMap<String, BTreeSet<JobId>> = BTreeMap::new();
+        loop {
+            changes.mark_unchanged();
+            let now_ms = self.cx.now_ms();
+            // Twice the limit, because the first jobs of a queue may be the running ones.
+            let mut due = self.cx.ports.cluster.due_jobs(now_ms, 2 * QUEUE_CONCURRENCY);
+            due.jobs.sort_by_key(|job| due_and_body(&job.value).0);
+            for job in due.jobs {
+                let queue = running.entry(queue_and_type(&job.name).0.into()).or_default();
+                if queue.len() < QUEUE_CONCURRENCY && queue.insert((job.partition.clone(), job.name.clone())) {
+                    tasks.spawn(self.clone().run_job(job));
+                }
+            }
+            let wait_ms = due.next_due_ms.map(|due_ms| due_ms.saturating_sub(now_ms));
+            let first_finished = tokio::select! {
+                biased;
+                Some(finished) = tasks.join_next() => Some(finished),
+                Ok(()) = changes.changed() => None,
+                () = sleep(Duration::from_millis(wait_ms.unwrap_or(u64::MAX).min(MAX_SLEEP_MS))) => None,
+            };
+            let finished = first_finished
+                .into_iter()
+                .chain(std::iter::from_fn(|| tasks.try_join_next()));
+            for id in finished.flatten() {
+                if let Some(queue) = running.get_mut(queue_and_type(&id.1).0) {
+                    queue.remove(&id);
+                }
+            }
+        }
+    }
+
+    async fn run_job(self: Arc<Self>, job: Record) -> JobId {
+        // A shard's outbox can be on before its leader learns the cluster version. Until then, the job's transactions
+        // would drop the jobs that they schedule.
+        while !self.cx.has_outbox() {
+            sleep(VERSION_RECHECK).await;
+        }
+        let body: JobBody = serde_json::from_slice(due_and_body(&job.value).1).unwrap_or_default();
+        let outcome = match self.attempt(&job, &body).await {
+            Ok(outcome) => {
+                self.failing.lock().remove(&(job.partition.clone(), job.name.clone()));
+                outcome
+            }
+            Err(error) => self.after_error(&job, body.failures, &error),
+        };
+        if let Err(error) = self.store_outcome(&job, body, outcome).await {
+            tracing::debug!(job = job.name, %error, "cannot store a job's outcome; it will run again");
+            sleep(UNRECORDED_PAUSE).await;
+        }
+        (job.partition, job.name)
+    }
+
+    async fn attempt(&self, job: &Record, body: &JobBody) -> Result<JobOutcome> {
+        let job_type = queue_and_type(&job.name).1;
+        let Some((job_type, handler)) = self.handlers.get_key_value(job_type) else {
+            return Err(Error::NewerFormat(JOB_KIND.into()));
+        };
+        let attempt = JobAttempt {
+            partition: &job.partition,
+            failures: body.failures,
+        };
+        let data = body.data.as_ref().map_or("{}", |data| data.get());
+        let result = AssertUnwindSafe(handler(&self.cx, data, attempt)).catch_unwind().await;
+        let result = result.unwrap_or_else(|_| Err(Error::Unavailable("the job panicked".into())));
+        let outcome = match result {
+            Ok(JobOutcome::Done | JobOutcome::RunAt(_)) => "done",
+            Ok(JobOutcome::RetryAt(_)) | Err(_) => "failed",
+        };
+        crate::metrics::job(job_type, outcome);
+        result
+    }
+
+    fn after_error(&self, job: &Record, failures: u32, error: &Error) -> JobOutcome {
+        let delay_ms = (FIRST_RETRY_MS << failures.min(16)).min(MAX_RETRY_MS);
+        let due_ms = self.cx.now_ms() + delay_ms + self.cx.ports.cluster.random_up_to(delay_ms / 4);
+        let (partition, name) = (&job.partition, &job.name);
+        let is_first_report = failures + 1 >= FAILURES_TO_REPORT && {
+            let id = (partition.clone(), name.clone());
+            self.failing.lock().insert(id, due_ms + MAX_RETRY_MS).is_none()
+        };
+        if is_first_report {
+            tracing::warn!(%partition, job = name, %error, "a job keeps failing; will retry");
+        } else {
+            tracing::debug!(%partition, job = name, %error, "a job failed; will retry");
+        }
+        JobOutcome::RetryAt(due_ms)
+    }
+
+    async fn store_outcome(&self, job: &Record, body: JobBody, outcome: JobOutcome) -> Result<()> {
+        let failures = body.failures.saturating_add(1);
+        let change = match outcome {
+            JobOutcome::Done => Change::Delete,
+            JobOutcome::RunAt(due_ms) => JobBody { failures: 0, ..body }.to_change(due_ms)?,
+            JobOutcome::RetryAt(due_ms) => JobBody { failures, ..body }.to_change(due_ms)?,
+        };
+        // A conflict means that the job was scheduled again while it ran.
+        let write = write(JOB_KIND, &job.name, Some(job.version), change);
+        self.cx.records.commit(&job.partition, vec![write]).await.map(drop)
+    }
+}

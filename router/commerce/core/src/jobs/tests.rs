@@ -1,0 +1,172 @@
+//! The runner's timers, retries and queues, in virtual time.
+
+use super::*;
+use crate::{
+    context::Operation,
+    registry::Registry,
+    testing::{CommitFault, MemoryCluster},
+};
+use commerce_types::ids::fixed_id;
+use std::{cell::RefCell, sync::Arc, time::Duration};
+use tokio::{task::JoinHandle, time::sleep};
+
+thread_local! {
+    /// The key of each job that has started. A test's runtime has one thread.
+    static STARTED: RefCell<Vec<u32>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A job, and the operation that schedules it.
+#[derive(Clone, Serialize, Deserialize)]
+struct TestJob {
+    partition: Id,
+    queue: String,
+    key: u32,
+    after_ms: u64,
+    takes_ms: u64,
+    fails_times: u32,
+}
+
+fn job(queue: &str, key: u32) -> TestJob {
+    TestJob {
+        partition: fixed_id("ann"),
+        queue: queue.into(),
+        key,
+        after_ms: 0,
+        takes_ms: 0,
+        fails_times: 0,
+    }
+}
+
+#[async_trait]
+impl Job for TestJob {
+    const TYPE: &'static str = "test";
+
+    fn queue(&self) -> String {
+        self.queue.clone()
+    }
+
+    fn key(&self) -> String {
+        self.key.to_string()
+    }
+
+    async fn run(&self, _: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        STARTED.with_borrow_mut(|started| started.push(self.key));
+        sleep(Duration::from_millis(self.takes_ms)).await;
+        if attempt.failures < self.fails_times {
+            return Err(Error::Timeout);
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+#[async_trait]
+impl Operation for TestJob {
+    const NAME: &'static str = "test.schedule";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.partition
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        tx.schedule_at(self, tx.now_ms() + self.after_ms)
+    }
+}
+
+fn start(cluster: &Arc<MemoryCluster>) -> (Arc<Context>, Arc<JobRunner>, JoinHandle<()>) {
+    let (cx, mut registry) = (cluster.context(), Registry::default());
+    registry.job::<TestJob>();
+    let runner = JobRunner::new(cx.clone(), registry.jobs);
+    (cx, runner.clone(), tokio::spawn(runner.run()))
+}
+
+/// The jobs that start within the next `ms` milliseconds, or have started since the last call.
+async fn started_within(ms: u64) -> Vec<u32> {
+    sleep(Duration::from_millis(ms)).await;
+    STARTED.take()
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_jobs_cause_no_requests() {
+    const DAY_MS: u64 = 86_400_000;
+    let cluster = MemoryCluster::at_version(6);
+    let (cx, ..) = start(&cluster);
+    for key in 0..100 {
+        let after_ms = DAY_MS + u64::from(key) * 1_000;
+        cx.call(&TestJob {
+            after_ms,
+            ..job("a", key)
+        })
+        .await
+        .unwrap();
+    }
+    let requests = cluster.requests();
+    assert!(started_within(DAY_MS - 1).await.is_empty());
+    assert_eq!(cluster.requests(), requests);
+    assert_eq!(started_within(1_500).await, [0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_survives_failures_a_lost_outcome_and_its_runner() {
+    let cluster = MemoryCluster::at_version(6);
+    let (cx, runner, task) = start(&cluster);
+    cx.call(&TestJob {
+        fails_times: 8,
+        ..job("a", 1)
+    })
+    .await
+    .unwrap();
+    assert_eq!(started_within(10_000).await.len(), 7);
+    assert_eq!(runner.failing().get("a"), Some(&1));
+    assert_eq!(started_within(60_000).await.len(), 2);
+    assert!(runner.failing().is_empty());
+
+    cluster.fail_commit(1, CommitFault::Lost);
+    cx.call(&job("a", 2)).await.unwrap();
+    assert_eq!(started_within(5_000).await, [2, 2]);
+
+    cx.call(&TestJob {
+        takes_ms: 1_000,
+        ..job("a", 3)
+    })
+    .await
+    .unwrap();
+    assert_eq!(started_within(500).await, [3]);
+    task.abort();
+    start(&cluster);
+    assert_eq!(started_within(60_000).await, [3]);
+    assert!(cluster.records(JOB_KIND).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_is_scheduled_while_it_runs_runs_again() {
+    let (cx, ..) = start(&MemoryCluster::at_version(6));
+    let slow = TestJob {
+        takes_ms: 1_000,
+        ..job("a", 1)
+    };
+    cx.call(&slow).await.unwrap();
+    assert_eq!(started_within(500).await, [1]);
+    cx.call(&slow).await.unwrap();
+    assert!(
+        started_within(400).await.is_empty(),
+        "one node never runs a job twice at once"
+    );
+    assert_eq!(started_within(60_000).await, [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hung_queue_delays_no_other() {
+    let (cx, ..) = start(&MemoryCluster::at_version(6));
+    for key in 0..200 {
+        cx.call(&TestJob {
+            takes_ms: 15_000,
+            ..job("hung", key)
+        })
+        .await
+        .unwrap();
+    }
+    assert_eq!(started_within(10).await.len(), 32);
+    cx.call(&job("healthy", 1_000)).await.unwrap();
+    assert_eq!(started_within(10).await, [1_000]);
+}

@@ -1,0 +1,35 @@
+//! Transactions and jobs on the shards' records, and the small features that shows and orders build on.
+//!
+//! Each layer uses only those below it:
+//!
+//! ```text
+//!   webhooks                     the delivery of webhook events
+//!   wallet, payout_accounts      what orders need to charge a buyer and to pay a seller
+//!   site                         the operator's settings, consent, and approval of sellers
+//!   bidders                      paid orders, strikes for unpaid wins, and bans of guests
+//!   upload_quota                 the bytes that each seller has uploaded
+//!   follows, seller_status       records that several features read
+//!   registry                     the table of operations, jobs and record kinds
+//!   jobs                         the `Job` trait and the runner
+//!   context                      the `Operation` trait and its transactions
+//!   records                      typed, versioned records
+//!   ports, options, metrics      what commerce needs from its host
+//! ```
+
+pub mod bidders;
+pub mod context;
+pub mod follows;
+pub mod jobs;
+pub mod metrics;
+pub mod options;
+pub mod payout_accounts;
+pub mod ports;
+pub mod records;
+pub mod registry;
+pub mod seller_status;
+pub mod site;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+pub mod upload_quota;
+pub mod wallet;
+pub mod webhooks;

@@ -1,0 +1,67 @@
+//! The crate's metrics.
+
+use commerce_types::cards::Chargeback;
+use metrics::{counter, gauge};
+use std::collections::BTreeMap;
+
+metric_table::declare! {
+    pub const TABLE;
+
+    JOBS: Counter = "rushroom_commerce_jobs_total",
+        "Runs of background jobs for orders, payments, webhooks and erasure, by type and outcome: done, failed (will be retried)";
+    WEBHOOKS: Counter = "rushroom_edge_webhook_deliveries_total",
+        "Webhook attempts by outcome: delivered, failed (will be retried), dropped";
+    FAILING_PAYMENT_JOBS: Gauge = "rushroom_commerce_failing_payment_jobs",
+        "Jobs on this node whose last six or more runs failed, by queue: charges, transfers (payouts, refunds, reversals), processor (saved cards, payout accounts)";
+    CHARGEBACKS: Counter = "rushroom_commerce_chargebacks_total",
+        "Chargebacks by the state that they entered: open, won, lost";
+    PROCESSOR_WEBHOOKS: Counter = "rushroom_commerce_processor_webhooks_total",
+        "Webhooks from the card processor by outcome: accepted, rejected (invalid signature or body), failed (the processor will retry)";
+}
+
+/// The queues whose jobs call the payment provider.
+const PAYMENT_QUEUES: [&str; 3] = ["charges", "transfers", "processor"];
+
+/// Exports series at zero, so that an alert on a counter's increase catches the first increment.
+pub fn initialize() {
+    for state in ["open", "won", "lost"] {
+        counter!(CHARGEBACKS, "state" => state).increment(0);
+    }
+    for outcome in ["delivered", "failed", "dropped"] {
+        counter!(WEBHOOKS, "outcome" => outcome).increment(0);
+    }
+    for outcome in ["accepted", "rejected", "failed"] {
+        counter!(PROCESSOR_WEBHOOKS, "outcome" => outcome).increment(0);
+    }
+}
+
+pub(crate) fn job(job_type: &'static str, outcome: &'static str) {
+    counter!(JOBS, "type" => job_type, "outcome" => outcome).increment(1);
+}
+
+/// Counts an attempt to deliver a webhook.
+pub fn webhook(outcome: &'static str) {
+    counter!(WEBHOOKS, "outcome" => outcome).increment(1);
+}
+
+/// Publishes the payment queues of `Commerce::failing_jobs`.
+pub fn failing_payment_jobs(by_queue: &BTreeMap<String, usize>) {
+    for queue in PAYMENT_QUEUES {
+        gauge!(FAILING_PAYMENT_JOBS, "queue" => queue).set(by_queue.get(queue).copied().unwrap_or(0) as f64);
+    }
+}
+
+/// Counts a chargeback that has entered this state.
+pub fn chargeback(state: Chargeback) {
+    let state = match state {
+        Chargeback::Open => "open",
+        Chargeback::Won => "won",
+        Chargeback::Lost => "lost",
+    };
+    counter!(CHARGEBACKS, "state" => state).increment(1);
+}
+
+/// Counts a webhook from the card processor.
+pub fn processor_webhook(outcome: &'static str) {
+    counter!(PROCESSOR_WEBHOOKS, "outcome" => outcome).increment(1);
+}

@@ -1,0 +1,90 @@
+//! The port to the shards. Each call finds the leader of its id's shard and retries until a deadline.
+
+use async_trait::async_trait;
+use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
+use bytes::Bytes;
+use commerce_types::error::Result;
+use marketplace::{
+    account::{AccountOp, AccountResult},
+    order::OrderResult,
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, ScanKey},
+};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The consistency level of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consistency {
+    /// The leader confirms its leadership with a quorum.
+    Linearizable,
+    /// The leader reads its local replica. A deposed leader can return stale data.
+    Leader,
+}
+
+/// The cluster's records, auctions and accounts.
+#[async_trait]
+pub trait Cluster: Send + Sync + 'static {
+    /// The cluster version, as this node knows it.
+    fn version(&self) -> u32;
+
+    /// Unix time in milliseconds.
+    fn now_ms(&self) -> u64;
+
+    /// A random number from 0 to `max`. It is the crate's only source of randomness, so that a simulation can seed it.
+    fn random_up_to(&self, max: u64) -> u64 {
+        rand::random_range(0..=max)
+    }
+
+    /// Reads records.
+    async fn query(&self, query: RecordQuery, consistency: Consistency) -> Result<RecordReply>;
+
+    /// Writes records. Returns `false` if a condition failed, which an earlier attempt of this commit can cause.
+    async fn commit(&self, commit: RecordCommit) -> Result<bool>;
+
+    /// Has the leader of the partition's shard pass `request` to `Commerce::serve`, and returns the response. `None`
+    /// means that this node is the leader. The request may be served more than once.
+    async fn forward(&self, partition: &Id, request: Bytes) -> Result<Option<Bytes>>;
+
+    /// The due jobs in the shards that this node leads, up to `limit` per shard and queue. A local read.
+    fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs;
+
+    /// Changes when a job is written in a shard that this node leads, or when the set of those shards changes.
+    fn job_changes(&self) -> watch::Receiver<u64>;
+
+    /// The records of one kind in the shards that this node leads. A local read.
+    fn led_records(&self, kind: &str) -> Vec<Record>;
+
+    /// Whether the shard of `id` has committed its outbox marker. The result `true` is final, and may be cached.
+    async fn is_outbox_on(&self, id: &Id) -> Result<bool>;
+
+    /// An auction's seller, from any replica that knows the auction.
+    async fn seller_of(&self, auction: &AuctionId) -> Result<Option<Id>>;
+
+    /// A linearizable read of a sale's order as cluster versions below 6 keep it. If no command has touched it, it is
+    /// derived from the auction's result.
+    async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult>;
+
+    /// The number of shards, which are numbered from 1.
+    fn shard_count(&self) -> u32;
+
+    /// The number of the shard that stores a partition.
+    fn shard_number(&self, partition: &Id) -> u32;
+
+    /// Up to `limit` ids of a shard's closed auctions, sorted and starting after `after`, from its leader.
+    async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>>;
+
+    /// A page of the keys of a shard that this node leads. A local read.
+    async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>>;
+
+    /// Reads an auction. `None` if it does not exist, or a recovery has lost it.
+    async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>>;
+
+    /// Reads up to `limit` events after version `after`, from a replica that has version `at_least`.
+    async fn events(&self, auction: &AuctionId, after: u64, limit: usize, at_least: u64) -> Result<Vec<Arc<Event>>>;
+
+    /// Submits a command to an auction. A rejection is returned as a verdict.
+    async fn submit(&self, command: Command) -> Result<Verdict>;
+
+    /// Runs a command or a query on an account.
+    async fn account(&self, account: &Id, op: AccountOp) -> Result<AccountResult>;
+}

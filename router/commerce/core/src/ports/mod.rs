@@ -1,0 +1,25 @@
+//! What commerce needs from its host. The router implements these traits, and so does the simulator.
+
+mod cluster;
+mod messages;
+
+pub use cards::CardProcessor;
+pub use cluster::{Cluster, Consistency};
+pub use commerce_types::{cards, payments};
+pub use messages::{DeliveryResult, Endpoint, Notification, Notifier, WebhookSender};
+pub use payments::Payments;
+
+use std::sync::Arc;
+
+/// The host's services.
+#[derive(Clone)]
+pub struct Ports {
+    /// The replicated state.
+    pub cluster: Arc<dyn Cluster>,
+    /// The payment provider.
+    pub payments: Arc<dyn Payments>,
+    /// The receivers of webhooks.
+    pub webhooks: Arc<dyn WebhookSender>,
+    /// Web Push.
+    pub notifier: Arc<dyn Notifier>,
+}

@@ -1,0 +1,193 @@
+//! An operator's edits of the site, and the records that are too large for every node's copy: the logo and the texts.
+
+use super::{Document, LogoRef, Publication, Settings, Site, partition, require_upgrade};
+use crate::{
+    context::{Context, Operation, Transaction},
+    records::{Erasure, Export, RecordKind, Retention},
+    registry::Registry,
+};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_types::error::{Error, Result};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<Logo>().kind::<DocumentVersion>();
+    registry.operation::<EditSite>();
+}
+
+/// The logo's image, named after its id.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Logo {
+    /// A PNG file in Base64.
+    pub png: String,
+}
+
+impl RecordKind for Logo {
+    const KIND: &'static str = "site_logo";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("belongs to the site");
+    const ERASURE: Erasure = Erasure::Keep("it holds no personal data");
+    const RETENTION: Retention = Retention::Until("the logo is replaced or removed");
+}
+
+/// A document's text in each language. One may be empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DocumentText {
+    /// English.
+    pub en: String,
+    /// Korean.
+    pub ko: String,
+}
+
+/// One version of a document. It never changes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DocumentVersion {
+    /// The text.
+    pub text: DocumentText,
+    /// When it came into force.
+    pub published_ms: u64,
+}
+
+impl RecordKind for DocumentVersion {
+    const KIND: &'static str = "site_document";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("public");
+    const ERASURE: Erasure = Erasure::Keep("it shows what users have agreed to");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+fn version_name(document: Document, version: u64) -> String {
+    format!("{}-{version}", document.as_str())
+}
+
+/// A change that the caller has validated. Repeating it changes nothing.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SiteEdit {
+    /// Replaces the settings.
+    Settings {
+        /// The new settings.
+        settings: Settings,
+        /// The revision that they must replace.
+        if_revision: Option<u64>,
+    },
+    /// Replaces or removes the logo.
+    Logo(Option<(LogoRef, Logo)>),
+    /// Publishes a new version of a document.
+    Publish {
+        /// The document.
+        document: Document,
+        /// Its new text.
+        text: DocumentText,
+        /// Whether earlier acceptances still count.
+        is_minor: bool,
+    },
+    /// Stops hosting a document. Its versions stay readable.
+    Withdraw(Document),
+}
+
+#[derive(Serialize, Deserialize)]
+struct EditSite {
+    partition: Id,
+    edit: SiteEdit,
+}
+
+#[async_trait]
+impl Operation for EditSite {
+    const NAME: &'static str = "site.edit";
+    type Output = Site;
+
+    fn partition(&self) -> &Id {
+        &self.partition
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Site> {
+        let mut site = tx.get::<Site>("").await?.unwrap_or_default();
+        match &self.edit {
+            SiteEdit::Settings { settings, .. } if *settings == site.settings => {}
+            SiteEdit::Settings { settings, if_revision } => {
+                if if_revision.is_some_and(|revision| revision != site.revision) {
+                    return Err(Error::Stale("the settings have changed since they were read".into()));
+                }
+                let revision = tx.next_sequence().await?;
+                site.replace_settings(settings.clone(), revision, tx.now_ms());
+            }
+            SiteEdit::Logo(new) => {
+                if let Some(old) = site.logo.take() {
+                    tx.delete::<Logo>(&old.id).await?;
+                }
+                if let Some((reference, image)) = new {
+                    tx.put(&reference.id, image).await?;
+                    site.logo = Some(reference.clone());
+                }
+            }
+            SiteEdit::Publish {
+                document,
+                text,
+                is_minor,
+            } => publish(tx, &mut site, *document, text, *is_minor).await?,
+            SiteEdit::Withdraw(document) => {
+                site.documents.remove(document);
+            }
+        }
+        tx.put("", &site).await?;
+        Ok(site)
+    }
+}
+
+async fn publish(
+    tx: &mut Transaction<'_>,
+    site: &mut Site,
+    document: Document,
+    text: &DocumentText,
+    is_minor: bool,
+) -> Result<()> {
+    let before = site.documents.get(&document).copied();
+    if let Some(before) = before {
+        let name = version_name(document, before.version);
+        let stored = tx.get::<DocumentVersion>(&name).await?;
+        if stored.is_some_and(|stored| stored.text == *text) {
+            return Ok(());
+        }
+    }
+    let version = tx.next_sequence().await?;
+    let record = DocumentVersion {
+        text: text.clone(),
+        published_ms: tx.now_ms(),
+    };
+    tx.append(&version_name(document, version), &record)?;
+    let amended = before.filter(|_| is_minor);
+    let publication = Publication {
+        version,
+        consent_version: amended.map_or(version, |amended| amended.consent_version),
+    };
+    site.documents.insert(document, publication);
+    Ok(())
+}
+
+/// Applies an edit. This node uses the result at once, and the others after their next refresh.
+pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
+    require_upgrade(cx)?;
+    let operation = EditSite {
+        partition: partition()?,
+        edit,
+    };
+    let site = Arc::new(Box::pin(cx.call(&operation)).await?);
+    cx.site.store_edit(site.clone());
+    Ok(site)
+}
+
+/// Reads the logo, if it has this id.
+pub async fn logo(cx: &Context, id: &Id) -> Result<Option<Logo>> {
+    let stored = cx.records.get::<Logo>(&partition()?, id.as_str()).await?;
+    Ok(stored.map(|stored| stored.value))
+}
+
+/// Reads a version of a document, which need not be in force.
+pub async fn document(cx: &Context, document: Document, version: u64) -> Result<Option<DocumentVersion>> {
+    let name = version_name(document, version);
+    let stored = cx.records.get::<DocumentVersion>(&partition()?, &name).await?;
+    Ok(stored.map(|stored| stored.value))
+}

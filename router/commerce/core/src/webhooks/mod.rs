@@ -1,0 +1,185 @@
+//! Webhooks, following Standard Webhooks (<https://www.standardwebhooks.com>). Delivery is at least once.
+//!
+//! Publishing an event schedules one job per endpoint, in that endpoint's queue. Payloads list their fields one by one
+//! and carry no address, name or note.
+
+use crate::{
+    context::{Context, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    metrics,
+    ports::{Consistency, DeliveryResult, Endpoint},
+    records::{Erasure, Export, RecordKind, Retention},
+    registry::Registry,
+};
+use api::webhook::{AuctionClosedData, AuctionStartedData};
+use async_trait::async_trait;
+use auction::{AuctionView, Outcome};
+use commerce_types::{
+    error::Result,
+    ids::{fixed_id, short_hash},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::time::{Duration, UNIX_EPOCH};
+
+/// Retry delays as multiples of the first. From 5 seconds, this is the specification's schedule of about three days.
+pub const BACKOFF: [u64; 9] = [1, 60, 360, 1_440, 3_600, 7_200, 10_080, 14_400, 17_280];
+/// The partition of the disabled endpoints.
+const PARTITION: &str = "webhooks";
+
+/// Registers this feature's record kinds, operations and jobs.
+pub fn register(registry: &mut Registry) {
+    registry.job::<DeliverWebhook>().kind::<DisabledEndpoint>();
+}
+
+/// An event and its request body.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebhookEvent {
+    /// The `webhook-id`, by which receivers deduplicate.
+    pub id: String,
+    /// The request body.
+    pub body: String,
+}
+
+impl WebhookEvent {
+    /// `occurrence` must tell this event from every other of its type, including those before a restore.
+    #[must_use]
+    pub fn new(kind: &str, occurrence: &str, data: &impl Serialize, at_ms: u64) -> WebhookEvent {
+        let timestamp = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string();
+        WebhookEvent {
+            id: format!("msg_{}", short_hash(&format!("{kind} {occurrence}"), 16)),
+            body: json!({"type": kind, "timestamp": timestamp, "data": data}).to_string(),
+        }
+    }
+}
+
+/// The data of an auction's `auction.started` event.
+#[must_use]
+pub fn auction_started_data(view: &AuctionView) -> AuctionStartedData {
+    let definition = &view.definition;
+    AuctionStartedData {
+        auction: view.id.as_str().to_owned(),
+        title: definition.title.clone(),
+        seller: definition.seller.as_str().to_owned(),
+        currency: definition.terms.currency.as_str().to_owned(),
+    }
+}
+
+/// The data of an auction's `auction.closed` event.
+#[must_use]
+pub fn auction_closed_data(view: &AuctionView, outcome: Outcome) -> AuctionClosedData {
+    let started = auction_started_data(view);
+    let winner = view.leader.as_ref().filter(|_| outcome == Outcome::Sold);
+    AuctionClosedData {
+        auction: started.auction,
+        title: started.title,
+        seller: started.seller,
+        currency: started.currency,
+        outcome: outcome.as_str().to_owned(),
+        winner: winner.map(String::from),
+        price: winner.map(|_| view.price),
+    }
+}
+
+/// Delivers an event to every endpoint once the transaction has committed.
+pub fn publish(tx: &mut Transaction<'_>, event: &WebhookEvent) -> Result<()> {
+    for endpoint in tx.context().ports.webhooks.endpoints() {
+        let (endpoint, event) = (endpoint.id, event.clone());
+        tx.schedule(&DeliverWebhook { endpoint, event })?;
+    }
+    Ok(())
+}
+
+/// Named after an endpoint that returned 410. A change of its secrets enables it again.
+#[derive(Clone, Serialize, Deserialize)]
+struct DisabledEndpoint {
+    revision: String,
+}
+
+impl RecordKind for DisabledEndpoint {
+    const KIND: &'static str = "disabled_endpoint";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("part of the site's configuration");
+    const ERASURE: Erasure = Erasure::Keep("holds no personal data");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// Sends one event to one endpoint.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct DeliverWebhook {
+    pub(crate) endpoint: String,
+    pub(crate) event: WebhookEvent,
+}
+
+impl DeliverWebhook {
+    async fn attempt(&self, cx: &Context, endpoint: &Endpoint) -> DeliveryResult {
+        let (partition, revision) = (fixed_id(PARTITION), &endpoint.revision);
+        let records = cx.records.with_consistency(Consistency::Leader);
+        // Another shard's outage must not hold up this one's events.
+        let disabled = records.get::<DisabledEndpoint>(&partition, &endpoint.id);
+        if let Ok(Ok(Some(disabled))) = tokio::time::timeout(Duration::from_secs(1), disabled).await
+            && disabled.value.revision == *revision
+        {
+            return DeliveryResult::Gone;
+        }
+        let result = cx
+            .ports
+            .webhooks
+            .send(&endpoint.id, &self.event.id, &self.event.body)
+            .await;
+        if result == DeliveryResult::Gone {
+            let disabled = DisabledEndpoint {
+                revision: revision.clone(),
+            };
+            // If this fails, the next event gets the same response and tries again.
+            let is_disabled = cx.records.put(&partition, &endpoint.id, &disabled).await.is_ok();
+            tracing::warn!(
+                endpoint = endpoint.id,
+                is_disabled,
+                "a webhook endpoint returned 410; remove it from webhooks.endpoints, or change its secret to enable it"
+            );
+        }
+        result
+    }
+}
+
+#[async_trait]
+impl Job for DeliverWebhook {
+    const TYPE: &'static str = "webhook";
+
+    fn queue(&self) -> String {
+        format!("webhook-{}", self.endpoint)
+    }
+
+    fn key(&self) -> String {
+        self.event.id.clone()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let endpoints = cx.ports.webhooks.endpoints();
+        let result = match endpoints.iter().find(|known| known.id == self.endpoint) {
+            Some(endpoint) => self.attempt(cx, endpoint).await,
+            // Retried too, because this node's configuration may be about to change.
+            None => DeliveryResult::Failed {
+                why: "the endpoint is not in webhooks.endpoints".into(),
+                retry_after_ms: 0,
+            },
+        };
+        let DeliveryResult::Failed { why, retry_after_ms } = &result else {
+            metrics::webhook(if result == DeliveryResult::Gone {
+                "dropped"
+            } else {
+                "delivered"
+            });
+            return Ok(JobOutcome::Done);
+        };
+        let multiple = BACKOFF.get(attempt.failures as usize);
+        let (endpoint, id, will_retry) = (&self.endpoint, &self.event.id, multiple.is_some());
+        tracing::warn!(endpoint, id, why, will_retry, "a webhook delivery failed");
+        metrics::webhook(if will_retry { "failed" } else { "dropped" });
+        Ok(multiple.map_or(JobOutcome::Done, |multiple| {
+            let delay_ms = (cx.options.webhook_retry_ms * multiple).max(*retry_after_ms);
+            JobOutcome::RetryAt(cx.now_ms() + delay_ms + cx.ports.cluster.random_up_to(delay_ms / 10))
+        }))
+    }
+}

@@ -1,0 +1,480 @@
+//! The inputs and outputs of the order model: who acts, what they do, and what follows.
+
+use super::{
+    order::{Address, CancelReason},
+    restores::RestoreAction,
+};
+use auction::{AuctionId, Id, Money};
+use commerce_types::{
+    cards::{ChargeOutcome, ChargeSource, Chargeback, PreparedCharge},
+    ids::system_actor,
+};
+use serde::{Deserialize, Serialize};
+
+/// An actor's relation to an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// The buyer, or the account that has claimed the buyer.
+    Buyer,
+    /// The seller.
+    Seller,
+    /// An operator who is neither.
+    Operator,
+    /// A job.
+    System,
+}
+
+/// Who takes an action.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Actor {
+    /// The user.
+    pub id: Id,
+    /// The user's relation to the order.
+    pub role: Role,
+}
+
+impl Actor {
+    /// The actor of jobs.
+    #[must_use]
+    pub fn system() -> Actor {
+        Actor {
+            id: system_actor().id,
+            role: Role::System,
+        }
+    }
+}
+
+/// How buyers pay on a site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PaymentMode {
+    /// The buyer pays the seller, who confirms it.
+    Direct,
+    /// A payment provider holds the money until delivery.
+    Provider,
+}
+
+/// The provider's response to an authorization.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Authorization {
+    /// It holds the money under this id.
+    Held(String),
+    /// It declined the payment.
+    Declined,
+}
+
+/// An action on one line, and on the lines that share its parcel or payment where the description says so.
+///
+/// An `amount` is the amount due that the person saw. The action fails if it differs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    /// Puts the line and these other lots in one parcel, and fixes their shipping fees.
+    Checkout {
+        /// Where the parcel goes.
+        address: Address,
+        /// The other lots.
+        lots: Vec<AuctionId>,
+        /// The quoted total of the unpaid lots.
+        total: Option<Money>,
+        /// The buyer's name, if the buyer is a guest.
+        guest_name: String,
+    },
+    /// Changes the address of a paid parcel that has not shipped.
+    CorrectAddress {
+        /// The new address.
+        address: Address,
+    },
+    /// Pays the parcel's unpaid lots through the provider.
+    Pay {
+        /// The provider's id of the payment method.
+        method: String,
+        /// The amount that the buyer saw.
+        amount: Option<Money>,
+    },
+    /// Pays the parcel's unpaid lots through the card processor.
+    Charge {
+        /// How they are paid.
+        source: ChargeSource,
+        /// The amount that the buyer saw.
+        amount: Option<Money>,
+    },
+    /// The `pay` step of the first order API: pays or reports a payment, even before checkout.
+    PayWithoutCheckout {
+        /// The provider's id of the payment method.
+        method: String,
+    },
+    /// Reports a direct payment for the parcel's unpaid lots.
+    ReportPayment {
+        /// Helps the seller to find the payment.
+        note: String,
+        /// The amount that the buyer saw.
+        amount: Option<Money>,
+    },
+    /// Confirms a direct payment: the reported one, or else one for the parcel's unpaid lots.
+    ConfirmPayment {
+        /// The amount that the seller saw.
+        amount: Option<Money>,
+    },
+    /// Records a payment that the operator's own system has received.
+    MarkPaid {
+        /// Its id in that system.
+        reference: String,
+        /// The amount received.
+        amount: Option<Money>,
+    },
+    /// The reported payment has not arrived.
+    RejectPayment,
+    /// Ships paid lots of the parcel, or corrects the tracking of a parcel that has shipped.
+    Ship {
+        /// The carrier.
+        carrier: String,
+        /// The tracking number.
+        tracking_number: String,
+        /// The other lots in the box. `None` means all paid lots of the parcel.
+        lots: Option<Vec<AuctionId>>,
+    },
+    /// The parcel has arrived.
+    ConfirmDelivery,
+    /// The `settle` step of the first order API: this lot is paid and has been handed over, with or without shipping.
+    Settle,
+    /// Ends the sale of this lot: as `Decline` if it is unpaid, and otherwise as `Refund`.
+    Cancel,
+    /// The buyer ends an unpaid sale.
+    Decline,
+    /// Ends an unpaid sale whose deadline has passed.
+    EndOverdue,
+    /// Ends a sale whose payment the seller has, or accepts as reported.
+    Refund,
+    /// As `Refund`, but also after the delivery.
+    RefundInFull,
+    /// Returns part of the money for this lot. Unlike other actions, repeating it does it again.
+    RefundPart {
+        /// How much.
+        amount: Money,
+    },
+    /// The buyer has been refunded outside the payment provider.
+    ConfirmRefund,
+    /// Moves the payment deadline.
+    SetDeadline {
+        /// The payment period, starting now.
+        for_ms: u64,
+    },
+    /// Asks an operator to decide.
+    OpenDispute,
+    /// Ends a dispute. The buyer can only withdraw it.
+    ResolveDispute {
+        /// Whether the buyer is refunded.
+        refund: bool,
+    },
+    /// Stores the provider's response.
+    FinishAuthorization {
+        /// The index of the payment.
+        payment: usize,
+        /// The response.
+        result: Authorization,
+    },
+    /// Checks out a lot that has just been won with the buyer's saved address, and starts its charge.
+    CheckOutWin {
+        /// The saved address.
+        address: Address,
+        /// The saved card.
+        source: Option<ChargeSource>,
+    },
+    /// Stores the object that the card processor has created for a payment.
+    StorePreparedCharge {
+        /// The index of the payment.
+        payment: usize,
+        /// The object.
+        prepared: PreparedCharge,
+    },
+    /// Stores the outcome of a card payment.
+    FinishCharge {
+        /// The index of the payment.
+        payment: usize,
+        /// The object that has this outcome. `None` if the payment fails before it has one.
+        prepared: Option<PreparedCharge>,
+        /// The outcome.
+        outcome: ChargeOutcome,
+    },
+    /// Stores the state of a payment's chargeback.
+    RecordChargeback {
+        /// The index of the payment.
+        payment: usize,
+        /// The state.
+        status: Chargeback,
+    },
+    /// Requests the payouts that are due.
+    ReleasePayouts {
+        /// The seller's account at the card processor. Empty for another provider.
+        destination: String,
+    },
+    /// A refund is unnecessary, because a chargeback has returned the money.
+    CoverByChargeback {
+        /// The index of the transfer.
+        transfer: usize,
+    },
+    /// The provider has refused a transfer.
+    RecordRefusal {
+        /// The index of the transfer.
+        transfer: usize,
+    },
+    /// The provider has made a transfer.
+    FinishTransfer {
+        /// The index of the transfer.
+        transfer: usize,
+    },
+    /// Cancels every line whose deadline has passed.
+    Expire,
+    /// Cancels every unpaid line.
+    CancelUnpaid {
+        /// Why.
+        reason: CancelReason,
+    },
+    /// The lot has a newer offer.
+    MarkReplaced,
+    /// The close that created this line is no longer part of the auction's history.
+    Supersede,
+    /// Takes account of what happened before a restore.
+    AfterRestore(RestoreAction),
+    /// Erases addresses, notes, tracking numbers and a guest's name.
+    ErasePersonalData {
+        /// Wait until the lots that are paid, or reported as paid, have shipped.
+        is_deferrable: bool,
+    },
+}
+
+/// An action without its arguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "each variant is described at `Action`")]
+pub enum ActionName {
+    Checkout,
+    CorrectAddress,
+    Pay,
+    ReportPayment,
+    ConfirmPayment,
+    MarkPaid,
+    RejectPayment,
+    Ship,
+    ConfirmDelivery,
+    Settle,
+    Cancel,
+    Decline,
+    EndOverdue,
+    Refund,
+    RefundInFull,
+    RefundPart,
+    ConfirmRefund,
+    SetDeadline,
+    OpenDispute,
+    ResolveDispute,
+    /// Any action that only jobs take.
+    Internal,
+}
+
+impl ActionName {
+    /// Whether a role may take the action at all.
+    #[must_use]
+    pub fn is_for(self, role: Role) -> bool {
+        use Role::{Buyer, Operator, Seller, System};
+        let roles: &[Role] = match self {
+            Self::Checkout | Self::Pay | Self::ReportPayment | Self::Decline => &[Buyer],
+            Self::CorrectAddress | Self::ResolveDispute => &[Buyer, Operator],
+            Self::ConfirmDelivery | Self::Cancel | Self::OpenDispute => &[Buyer, Seller, Operator],
+            Self::ConfirmPayment
+            | Self::RejectPayment
+            | Self::Ship
+            | Self::Settle
+            | Self::EndOverdue
+            | Self::Refund
+            | Self::RefundInFull
+            | Self::RefundPart
+            | Self::ConfirmRefund
+            | Self::SetDeadline => &[Seller, Operator],
+            Self::MarkPaid => &[Operator],
+            Self::Internal => &[System],
+        };
+        roles.contains(&role)
+    }
+}
+
+impl Action {
+    /// The action's name.
+    #[must_use]
+    pub fn name(&self) -> ActionName {
+        match self {
+            Action::Checkout { .. } => ActionName::Checkout,
+            Action::CorrectAddress { .. } => ActionName::CorrectAddress,
+            Action::Pay { .. } | Action::Charge { .. } | Action::PayWithoutCheckout { .. } => ActionName::Pay,
+            Action::ReportPayment { .. } => ActionName::ReportPayment,
+            Action::ConfirmPayment { .. } => ActionName::ConfirmPayment,
+            Action::MarkPaid { .. } => ActionName::MarkPaid,
+            Action::RejectPayment => ActionName::RejectPayment,
+            Action::Ship { .. } => ActionName::Ship,
+            Action::ConfirmDelivery => ActionName::ConfirmDelivery,
+            Action::Settle => ActionName::Settle,
+            Action::Cancel => ActionName::Cancel,
+            Action::Decline => ActionName::Decline,
+            Action::EndOverdue => ActionName::EndOverdue,
+            Action::Refund => ActionName::Refund,
+            Action::RefundInFull => ActionName::RefundInFull,
+            Action::RefundPart { .. } => ActionName::RefundPart,
+            Action::ConfirmRefund => ActionName::ConfirmRefund,
+            Action::SetDeadline { .. } => ActionName::SetDeadline,
+            Action::OpenDispute => ActionName::OpenDispute,
+            Action::ResolveDispute { .. } => ActionName::ResolveDispute,
+            Action::FinishAuthorization { .. }
+            | Action::CheckOutWin { .. }
+            | Action::StorePreparedCharge { .. }
+            | Action::FinishCharge { .. }
+            | Action::RecordChargeback { .. }
+            | Action::ReleasePayouts { .. }
+            | Action::CoverByChargeback { .. }
+            | Action::RecordRefusal { .. }
+            | Action::FinishTransfer { .. }
+            | Action::Expire
+            | Action::CancelUnpaid { .. }
+            | Action::MarkReplaced
+            | Action::Supersede
+            | Action::AfterRestore(_)
+            | Action::ErasePersonalData { .. } => ActionName::Internal,
+        }
+    }
+
+    /// One instance of each action that an order's page can offer. No stored parcel has their empty address or carrier,
+    /// so none of them counts as a repeat.
+    pub(super) fn examples(amount_due: Money) -> [Action; 14] {
+        let (amount, text) = (Some(amount_due), String::new);
+        [
+            Action::Checkout {
+                address: Address::default(),
+                lots: Vec::new(),
+                total: None,
+                guest_name: text(),
+            },
+            Action::Pay { method: text(), amount },
+            Action::ReportPayment { note: text(), amount },
+            Action::ConfirmPayment { amount },
+            Action::RejectPayment,
+            Action::Ship {
+                carrier: text(),
+                tracking_number: text(),
+                lots: None,
+            },
+            Action::ConfirmDelivery,
+            Action::Cancel,
+            Action::CorrectAddress {
+                address: Address::default(),
+            },
+            Action::RefundInFull,
+            Action::RefundPart { amount: 1 },
+            Action::ConfirmRefund,
+            Action::OpenDispute,
+            Action::ResolveDispute { refund: false },
+        ]
+    }
+}
+
+/// What happened to some lines. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EventKind {
+    /// A lot was won or offered.
+    Created,
+    /// Lots of an older release were imported.
+    Migrated,
+    /// The buyer checked out.
+    CheckedOut,
+    /// The lots need a new checkout, because the one with their base fee has left.
+    CheckoutReset,
+    /// The address of a paid parcel changed.
+    AddressChanged,
+    /// The payment deadline changed.
+    DeadlineChanged,
+    /// An authorization was requested from the provider.
+    PaymentStarted,
+    /// The provider declined it.
+    PaymentDeclined,
+    /// A payment page was closed unpaid.
+    PaymentAbandoned,
+    /// The buyer reported a direct payment.
+    PaymentReported,
+    /// The seller did not receive it.
+    PaymentRejected,
+    /// The payment arrived.
+    Paid,
+    /// The lots shipped.
+    Shipped,
+    /// The carrier or the tracking number was corrected.
+    TrackingChanged,
+    /// The lots arrived.
+    Delivered,
+    /// The buyer or an operator confirmed a delivery that the seller had reported.
+    DeliveryAccepted,
+    /// The provider paid the seller.
+    PaidOut,
+    /// The provider took part or all of a payout back.
+    PayoutReversed,
+    /// A partial refund was granted.
+    PartlyRefunded,
+    /// The provider returned part of the money.
+    RefundSent,
+    /// The buyer disputed the payment with their bank.
+    ChargebackOpened,
+    /// The bank decided.
+    ChargebackClosed,
+    /// The sale ended. If it was paid, a refund is due.
+    Canceled,
+    /// The buyer got the money back.
+    Refunded,
+    /// The provider released a hold that the order never had.
+    HoldReleased,
+    /// A dispute was opened.
+    Disputed,
+    /// A dispute was decided or withdrawn.
+    DisputeResolved,
+    /// The personal data was erased.
+    PersonalDataErased,
+}
+
+/// An entry of an order's history. It holds no personal data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// What happened.
+    pub kind: EventKind,
+    /// The indexes of the lines that it happened to.
+    pub lines: Vec<usize>,
+    /// The sum of their totals, or the amount of a partial refund or a reversal.
+    pub amount: Money,
+    /// Who caused it.
+    pub actor: Actor,
+    /// Unix time.
+    pub at_ms: u64,
+}
+
+/// Something that must happen outside an order because it changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Announce the event with this index in the transition, by webhook and notification.
+    Publish(usize),
+    /// List the new line with this index among the seller's sales and the buyer's purchases.
+    IndexLine(usize),
+    /// Apply `Action::Expire` at this Unix time, instead of any earlier one.
+    SetDeadline(Option<u64>),
+    /// Apply `Action::ReleasePayouts` at this Unix time, instead of any earlier one.
+    SetPayoutTime(Option<u64>),
+    /// Collect the order's pending payments from the provider.
+    Collect,
+    /// Make the order's ready transfers.
+    Transfer,
+    /// The start of the personal data's retention period has changed.
+    MoveRetention {
+        /// The old start.
+        from_ms: Option<u64>,
+        /// The new start.
+        to_ms: Option<u64>,
+    },
+}

@@ -1,0 +1,45 @@
+//! How the model's types are stored as records, exported and erased.
+
+use super::{Event, Order, SaleTerms, ledger::Balances};
+use commerce_types::record_kind::{Erasure, Export, RecordKind, Retention};
+
+/// The erasure rule of records that both parties need for their books.
+pub const FINANCIAL_RECORD: Erasure =
+    Erasure::Keep("a financial record of both parties, with ids but no personal data");
+
+/// Named by the order's id.
+impl RecordKind for Order {
+    const KIND: &'static str = "order";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Section("checkouts");
+    const ERASURE: Erasure =
+        Erasure::Custom("the buyer's address, notes and tracking numbers, once paid lots have shipped");
+    const RETENTION: Retention = Retention::Until("`orders.address_days` for personal data; the rest is permanent");
+}
+
+/// Named by the order's id and a sequence number.
+impl RecordKind for Event {
+    const KIND: &'static str = "order_event";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("served with each order");
+    const ERASURE: Erasure = FINANCIAL_RECORD;
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// The sum of the ledger's entries, named by their currency.
+impl RecordKind for Balances {
+    const KIND: &'static str = "ledger_balance";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Verbatim;
+    const ERASURE: Erasure = FINANCIAL_RECORD;
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// Named after the lot, and written once.
+impl RecordKind for SaleTerms {
+    const KIND: &'static str = "sale_terms";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("public, and served with each lot");
+    const ERASURE: Erasure = Erasure::Keep("part of a public auction");
+    const RETENTION: Retention = Retention::Permanent;
+}

@@ -1,0 +1,368 @@
+//! Reading an order and acting on it. Both order APIs end here.
+//!
+//! A request finds the seller and the caller's ids concurrently, and then runs one operation: three sequential round
+//! trips between nodes, including the replication of the commit, whatever the number of lots.
+
+use super::{
+    guests::party_ids,
+    handover::hand_over,
+    provider,
+    records::{Offer, Purchase, Sale},
+    store,
+    terms::SellerSettings,
+};
+use async_trait::async_trait;
+use auction::{AuctionId, Id};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    records::Page,
+    registry::Registry,
+    seller_status::SellerStatus,
+    wallet::Wallet,
+};
+use commerce_types::{
+    cards::ChargeSource,
+    error::{Error, Result},
+};
+use order_model as model;
+use order_model::{Action, ActionName, Actor, LineState, Order, PaymentMode, PaymentStatus, Request, Role};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// How many of a buyer's latest purchases are searched for an auction that its shard has lost.
+const PURCHASES_TO_SEARCH: usize = 1_000;
+/// The payment method that stands for the buyer's saved card.
+const SAVED_CARD: &str = "saved_card";
+/// How long a buyer's read waits for the state of their payment page.
+const PAGE_REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.operation::<ReadOrder>().operation::<ApplyAction>();
+}
+
+/// An authenticated user.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Caller {
+    /// The user's id.
+    pub id: Id,
+    /// Whether the user's stored role is operator.
+    pub is_operator: bool,
+}
+
+/// Names a line by its lot.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OrderRef {
+    /// The lot.
+    pub auction: AuctionId,
+    /// The offer's number. By default, a buyer means their own latest offer, and anyone else the latest of all.
+    pub offer: Option<u32>,
+}
+
+/// An order as one caller may see it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OrderView {
+    /// The order.
+    pub order: Order,
+    /// The index of the line that the request named.
+    pub line: usize,
+    /// The caller and their role.
+    pub actor: Actor,
+    /// All offers of the lot, and the bidders who can still get one. Not for a buyer's eyes.
+    pub sale: Sale,
+    /// How buyers pay.
+    pub mode: PaymentMode,
+    /// How to pay the seller. Empty if the seller can no longer sell.
+    pub payment_instructions: String,
+    /// Whether the seller may still be paid.
+    pub is_seller_active: bool,
+}
+
+/// An order reference with everything that authorizes access to it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Access {
+    pub(super) seller: Id,
+    pub(super) target: OrderRef,
+    pub(super) caller: Caller,
+    /// The ids that the caller acts for.
+    pub(super) party_ids: Vec<Id>,
+}
+
+impl Access {
+    pub(super) async fn new(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Access> {
+        let (seller, party_ids) =
+            tokio::try_join!(cx.ports.cluster.seller_of(&target.auction), party_ids(cx, &caller.id))?;
+        let seller = match seller {
+            Some(seller) => seller,
+            None => seller_of_lost_auction(cx, &target.auction, &party_ids).await?,
+        };
+        Ok(Access {
+            seller,
+            target: target.clone(),
+            caller: caller.clone(),
+            party_ids,
+        })
+    }
+
+    /// The offer that the caller means, and their role in it. To anyone else, the order does not exist.
+    pub(super) fn select<'a>(&self, sale: &'a Sale) -> Result<(&'a Offer, Role)> {
+        let is_named = |offer: &&Offer| self.target.offer.is_none_or(|number| number == offer.number);
+        let mut named = sale.offers.iter().rev().filter(is_named);
+        if let Some(own) = named.clone().find(|offer| self.party_ids.contains(&offer.buyer)) {
+            return Ok((own, Role::Buyer));
+        }
+        let role = match self.party_ids.contains(&self.seller) {
+            true => Role::Seller,
+            false if self.caller.is_operator => Role::Operator,
+            false => return Err(Error::NotSold),
+        };
+        let latest = sale.offers.last().ok_or(Error::NotSold)?.number;
+        let unknown = || Error::Stale(format!("offer: the current offer is {latest}"));
+        Ok((named.next().ok_or_else(unknown)?, role))
+    }
+
+    /// `None` if the sale has not been handed over.
+    pub(super) async fn view(&self, tx: &mut Transaction<'_>) -> Result<Option<OrderView>> {
+        let Some(sale) = tx.get::<Sale>(self.target.auction.as_str()).await? else {
+            return Ok(None);
+        };
+        let (at, role) = self.select(&sale).map(|(offer, role)| (offer.at, role))?;
+        let is_seller_active = !SellerStatus::read(tx).await?.is_banned;
+        let instructions = SellerSettings::read(tx).await?.payment_instructions;
+        Ok(Some(OrderView {
+            order: store::load(tx, at.order).await?,
+            line: at.line,
+            actor: Actor {
+                id: self.caller.id.clone(),
+                role,
+            },
+            sale,
+            mode: store::payment_mode(tx.context()),
+            payment_instructions: if is_seller_active { instructions } else { String::new() },
+            is_seller_active,
+        }))
+    }
+
+    /// Runs an operation on the order, after the handover if its job has not run yet.
+    pub(super) async fn call<O>(&self, cx: &Context, operation: &O) -> Result<OrderView>
+    where
+        O: Operation<Output = Option<OrderView>>,
+    {
+        if let Some(view) = cx.call(operation).await? {
+            return Ok(view);
+        }
+        if !hand_over(cx, &self.target.auction).await? {
+            return Err(Error::NotSold);
+        }
+        cx.call(operation).await?.ok_or(Error::NotSold)
+    }
+}
+
+/// An order outlives an auction that a recovery has lost. Its parties then find it through their own partitions.
+async fn seller_of_lost_auction(cx: &Context, auction: &AuctionId, party_ids: &[Id]) -> Result<Id> {
+    for id in party_ids {
+        if cx.records.get::<Sale>(id, auction.as_str()).await?.is_some() {
+            return Ok(id.clone());
+        }
+        let purchases = cx.records.list::<Purchase>(id, Page::last(PURCHASES_TO_SEARCH)).await?;
+        let mut purchases = purchases.into_iter();
+        if let Some(found) = purchases.find(|entry| entry.name.split('.').nth(1) == Some(auction.as_str())) {
+            return Ok(found.value.seller);
+        }
+    }
+    Err(Error::NotSold)
+}
+
+/// Reads an order for its buyer, its seller or an operator.
+pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<OrderView> {
+    let operation = ReadOrder(Access::new(cx, target, caller).await?);
+    operation.0.call(cx, &operation).await
+}
+
+/// Like [`read`], but a buyer who returns from a payment page need not wait for the processor's webhook.
+pub async fn read_refreshed(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<OrderView> {
+    let mut view = read(cx, target, caller).await?;
+    let payment = view.order.lines[view.line]
+        .payment()
+        .filter(|_| view.actor.role == Role::Buyer);
+    if let Some(page) = payment.filter(|at| view.order.payments[*at].is_on_page()) {
+        let refresh = tokio::time::timeout(PAGE_REFRESH_TIMEOUT, provider::collect(cx, &mut view.order, page));
+        if let Ok(Err(error)) = refresh.await {
+            tracing::debug!(auction = %target.auction, %error, "a payment page is left to its job");
+        }
+    }
+    Ok(view)
+}
+
+#[derive(Serialize, Deserialize)]
+struct ReadOrder(Access);
+
+#[async_trait]
+impl Operation for ReadOrder {
+    const NAME: &'static str = "order.read";
+    const IS_READ_ONLY: bool = true;
+    type Output = Option<OrderView>;
+
+    fn partition(&self) -> &Id {
+        &self.0.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<OrderView>> {
+        self.0.view(tx).await
+    }
+}
+
+/// Applies an action in one commit, and then makes the provider calls that follow from it. If one of those fails, the
+/// error is transient, the action stands, and a job repeats the call. A card processor's transfers are left to the job.
+///
+/// `key` is the client's idempotency key. Without one, only this node's own retries are recognized.
+pub async fn act(
+    cx: &Context,
+    target: &OrderRef,
+    caller: &Caller,
+    action: Action,
+    key: Option<&str>,
+) -> Result<OrderView> {
+    let is_payment = action.name() == ActionName::Pay;
+    let request = format!("{} {} {:?}", caller.id, target.auction, action.name());
+    let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
+    let (access, action) = tokio::try_join!(Access::new(cx, target, caller), with_card(cx, caller, action))?;
+    let operation = ApplyAction {
+        access,
+        action,
+        request_id: commerce_types::ids::short_hash(&format!("{request} {key}"), 8),
+    };
+    let mut view = match operation.access.call(cx, &operation).await {
+        Err(Error::PaymentPageOpen) => {
+            let mut view = read(cx, target, caller).await?;
+            provider::close_pages(cx, &mut view.order, Some(view.line)).await?;
+            operation.access.call(cx, &operation).await?
+        }
+        view => view?,
+    };
+    let authorization = view.order.lines[view.line].payment().filter(|_| is_payment);
+    if let Some(payment) = authorization {
+        provider::collect(cx, &mut view.order, payment).await?;
+    }
+    let mut transfers = view.order.ready_transfers().into_iter();
+    if cx.ports.payments.cards().is_none() && transfers.any(|at| view.order.transfers[at].line == view.line) {
+        provider::make_transfers(cx, &mut view.order).await?;
+    }
+    match authorization.map(|payment| view.order.payments[payment].status) {
+        Some(PaymentStatus::Failed) => Err(Error::Declined),
+        // A repeat of a request whose payment has since been declined.
+        None if is_payment && view.mode == PaymentMode::Provider => Err(Error::Declined),
+        _ => Ok(view),
+    }
+}
+
+/// With a card processor, a payment is a charge of the saved card or a payment page. The first order API cannot return
+/// a page.
+async fn with_card(cx: &Context, caller: &Caller, action: Action) -> Result<Action> {
+    let (uses_saved_card, amount) = match &action {
+        _ if cx.ports.payments.cards().is_none() => return Ok(action),
+        Action::Pay { method, amount } => (method == SAVED_CARD, *amount),
+        Action::PayWithoutCheckout { .. } => (true, None),
+        _ => return Ok(action),
+    };
+    let mut source = ChargeSource::PaymentPage;
+    if uses_saved_card {
+        let saved = Wallet::of(cx, &caller.id).await?.charge_source();
+        source = saved.ok_or_else(|| Error::invalid("method", "there is no saved card; pay on a payment page"))?;
+    }
+    Ok(Action::Charge { source, amount })
+}
+
+#[derive(Serialize, Deserialize)]
+struct ApplyAction {
+    access: Access,
+    action: Action,
+    request_id: String,
+}
+
+impl ApplyAction {
+    /// The offer that this request has already changed. If the request names none, the lot may have a newer one by now.
+    async fn applied_to(&self, tx: &mut Transaction<'_>, view: &OrderView) -> Result<Option<u32>> {
+        if view.order.requests.contains(&self.request_id) {
+            return Ok(Some(view.order.lines[view.line].offer));
+        }
+        let offers = view.sale.offers.iter();
+        for offer in offers.filter(|offer| self.access.target.offer.is_none() && offer.at.order != view.order.id) {
+            let order = store::load(tx, offer.at.order).await?;
+            if order.requests.contains(&self.request_id) {
+                return Ok(Some(offer.number));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The checks that need more than the order itself. Returns the role in which the caller acts.
+pub(super) fn authorize(access: &Access, view: &OrderView, action: &Action) -> Result<Role> {
+    let (line, latest) = (
+        &view.order.lines[view.line],
+        view.sale.offers.last().map_or(1, |offer| offer.number),
+    );
+    if let Action::MarkPaid { .. } = action {
+        // A payment that names no offer was made when there was only one.
+        let is_current = access.target.offer.unwrap_or(1) == latest;
+        if !is_current && (access.target.offer.is_none() || line.state == LineState::Canceled) {
+            return Err(Error::Stale(format!("offer: the current offer is {latest}")));
+        }
+    }
+    let is_payment = matches!(
+        action.name(),
+        ActionName::Checkout | ActionName::Pay | ActionName::ReportPayment
+    );
+    if is_payment && line.is_payable() && !view.is_seller_active {
+        return Err(Error::WrongState(
+            "the seller can no longer sell; do not pay them".into(),
+        ));
+    }
+    let is_staff_decision = matches!(
+        action,
+        Action::MarkPaid { .. } | Action::ResolveDispute { refund: true }
+    );
+    Ok(if is_staff_decision && access.caller.is_operator {
+        Role::Operator
+    } else {
+        view.actor.role
+    })
+}
+
+#[async_trait]
+impl Operation for ApplyAction {
+    const NAME: &'static str = "order.apply";
+    type Output = Option<OrderView>;
+
+    fn partition(&self) -> &Id {
+        &self.access.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<OrderView>> {
+        let Some(mut view) = self.access.view(tx).await? else {
+            return Ok(None);
+        };
+        if let Some(offer) = self.applied_to(tx, &view).await? {
+            let mut access = self.access.clone();
+            access.target.offer = Some(offer);
+            return access.view(tx).await;
+        }
+        view.actor.role = authorize(&self.access, &view, &self.action)?;
+        if let (Action::Charge { .. }, Some(cards)) = (&self.action, tx.context().ports.payments.cards())
+            && view.order.lines[view.line].is_payable()
+        {
+            let checked = cards.check_amount(view.order.currency, view.order.amount_due(view.line));
+            checked.map_err(|why| Error::invalid("amount", why))?;
+        }
+        let request = Request {
+            actor: view.actor.clone(),
+            line: view.line,
+            action: self.action.clone(),
+            id: Some(self.request_id.clone()),
+            mode: view.mode,
+            now_ms: tx.now_ms(),
+        };
+        view.order = store::save(tx, model::apply(&view.order, &request)?).await?;
+        Ok(Some(view))
+    }
+}

@@ -1,0 +1,229 @@
+//! Sending and reading an order's messages, and reporting a problem, which is a message and a dispute in one commit.
+
+use super::{
+    call, disputes, privacy,
+    thread::{Message, ProblemReason, Thread},
+    unread::{NotifyParticipant, SyncUnread},
+};
+use crate::{
+    actions::{Access, Caller, OrderRef, OrderView},
+    records::sortable,
+};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    records::Page,
+    registry::Registry,
+};
+use commerce_types::{
+    error::{Error, Result},
+    ids::short_hash,
+};
+use order_model::Role;
+use serde::{Deserialize, Serialize};
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.operation::<SendMessage>().operation::<ListMessages>();
+    registry.operation::<MarkRead>();
+}
+
+/// A message to send. The caller has validated its text.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NewMessage {
+    /// The text.
+    pub text: String,
+    /// If set, the same commit opens a dispute about the lot.
+    pub problem: Option<ProblemReason>,
+}
+
+/// Adds a message to an order's thread. A repeat with the same `key` returns the original message and changes nothing,
+/// even if the dispute that it opened has ended.
+pub async fn send(
+    cx: &Context,
+    target: &OrderRef,
+    caller: &Caller,
+    message: NewMessage,
+    key: Option<&str>,
+) -> Result<Message> {
+    let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
+    let request = format!("{} {} {} {key}", caller.id, target.auction, message.problem.is_some());
+    let operation = SendMessage {
+        access: Access::new(cx, target, caller).await?,
+        message,
+        request_id: short_hash(&request, 8),
+    };
+    call(cx, &operation.access, &operation).await
+}
+
+#[derive(Serialize, Deserialize)]
+struct SendMessage {
+    access: Access,
+    message: NewMessage,
+    request_id: String,
+}
+
+impl SendMessage {
+    /// A message that was written for one buyer must not reach the next, however long it was delayed.
+    fn check_recipient(&self, view: &OrderView) -> Result<()> {
+        if self.access.target.offer.is_none() && view.actor.role != Role::Buyer && view.sale.offers.len() > 1 {
+            return Err(Error::Stale("offer: required, because the lot has several".into()));
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Operation for SendMessage {
+    const NAME: &'static str = "thread.send";
+    type Output = Option<Message>;
+
+    fn partition(&self) -> &Id {
+        &self.access.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<Message>> {
+        let Some(view) = self.access.view(tx).await? else {
+            return Ok(None);
+        };
+        self.check_recipient(&view)?;
+        let (order, line, by) = (view.order.id, &view.order.lines[view.line], view.actor.role);
+        let mut thread = match tx.get::<Thread>(&sortable(order)).await? {
+            Some(thread) => thread,
+            None => {
+                privacy::start_retention(tx, order).await?;
+                Thread::new(line.into(), line.buyer.clone(), view.order.seller.clone())
+            }
+        };
+        if let Some(number) = thread.added_by(&self.request_id) {
+            return tx.get(&Message::name(order, number)).await;
+        }
+        if let Some(reason) = self.message.problem {
+            disputes::open(tx, &view, reason).await?;
+        }
+        let message = Message {
+            number: thread.add(by, &self.request_id, tx.now_ms())?,
+            by,
+            auction: line.auction.clone(),
+            text: self.message.text.clone(),
+            problem: self.message.problem,
+            at_ms: tx.now_ms(),
+        };
+        thread.lot = line.into();
+        tx.append(&Message::name(order, message.number), &message)?;
+        tx.put(&sortable(order), &thread).await?;
+        schedule_notifications(tx, order, &thread, &message)?;
+        Ok(Some(message))
+    }
+}
+
+/// A party's further messages notify nobody until the first has been read, so a flood causes one notification.
+fn schedule_notifications(tx: &mut Transaction<'_>, order: u64, thread: &Thread, message: &Message) -> Result<()> {
+    let is_urgent = message.by == Role::Operator || message.problem.is_some();
+    for (role, recipient) in thread.participants() {
+        if role != message.by && (is_urgent || recipient.unread.len() == 1) {
+            tx.schedule(&SyncUnread::new(order, role, recipient))?;
+            tx.schedule(&NotifyParticipant { order, role })?;
+        }
+    }
+    Ok(())
+}
+
+/// A page of a thread.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MessagePage {
+    /// The caller's role.
+    pub role: Role,
+    /// Newest first. The page that ends with number 1 is the last.
+    pub messages: Vec<Message>,
+}
+
+/// Reads at most `limit` messages whose numbers are below `before`.
+pub async fn list(cx: &Context, target: &OrderRef, caller: &Caller, before: u32, limit: u32) -> Result<MessagePage> {
+    let access = Access::new(cx, target, caller).await?;
+    let operation = ListMessages { access, before, limit };
+    call(cx, &operation.access, &operation).await
+}
+
+#[derive(Serialize, Deserialize)]
+struct ListMessages {
+    access: Access,
+    before: u32,
+    limit: u32,
+}
+
+#[async_trait]
+impl Operation for ListMessages {
+    const NAME: &'static str = "thread.list";
+    const IS_READ_ONLY: bool = true;
+    type Output = Option<MessagePage>;
+
+    fn partition(&self) -> &Id {
+        &self.access.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<MessagePage>> {
+        let Some(view) = self.access.view(tx).await? else {
+            return Ok(None);
+        };
+        Ok(Some(MessagePage {
+            role: view.actor.role,
+            messages: read_page(tx, view.order.id, self.before, self.limit).await?,
+        }))
+    }
+}
+
+/// Marks the caller's messages up to a number as read. Staff have no unread state.
+pub async fn mark_read(cx: &Context, target: &OrderRef, caller: &Caller, up_to: u32) -> Result<()> {
+    let access = Access::new(cx, target, caller).await?;
+    let operation = MarkRead { access, up_to };
+    call(cx, &operation.access, &operation).await.map(drop)
+}
+
+#[derive(Serialize, Deserialize)]
+struct MarkRead {
+    access: Access,
+    up_to: u32,
+}
+
+#[async_trait]
+impl Operation for MarkRead {
+    const NAME: &'static str = "thread.mark_read";
+    /// The caller's role.
+    type Output = Option<Role>;
+
+    fn partition(&self) -> &Id {
+        &self.access.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<Role>> {
+        let Some(view) = self.access.view(tx).await? else {
+            return Ok(None);
+        };
+        let (order, role) = (view.order.id, view.actor.role);
+        if let Some(mut thread) = tx.get::<Thread>(&sortable(order)).await? {
+            let is_caught_up = thread.mark_read(role, self.up_to);
+            if let Some(reader) = thread.participant(role).filter(|_| is_caught_up) {
+                tx.schedule(&SyncUnread::new(order, role, reader))?;
+            }
+            tx.put(&sortable(order), &thread).await?;
+        }
+        Ok(Some(role))
+    }
+}
+
+/// Reads a page of an order's messages, newest first.
+pub(super) async fn read_page(tx: &mut Transaction<'_>, order: u64, before: u32, limit: u32) -> Result<Vec<Message>> {
+    let count = tx
+        .get::<Thread>(&sortable(order))
+        .await?
+        .map_or(0, |thread| thread.count);
+    let newest = count.min(before.saturating_sub(1));
+    // Numbers have no gaps, so this limit ends the range before it reaches another order's messages.
+    let page = Page {
+        after: Some(&Message::name(order, newest + 1)),
+        ..Page::last(limit.min(newest) as usize)
+    };
+    let stored = tx.list::<Message>(page).await?;
+    Ok(stored.into_iter().map(|message| message.value).collect())
+}

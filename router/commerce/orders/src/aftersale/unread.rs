@@ -1,0 +1,180 @@
+//! Tells users of new messages: by a list of unread threads in their own partition, and by push notification.
+
+use super::{
+    LotLink, prune, set_index_entry,
+    thread::{Participant, Thread},
+};
+use crate::{
+    guests::{party_ids, same_person},
+    records::sortable,
+};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::Notification,
+    records::{Erasure, Export, Page, RecordKind, Retention, Stored},
+    registry::Registry,
+};
+use commerce_types::error::Result;
+use futures_util::future::{join_all, try_join_all};
+use order_model::Role;
+use serde::{Deserialize, Serialize};
+
+/// Maximum length of a user's list. Further threads appear as these are read.
+const MAX_LISTED: usize = 100;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<UnreadThread>().operation::<UpdateUnread>();
+    registry.job::<SyncUnread>().job::<NotifyParticipant>();
+}
+
+/// In a user's partition: a thread with messages that they have not read. Named by its seller, its order and the role.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UnreadThread {
+    /// A lot of the order.
+    pub lot: LotLink,
+    /// The user's role in the order.
+    pub role: Role,
+    seller: Id,
+    order: u64,
+}
+
+impl RecordKind for UnreadThread {
+    const KIND: &'static str = "unread_thread";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("an index of the messages");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::Until("the thread is read or erased");
+}
+
+/// The threads in which a user has unread messages. A job adds a thread moments after its message.
+pub async fn list(cx: &Context, user: &Id) -> Result<Vec<UnreadThread>> {
+    let (ids, page) = (party_ids(cx, user).await?, Page::last(MAX_LISTED));
+    let lists = try_join_all(ids.iter().map(|id| cx.records.list::<UnreadThread>(id, page))).await?;
+    let entries = lists.into_iter().flatten().take(MAX_LISTED);
+    let confirmations: Vec<_> = entries.map(|entry| confirm(cx, entry)).collect();
+    Ok(join_all(confirmations).await.into_iter().flatten().collect())
+}
+
+async fn confirm(cx: &Context, entry: Stored<UnreadThread>) -> Option<UnreadThread> {
+    let (user, thread) = (entry.partition, entry.value);
+    let (seller, order, role) = (thread.seller.clone(), thread.order, thread.role);
+    let job = SyncUnread { order, role, user };
+    let source = unread_thread(cx, &thread.seller, order, role);
+    let is_read = prune(cx, source, &UpdateUnread { seller, job }).await;
+    (!is_read).then_some(thread)
+}
+
+/// Makes a participant's list agree with a thread.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SyncUnread {
+    order: u64,
+    role: Role,
+    user: Id,
+}
+
+impl SyncUnread {
+    /// The job for one party to an order's thread.
+    pub fn new(order: u64, role: Role, participant: &Participant) -> SyncUnread {
+        let user = participant.id.clone();
+        SyncUnread { order, role, user }
+    }
+
+    /// The name of the thread's entry in the user's list of unread threads.
+    pub fn entry_name(&self, seller: &Id) -> String {
+        format!("{seller}.{}", job_key(self.order, self.role))
+    }
+}
+
+fn job_key(order: u64, role: Role) -> String {
+    format!("{order}.{}", if role == Role::Buyer { "buyer" } else { "seller" })
+}
+
+/// Reads a thread if the participant in `role` has unread messages in it.
+async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Result<Option<Thread>> {
+    let thread = cx.records.get::<Thread>(seller, &sortable(order)).await?;
+    let has_unread = |thread: &Thread| thread.participant(role).is_some_and(|own| !own.unread.is_empty());
+    Ok(thread.map(|thread| thread.value).filter(has_unread))
+}
+
+#[async_trait]
+impl Job for SyncUnread {
+    const TYPE: &'static str = "thread.sync_unread";
+
+    fn queue(&self) -> String {
+        "indexes".into()
+    }
+
+    fn key(&self) -> String {
+        job_key(self.order, self.role)
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let (seller, job) = (attempt.partition.clone(), self.clone());
+        cx.call(&UpdateUnread { seller, job }).await.map(|()| JobOutcome::Done)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct UpdateUnread {
+    seller: Id,
+    job: SyncUnread,
+}
+
+#[async_trait]
+impl Operation for UpdateUnread {
+    const NAME: &'static str = "thread.update_unread";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.job.user
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let SyncUnread { order, role, .. } = self.job;
+        let thread = unread_thread(tx.context(), &self.seller, order, role).await?;
+        let entry = thread.map(|thread| UnreadThread {
+            lot: thread.lot,
+            role,
+            seller: self.seller.clone(),
+            order,
+        });
+        set_index_entry(tx, &self.job.entry_name(&self.seller), entry.as_ref()).await
+    }
+}
+
+/// Sends a push notification, unless the messages have been read meanwhile. It never includes their text.
+#[derive(Serialize, Deserialize)]
+pub(super) struct NotifyParticipant {
+    pub(super) order: u64,
+    pub(super) role: Role,
+}
+
+#[async_trait]
+impl Job for NotifyParticipant {
+    const TYPE: &'static str = "thread.notify";
+
+    fn queue(&self) -> String {
+        "notifications".into()
+    }
+
+    fn key(&self) -> String {
+        job_key(self.order, self.role)
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        if let Some(thread) = unread_thread(cx, attempt.partition, self.order, self.role).await?
+            && let Some(recipient) = thread.participant(self.role)
+        {
+            let LotLink { auction, offer, title } = thread.lot.clone();
+            let notification = Notification::Message { auction, offer, title };
+            // Only an account has devices, and it may have claimed the guest who is the participant.
+            for id in same_person(cx, &recipient.id).await? {
+                cx.ports.notifier.notify(&id, &notification).await?;
+            }
+        }
+        Ok(JobOutcome::Done)
+    }
+}

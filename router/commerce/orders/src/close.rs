@@ -1,0 +1,177 @@
+//! The result of a closed auction, as the handover needs it. It is final, so any node may read it at any time.
+
+use super::{
+    guests::same_person,
+    records::ShowOrder,
+    store,
+    terms::{self, FreezeTerms},
+};
+use auction::{AuctionView, Id, Money, Outcome, Phase};
+use commerce_core::context::{Context, Transaction};
+use commerce_types::{
+    error::{Error, Result},
+    ids::ShowId,
+};
+use marketplace::outbox::{AUCTION_CLOSED, AUCTION_QUEUE, JOB_KIND, job_name};
+use order_model::{Line, MAX_LINES, Order, SaleTerms};
+use serde::{Deserialize, Serialize};
+
+/// The close of an auction.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Close {
+    pub(super) lot: FreezeTerms,
+    pub(super) title: String,
+    pub(super) closing_hash: String,
+    pub(super) restore_epoch: u64,
+    pub(super) closed_ms: u64,
+    /// `None` if the auction did not sell.
+    pub(super) win: Option<Win>,
+    /// The job that the close wrote has not finished. Otherwise the sale has been handed over, or it predates the
+    /// outbox, or a restore has lost its order.
+    pub(super) has_job: bool,
+}
+
+/// The winner of an auction, or the bidder to whom an older release last offered it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Win {
+    pub(super) buyer: Id,
+    /// The buyer, followed by the other ids of the same person.
+    pub(super) buyer_ids: Vec<Id>,
+    pub(super) offer: u32,
+    pub(super) price: Money,
+    pub(super) runners_up: Vec<Id>,
+    pub(super) show: Option<ShowId>,
+    pub(super) stored: StoredProgress,
+}
+
+/// How far an older release took the order. The fields are those of `marketplace::order::Order`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct StoredProgress {
+    pub(super) stage: String,
+    pub(super) due_ms: Option<u64>,
+    pub(super) hold: String,
+    pub(super) changed_ms: u64,
+}
+
+/// Whether the auction has closed with a winner.
+pub fn is_sold(view: &AuctionView) -> bool {
+    view.phase == Phase::Closed(Outcome::Sold)
+}
+
+/// The start of the auction's hash, which tells its close from another one after a restore.
+pub fn closing_hash(view: &AuctionView) -> String {
+    hex::encode(&view.hash[..8])
+}
+
+/// Reads a closed auction. It fails until the records of older releases can no longer change.
+pub(super) async fn read(cx: &Context, view: &AuctionView) -> Result<Close> {
+    let (cluster, seller) = (&cx.ports.cluster, &view.definition.seller);
+    if tokio::try_join!(cluster.is_outbox_on(&view.id), cluster.is_outbox_on(seller))? != (true, true) {
+        return Err(Error::Unavailable("the order's shards are being upgraded".into()));
+    }
+    let job = job_name(AUCTION_QUEUE, AUCTION_CLOSED, "");
+    let (opened_ms, closed_ms, job, win) = tokio::try_join!(
+        terms::opened_ms(cx, view),
+        closed_ms(cx, view),
+        cx.records.get_raw(JOB_KIND, &view.id, &job),
+        read_win(cx, view),
+    )?;
+    Ok(Close {
+        lot: FreezeTerms {
+            seller: seller.clone(),
+            auction: view.id.clone(),
+            currency: view.definition.terms.currency,
+            opened_ms: opened_ms.unwrap_or_default(),
+        },
+        title: view.definition.title.clone(),
+        closing_hash: closing_hash(view),
+        restore_epoch: view.truncations.iter().map(|(epoch, _)| *epoch).max().unwrap_or(0),
+        closed_ms,
+        win,
+        has_job: job.is_some(),
+    })
+}
+
+async fn read_win(cx: &Context, view: &AuctionView) -> Result<Option<Win>> {
+    if !is_sold(view) {
+        return Ok(None);
+    }
+    let (stored, show) = tokio::try_join!(
+        cx.ports.cluster.stored_order(&view.id),
+        commerce_shows::show_of(cx, &view.id)
+    )?;
+    let stored = stored.map_err(Error::rejected)?;
+    Ok(Some(Win {
+        buyer: stored.buyer.clone(),
+        buyer_ids: same_person(cx, &stored.buyer).await?,
+        offer: stored.offer,
+        price: stored.amount,
+        runners_up: stored.runners_up.iter().map(|(bidder, _)| bidder.clone()).collect(),
+        show: show.map(|show| show.id),
+        stored: StoredProgress {
+            stage: stored.status.as_str().into(),
+            due_ms: stored.due_ms,
+            hold: stored.hold.clone(),
+            changed_ms: stored.changed_ms,
+        },
+    }))
+}
+
+/// When an auction closed, from its first and last events. Clock stalls in between are not counted.
+pub async fn closed_ms(cx: &Context, view: &AuctionView) -> Result<u64> {
+    let event_after = |after| cx.ports.cluster.events(&view.id, after, 1, view.seq);
+    let (first, last) = tokio::try_join!(event_after(0), event_after(view.seq.saturating_sub(1)))?;
+    let closed_ms = first.first().zip(last.first()).and_then(|(first, last)| {
+        let elapsed_ms = last.shard_time.0.saturating_sub(first.shard_time.0);
+        first.at_ms.map(|at_ms| at_ms + elapsed_ms)
+    });
+    Ok(closed_ms.unwrap_or_default())
+}
+
+impl Close {
+    /// The line of a sale that nobody has acted on.
+    pub(super) fn line(&self, win: &Win, offer: u32, terms: SaleTerms) -> Line {
+        Line {
+            closing_hash: self.closing_hash.clone(),
+            title: self.title.clone(),
+            created_ms: self.closed_ms,
+            ..Line::new(self.lot.auction.clone(), offer, win.buyer.clone(), win.price, terms)
+        }
+    }
+
+    /// The names under which the buyer's order in the lot's show may be indexed. Empty outside a show.
+    fn show_order_names(&self) -> Vec<String> {
+        let Some((win, show)) = self.win.as_ref().and_then(|win| Some((win, win.show.as_ref()?))) else {
+            return Vec::new();
+        };
+        let name = |buyer: &Id| format!("{show}.{buyer}.{}", self.lot.currency.as_str());
+        win.buyer_ids.iter().map(name).collect()
+    }
+
+    /// Whether the two sales belong in one order.
+    pub(super) fn shares_order(&self, other: &Close) -> bool {
+        let names = self.show_order_names();
+        self.lot.auction == other.lot.auction || other.show_order_names().iter().any(|name| names.contains(name))
+    }
+
+    /// The buyer's order in the lot's show if it has space for `lines` more, or else a new one.
+    pub(super) async fn order_to_join(&self, tx: &mut Transaction<'_>, lines: usize) -> Result<Order> {
+        let names = self.show_order_names();
+        for name in &names {
+            let Some(entry) = tx.get::<ShowOrder>(name).await? else {
+                continue;
+            };
+            let order = store::load(tx, entry.order).await?;
+            if order.lines.len() + lines <= MAX_LINES && !order.is_erasure_pending {
+                return Ok(order);
+            }
+        }
+        let show = self.win.as_ref().and_then(|win| win.show.clone());
+        let id = tx.next_sequence().await?;
+        let order = Order::new(id, self.lot.seller.clone(), self.lot.currency, show);
+        if let Some(name) = names.first() {
+            tx.put(name, &ShowOrder { order: order.id }).await?;
+        }
+        Ok(order)
+    }
+}

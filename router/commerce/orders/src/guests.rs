@@ -1,0 +1,152 @@
+//! Moves a guest's orders into an account.
+//!
+//! An auction's history is immutable and keeps the guest's id. The account therefore claims that id, and acts for it in
+//! every order, including those of auctions that close later. The claim is one commit in the guest's partition, and a
+//! job lists the guest in the account's.
+
+use async_trait::async_trait;
+use auction::{Id, Reason};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::Consistency,
+    records::{Erasure, Export, Page, RecordKind, Retention},
+    registry::Registry,
+};
+use commerce_types::{
+    error::{Error, Result},
+    ids::{is_guest, is_registered},
+};
+use serde::{Deserialize, Serialize};
+
+/// Each claimed guest adds a read to the account's list of purchases.
+const MAX_GUESTS: usize = 50;
+/// The name of a guest's [`GuestOwner`] record.
+pub const OWNER_RECORD: &str = "owner";
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<GuestOwner>().kind::<ClaimedGuest>();
+    registry.operation::<ClaimGuest>().job::<ClaimGuest>();
+}
+
+/// In a guest's partition: the account that claimed it.
+#[derive(Serialize, Deserialize)]
+pub struct GuestOwner {
+    /// The account that has claimed the guest.
+    pub account: Id,
+}
+
+impl RecordKind for GuestOwner {
+    const KIND: &'static str = "guest_owner";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("the account's claimed guests say the same");
+    const ERASURE: Erasure = Erasure::Keep("it keeps the guest's token locked out, and holds only an id");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// In an account's partition, named after a guest that it claimed.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ClaimedGuest {}
+
+impl RecordKind for ClaimedGuest {
+    const KIND: &'static str = "claimed_guest";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Verbatim;
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::UntilDeleted;
+}
+
+/// The ids whose orders belong to a user: an account and its claimed guests, or a guest that is still unclaimed.
+pub async fn party_ids(cx: &Context, user: &Id) -> Result<Vec<Id>> {
+    // Every order request waits for this read, and a claim only ever adds access for its owner.
+    let records = cx.records.with_consistency(Consistency::Leader);
+    if is_guest(user) && records.get::<GuestOwner>(user, OWNER_RECORD).await?.is_some() {
+        return Ok(Vec::new());
+    }
+    let mut ids = vec![user.clone()];
+    if is_registered(user) {
+        // Concurrent claims can exceed the limit by a few.
+        let guests = records.list::<ClaimedGuest>(user, Page::first(2 * MAX_GUESTS)).await?;
+        ids.extend(guests.iter().filter_map(|guest| Id::parse(&guest.name)));
+    }
+    Ok(ids)
+}
+
+/// The bidder, followed by every other id of the same person.
+pub async fn same_person(cx: &Context, bidder: &Id) -> Result<Vec<Id>> {
+    let mut owner = bidder.clone();
+    if is_guest(bidder) {
+        let Some(claim) = cx.records.get::<GuestOwner>(bidder, OWNER_RECORD).await? else {
+            return Ok(vec![owner]);
+        };
+        owner = claim.value.account;
+    }
+    let others = party_ids(cx, &owner).await?.into_iter().filter(|id| id != bidder);
+    Ok([bidder.clone()].into_iter().chain(others).collect())
+}
+
+/// Makes `account` the owner of `guest`. The caller has verified that one person holds both. Idempotent.
+pub async fn claim(cx: &Context, account: &Id, guest: &Id) -> Result<()> {
+    let ids = party_ids(cx, account).await?;
+    if ids.len() > MAX_GUESTS && !ids.contains(guest) {
+        return Err(Error::Limit(format!("an account can claim {MAX_GUESTS} guests")));
+    }
+    let claim = ClaimGuest {
+        account: account.clone(),
+        guest: guest.clone(),
+    };
+    cx.call(&claim).await?;
+    claim.list_guest(cx).await
+}
+
+/// The operation that claims a guest, and the job that finishes the claim.
+#[derive(Serialize, Deserialize)]
+pub struct ClaimGuest {
+    /// The account that claims.
+    pub account: Id,
+    /// The guest whose purchases it claims.
+    pub guest: Id,
+}
+
+impl ClaimGuest {
+    async fn list_guest(&self, cx: &Context) -> Result<()> {
+        cx.records
+            .put(&self.account, self.guest.as_str(), &ClaimedGuest {})
+            .await
+    }
+}
+
+#[async_trait]
+impl Operation for ClaimGuest {
+    const NAME: &'static str = "guest.claim";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.guest
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        match tx.get::<GuestOwner>(OWNER_RECORD).await? {
+            Some(owner) if owner.account == self.account => Ok(()),
+            Some(_) => Err(Error::rejected(Reason::Taken)),
+            None => {
+                let account = self.account.clone();
+                tx.put(OWNER_RECORD, &GuestOwner { account }).await?;
+                tx.schedule(self)
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Job for ClaimGuest {
+    const TYPE: &'static str = "guest.list";
+
+    fn queue(&self) -> String {
+        "indexes".into()
+    }
+
+    async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
+        self.list_guest(cx).await.map(|()| JobOutcome::Done)
+    }
+}

@@ -1,0 +1,265 @@
+//! The handover of a closed auction to its seller's partition, where the sale becomes a line of an order. Any node may
+//! run it any number of times.
+
+use super::{
+    close::{self, Close, Win},
+    migration::import::import,
+    records::{LineRef, Offer, Sale},
+    store,
+};
+use async_trait::async_trait;
+use auction::{AuctionId, AuctionView, Id, Phase};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    ports::Consistency,
+    registry::Registry,
+    seller_status::SellerStatus,
+    wallet::Wallet,
+};
+use commerce_types::{
+    cards::ChargeSource,
+    error::{Error, Result},
+    ids::is_registered,
+};
+use order_model as model;
+use order_model::{
+    Action, Actor, Address, CancelReason, EarlierCharge, Line, Order, PaymentMethod, PaymentStatus, RestoreAction,
+};
+use serde::{Deserialize, Serialize};
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.operation::<RecordClose>().operation::<WithdrawSale>();
+}
+
+/// Hands an auction over if it has closed. Returns whether it sold.
+pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
+    let Some(view) = cx.ports.cluster.auction(auction, Consistency::Linearizable).await? else {
+        return Ok(false);
+    };
+    let is_sold = close::is_sold(&view);
+    // A close without a sale matters only if it replaces one from before a restore.
+    let may_supersede = matches!(view.phase, Phase::Closed(_)) && !view.truncations.is_empty();
+    if !is_sold && !may_supersede {
+        return Ok(false);
+    }
+    let known = cx
+        .records
+        .get::<Sale>(&view.definition.seller, auction.as_str())
+        .await?;
+    let known_hash = known.map(|sale| sale.value.closing_hash);
+    if known_hash == Some(close::closing_hash(&view)) {
+        return Ok(is_sold);
+    }
+    let close = close::read(cx, &view).await?;
+    if is_sold && !close.has_job && known_hash.is_none() {
+        import(cx, close).await?;
+    } else {
+        let saved = SavedCheckout::of_winner(cx, &close).await?;
+        cx.call(&RecordClose(close, saved)).await?;
+    }
+    Ok(is_sold)
+}
+
+/// Makes a seller's sale agree with its auction after a restore, without moving money: it cancels no paid order, and
+/// charges no saved card.
+pub async fn realign_sale(cx: &Context, seller: Id, auction: AuctionId) -> Result<()> {
+    let read = || cx.ports.cluster.auction(&auction, Consistency::Linearizable);
+    let is_own_sale = |view: &AuctionView| close::is_sold(view) && view.definition.seller == seller;
+    // The sale is read first. It is written after its close, so it cannot be newer than the auction.
+    let known = cx.records.get::<Sale>(&seller, auction.as_str()).await?;
+    if let Some(known) = &known {
+        let current = read().await?.filter(is_own_sale);
+        if current.is_some_and(|view| close::closing_hash(&view) == known.value.closing_hash) {
+            return Ok(());
+        }
+        let withdraw = WithdrawSale {
+            seller: seller.clone(),
+            auction: auction.clone(),
+            closing_hash: known.value.closing_hash.clone(),
+        };
+        cx.call(&withdraw).await?;
+    }
+    // The auction may have closed meanwhile, with the hash that was just withdrawn.
+    let Some(view) = read().await?.filter(is_own_sale) else {
+        return Ok(());
+    };
+    match close::read(cx, &view).await? {
+        close if known.is_some() => cx.call(&RecordClose(close, None)).await,
+        close if close.has_job => Ok(()),
+        close => import(cx, close).await,
+    }
+}
+
+/// Cancels the unpaid offer of a close that a restore has undone, and forgets that close.
+#[derive(Serialize, Deserialize)]
+struct WithdrawSale {
+    seller: Id,
+    auction: AuctionId,
+    closing_hash: String,
+}
+
+#[async_trait]
+impl Operation for WithdrawSale {
+    const NAME: &'static str = "order.withdraw_sale";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let sale = tx.get::<Sale>(self.auction.as_str()).await?;
+        let Some(sale) = sale.filter(|sale| sale.closing_hash == self.closing_hash) else {
+            return Ok(());
+        };
+        if let Some(at) = sale.offers.last().map(|offer| offer.at) {
+            let order = store::load(tx, at.order).await?;
+            let line = &order.lines[at.line];
+            if line.is_payable() {
+                store::apply_as_system(tx, at, Action::Supersede).await?;
+            } else if !line.undisputed_state().is_ended() && !line.is_replaced {
+                return Err(Error::WrongState("the buyer has paid meanwhile".into()));
+            }
+            store::apply_as_system(tx, at, Action::MarkReplaced).await?;
+        }
+        let withdrawn = Sale {
+            offers: sale.offers,
+            ..Sale::default()
+        };
+        tx.put(self.auction.as_str(), &withdrawn).await
+    }
+}
+
+/// What a winner has saved for checkouts.
+#[derive(Serialize, Deserialize)]
+struct SavedCheckout {
+    address: Address,
+    source: Option<ChargeSource>,
+    /// A time before the wallet was read.
+    read_ms: u64,
+}
+
+impl SavedCheckout {
+    async fn of_winner(cx: &Context, close: &Close) -> Result<Option<SavedCheckout>> {
+        let Some(win) = close.win.as_ref().filter(|win| is_registered(&win.buyer)) else {
+            return Ok(None);
+        };
+        let read_ms = cx.now_ms();
+        let wallet = Wallet::of(cx, &win.buyer).await?;
+        let source = cx.ports.payments.cards().and(wallet.charge_source());
+        Ok(wallet.address.map(|address| SavedCheckout {
+            address,
+            source,
+            read_ms,
+        }))
+    }
+
+    async fn check_out(&self, tx: &mut Transaction<'_>, at: LineRef) -> Result<()> {
+        // The edge and the leader may be configured differently for a moment.
+        let source = tx.context().ports.payments.cards().and(self.source.clone());
+        let address = self.address.clone();
+        let order = store::apply_as_system(tx, at, Action::CheckOutWin { address, source }).await?;
+        // The account may have been erased since the read, and that erasure must reach this copy of the address.
+        store::index_purchase(tx, &order, at.line, self.read_ms)
+    }
+}
+
+/// Records a close in the seller's partition, with the winner's checkout and the start of their charge.
+#[derive(Serialize, Deserialize)]
+struct RecordClose(Close, Option<SavedCheckout>);
+
+#[async_trait]
+impl Operation for RecordClose {
+    const NAME: &'static str = "order.record_close";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.0.lot.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let (close, name) = (&self.0, self.0.lot.auction.as_str());
+        let mut sale = match tx.get::<Sale>(name).await? {
+            Some(sale) if sale.closing_hash == close.closing_hash || sale.restore_epoch > close.restore_epoch => {
+                return Ok(());
+            }
+            None if close.win.is_none() => return Ok(()),
+            sale => sale.unwrap_or_default(),
+        };
+        let is_kept = match sale.offers.last() {
+            Some(earlier) => keep_or_supersede(tx, earlier.at, close).await?,
+            None => false,
+        };
+        (sale.closing_hash, sale.restore_epoch) = (close.closing_hash.clone(), close.restore_epoch);
+        sale.runners_up = close.win.iter().flat_map(|win| win.runners_up.clone()).collect();
+        if let Some(win) = close.win.as_ref().filter(|_| !is_kept) {
+            let number = sale.offers.last().map_or(1, |offer| offer.number + 1);
+            let line = close.line(win, number, close.lot.apply(tx).await?);
+            let order = close.order_to_join(tx, 1).await?;
+            let at = add_line(tx, &order, line, &Actor::system()).await?;
+            hold_if_paid_before(tx, &sale, win, at).await?;
+            if !SellerStatus::refresh(tx).await?.can_sell_lot(close.lot.opened_ms) {
+                let reason = CancelReason::SellerUnavailable;
+                store::apply_as_system(tx, at, Action::CancelUnpaid { reason }).await?;
+            } else if let Some(saved) = &self.1 {
+                saved.check_out(tx, at).await?;
+            }
+            let buyer = win.buyer.clone();
+            sale.offers.push(Offer { number, buyer, at });
+        }
+        tx.put(name, &sale).await
+    }
+}
+
+/// Decides about the line of a close that a restore has discarded. Returns whether it stands for the new close too.
+async fn keep_or_supersede(tx: &mut Transaction<'_>, at: LineRef, close: &Close) -> Result<bool> {
+    let order = store::load(tx, at.order).await?;
+    let line = &order.lines[at.line];
+    let is_same_sale = |win: &Win| (&win.buyer, win.price) == (&line.buyer, line.price);
+    if close.win.as_ref().is_some_and(is_same_sale) && !line.is_replaced && !line.undisputed_state().is_ended() {
+        let closing_hash = close.closing_hash.clone();
+        store::apply_as_system(tx, at, Action::AfterRestore(RestoreAction::KeepSale { closing_hash })).await?;
+        return Ok(true);
+    }
+    store::apply_as_system(tx, at, Action::Supersede).await?;
+    store::apply_as_system(tx, at, Action::MarkReplaced).await?;
+    Ok(false)
+}
+
+/// Keeps a winner from being charged again if they have paid by card for a superseded line of the same lot.
+async fn hold_if_paid_before(tx: &mut Transaction<'_>, sale: &Sale, win: &Win, at: LineRef) -> Result<()> {
+    let mut found = None;
+    for offer in sale.offers.iter().filter(|offer| win.buyer_ids.contains(&offer.buyer)) {
+        let order = store::load(tx, offer.at.order).await?;
+        let payment = order.payment_of(offer.at.line);
+        if payment.is_some_and(|paid| (paid.method, paid.status) == (PaymentMethod::Provider, PaymentStatus::Received))
+        {
+            found = match order.lines[offer.at.line].state.is_ended() {
+                true => found.or(Some(EarlierCharge::Returned)),
+                false => Some(EarlierCharge::Unsettled),
+            };
+        }
+    }
+    let Some(earlier) = found.filter(|_| tx.context().ports.payments.cards().is_some()) else {
+        return Ok(());
+    };
+    // A lost charge may have put the line on hold already.
+    if store::load(tx, at.order).await?.lines[at.line].earlier_charge != Some(EarlierCharge::Unsettled) {
+        store::apply_as_system(tx, at, Action::AfterRestore(RestoreAction::Hold(earlier))).await?;
+    }
+    Ok(())
+}
+
+/// Adds a line with the default deadline.
+pub(super) async fn add_line(tx: &mut Transaction<'_>, order: &Order, line: Line, actor: &Actor) -> Result<LineRef> {
+    let line = Line {
+        due_ms: Some(tx.now_ms() + tx.context().options.payment_period_ms),
+        expires: true,
+        ..line
+    };
+    store::save(tx, model::add_line(order, line, actor, tx.now_ms())?).await?;
+    Ok(LineRef {
+        order: order.id,
+        line: order.lines.len(),
+    })
+}

@@ -1,0 +1,56 @@
+//! Orders: from the close of an auction to delivery or a refund. Everything is in the seller's partition, except for the
+//! buyer's index of purchases.
+//!
+//! ```text
+//!   handover   closed auction -> a line of an order         actions   what buyers, sellers and operators do
+//!   offers     second-chance offers                         effects   the jobs that follow from a change
+//!   lists      sales, purchases, history and the ledger     terms     seller settings, frozen when a lot opens
+//!   close      what a closed auction hands over             sellers   whether a seller can still sell
+//!   guests     guests that an account has claimed           migration the orders of older cluster versions
+//!   provider   charges, payouts, refunds and chargebacks    aftersale messages, disputes and ratings
+//!   parcels    a seller's parcels, and a show's recap
+//!   sales_report   the site's sales, summed from all ledgers
+//!   store      writes a transition of `model` with its history, ledger entry and jobs
+//! ```
+
+pub mod actions;
+pub mod aftersale;
+pub mod close;
+pub mod effects;
+pub mod guests;
+pub mod handover;
+pub mod lists;
+pub mod migration;
+pub mod offers;
+pub mod parcels;
+pub mod provider;
+pub mod records;
+pub mod sales_report;
+pub mod sellers;
+mod store;
+pub mod terms;
+mod webhook_events;
+
+pub use actions::{Caller, OrderRef, OrderView};
+pub use order_model as model;
+pub use store::outcomes;
+pub use webhook_events::{first_api_status, order_number};
+
+use commerce_core::registry::Registry;
+
+/// Registers this feature's record kinds, operations and jobs.
+pub fn register(registry: &mut Registry) {
+    actions::register(registry);
+    aftersale::register(registry);
+    effects::register(registry);
+    guests::register(registry);
+    handover::register(registry);
+    lists::register(registry);
+    migration::register(registry);
+    offers::register(registry);
+    parcels::register(registry);
+    provider::register(registry);
+    records::register(registry);
+    sales_report::register(registry);
+    terms::register(registry);
+}

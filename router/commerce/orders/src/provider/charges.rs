@@ -1,0 +1,303 @@
+//! Collects an order's pending payments: by one authorization, or by a card charge that is prepared and then collected.
+
+use super::{load, lost_charges, processor, refresh_chargeback, scan, store_result, with_timeout};
+use crate::{order_number, records::LineRef, store};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    registry::Registry,
+};
+use commerce_types::{
+    cards::{ChargeOutcome, ChargeRequest, ChargeSource, Chargeback, DeclineReason, PaymentRef, PreparedCharge},
+    error::{Error, Result},
+    ids::short_hash,
+    payments::{AuthorizeRequest, PaymentError},
+};
+use order_model::{Action, Authorization, Charge, Line, Order, PaymentMethod, PaymentStatus};
+use serde::{Deserialize, Serialize};
+
+const QUEUE: &str = "charges";
+/// How often an unfinished charge is read, in case its webhook is lost.
+const POLL_INTERVAL_MS: u64 = 60_000;
+/// How often an open chargeback is read, for the same reason.
+const CHARGEBACK_POLL_INTERVAL_MS: u64 = 3_600_000;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.job::<CollectPayments>().operation::<StorePrepared>();
+    registry.operation::<RefreshPayment>().job::<RefreshPayment>();
+}
+
+/// Collects an order's pending payments, and stays scheduled until each has an outcome.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CollectPayments {
+    pub(crate) order: u64,
+}
+
+#[async_trait]
+impl Job for CollectPayments {
+    const TYPE: &'static str = "order.collect";
+
+    fn queue(&self) -> String {
+        QUEUE.into()
+    }
+
+    fn key(&self) -> String {
+        self.order.to_string()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let (mut order, mut result) = (load(cx, attempt.partition, self.order).await?, Ok(()));
+        for payment in order.pending_authorizations() {
+            result = result.and(collect(cx, &mut order, payment).await);
+        }
+        result?;
+        Ok(match order.pending_authorizations().is_empty() {
+            true => JobOutcome::Done,
+            false => JobOutcome::RunAt(cx.now_ms() + POLL_INTERVAL_MS),
+        })
+    }
+}
+
+fn lines_of(order: &Order, payment: usize) -> impl Iterator<Item = &Line> {
+    order.lines.iter().filter(move |line| line.payment() == Some(payment))
+}
+
+/// The idempotency key of a pending payment, and its first line. A restore can reuse the payment's index for another
+/// attempt, so the key covers the attempt's details.
+fn key_of(order: &Order, payment: usize) -> Result<(String, &Line)> {
+    let line = lines_of(order, payment)
+        .next()
+        .ok_or_else(|| Error::Corrupt("order".into()))?;
+    let attempt = &order.payments[payment];
+    let method = match attempt.charge.as_ref().map(|charge| &charge.source) {
+        Some(ChargeSource::SavedCard { card, .. }) => card,
+        Some(ChargeSource::PaymentPage) | None => &attempt.reference,
+    };
+    let details = short_hash(&format!("{} {method}", attempt.amount), 4);
+    Ok((format!("{}.payment-{payment}-{details}", line.key()), line))
+}
+
+/// Takes a payment as far as it can go without the buyer. A payment page is closed once its lots are overdue.
+pub(crate) async fn collect(cx: &Context, order: &mut Order, payment: usize) -> Result<()> {
+    if !order.pending_authorizations().contains(&payment) {
+        return Ok(());
+    }
+    let is_overdue = |line: &Line| line.expires && line.due_ms.is_some_and(|due_ms| due_ms <= cx.now_ms());
+    if order.payments[payment].is_on_page() && lines_of(order, payment).any(is_overdue) {
+        return close_page(cx, order, payment).await;
+    }
+    match order.payments[payment].charge.clone() {
+        None => return authorize(cx, order, payment).await,
+        Some(Charge { source, prepared: None }) => prepare(cx, order, payment, &source).await?,
+        Some(_) => {}
+    }
+    // Only the object that the order has committed is collected. It may be another node's.
+    let Some(prepared) = order.payments[payment]
+        .charge
+        .clone()
+        .and_then(|charge| charge.prepared)
+    else {
+        return Ok(());
+    };
+    match with_timeout(processor(cx)?.collect(&prepared)).await? {
+        ChargeOutcome::Pending => Ok(()),
+        outcome => {
+            let prepared = Some(prepared);
+            store_result(
+                cx,
+                order,
+                Action::FinishCharge {
+                    payment,
+                    prepared,
+                    outcome,
+                },
+            )
+            .await
+        }
+    }
+}
+
+async fn authorize(cx: &Context, order: &mut Order, payment: usize) -> Result<()> {
+    let (key, line) = key_of(order, payment)?;
+    let request = AuthorizeRequest {
+        auction: &line.auction,
+        buyer: &line.buyer,
+        amount: order.payments[payment].amount,
+        currency: order.currency,
+        key: &key,
+        method: &order.payments[payment].reference,
+    };
+    let result = match with_timeout(cx.ports.payments.authorize(&request)).await {
+        Err(PaymentError::Declined) => Authorization::Declined,
+        held => Authorization::Held(held?),
+    };
+    store_result(cx, order, Action::FinishAuthorization { payment, result }).await
+}
+
+async fn prepare(cx: &Context, order: &mut Order, payment: usize, source: &ChargeSource) -> Result<()> {
+    let restore_epoch = scan::scanned_epoch(cx, &order.seller).await?;
+    let (key, line) = key_of(order, payment)?;
+    let request = ChargeRequest {
+        // The key only avoids unused objects. Because it changes, the processor never replays one that the scan after a
+        // restore has closed, or that is too old for the next scan to list.
+        key: &format!("{key}.{restore_epoch}.{}", cx.now_ms() / scan::KEY_PERIOD_MS),
+        payment: PaymentRef {
+            restore_epoch,
+            ..PaymentRef::new(order.seller.clone(), order.id, payment)
+        },
+        lots: &order.charged_lots(payment),
+        amount: order.payments[payment].amount,
+        currency: order.currency,
+        order_number: &order_number(&line.auction, line.offer),
+        source,
+        return_path: &format!("/orders/{}", line.auction),
+    };
+    let prepared = match with_timeout(processor(cx)?.prepare_charge(&request)).await {
+        Err(PaymentError::Declined) => None,
+        prepared => Some(prepared?),
+    };
+    let payment = request.payment;
+    *order = cx.call(&StorePrepared { payment, prepared }).await?;
+    Ok(())
+}
+
+/// Commits the result of preparing a charge, unless the shard has been restored since the order was read.
+#[derive(Serialize, Deserialize)]
+struct StorePrepared {
+    payment: PaymentRef,
+    /// `None` if the processor has refused the charge.
+    prepared: Option<PreparedCharge>,
+}
+
+#[async_trait]
+impl Operation for StorePrepared {
+    const NAME: &'static str = "order.store_prepared";
+    type Output = Order;
+
+    fn partition(&self) -> &Id {
+        &self.payment.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Order> {
+        if tx.last_restore().await?.map_or(0, |restore| restore.epoch) != self.payment.restore_epoch {
+            return Err(scan::scan_pending());
+        }
+        let (order, payment) = (self.payment.order, self.payment.payment);
+        let action = match self.prepared.clone() {
+            Some(prepared) => Action::StorePreparedCharge { payment, prepared },
+            None => Action::FinishCharge {
+                payment,
+                prepared: None,
+                outcome: ChargeOutcome::Failed(DeclineReason::Declined),
+            },
+        };
+        store::apply_as_system(tx, LineRef { order, line: 0 }, action).await
+    }
+}
+
+/// Ends a payment page. The buyer may turn out to have paid on it.
+async fn close_page(cx: &Context, order: &mut Order, payment: usize) -> Result<()> {
+    let Some(Charge { prepared, .. }) = order.payments[payment].charge.clone() else {
+        return Ok(());
+    };
+    let outcome = match &prepared {
+        Some(page) => with_timeout(processor(cx)?.close_page(page)).await?,
+        None => ChargeOutcome::Failed(DeclineReason::Abandoned),
+    };
+    store_result(
+        cx,
+        order,
+        Action::FinishCharge {
+            payment,
+            prepared,
+            outcome,
+        },
+    )
+    .await
+}
+
+/// Ends the payment pages that are open for one line, or for all.
+pub(crate) async fn close_pages(cx: &Context, order: &mut Order, line: Option<usize>) -> Result<()> {
+    for payment in order.pending_authorizations() {
+        let is_selected = line.is_none_or(|line| order.lines[line].payment() == Some(payment));
+        if is_selected && order.payments[payment].is_on_page() {
+            close_page(cx, order, payment).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes sure that a payment is compared with the processor soon. Does nothing if there is no such payment.
+pub async fn refresh_payment(cx: &Context, payment: &PaymentRef) -> Result<()> {
+    cx.call(&RefreshPayment(payment.clone())).await
+}
+
+/// Starts polling the order's open chargebacks.
+pub(crate) fn watch_chargebacks(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
+    for payment in (0..order.payments.len()).filter(|at| order.payments[*at].chargeback == Some(Chargeback::Open)) {
+        let job = RefreshPayment(PaymentRef::new(order.seller.clone(), order.id, payment));
+        tx.schedule_at(&job, tx.now_ms() + POLL_INTERVAL_MS)?;
+    }
+    Ok(())
+}
+
+/// The operation that follows a webhook, and the job that it schedules.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RefreshPayment(pub(super) PaymentRef);
+
+#[async_trait]
+impl Operation for RefreshPayment {
+    const NAME: &'static str = "order.refresh_payment";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.0.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        if lost_charges::refresh(tx, &self.0).await? {
+            return Ok(());
+        }
+        let order = match store::load(tx, self.0.order).await {
+            Err(Error::NotFound(_)) => return Ok(()),
+            order => order?,
+        };
+        match order.payments.get(self.0.payment) {
+            Some(payment) if payment.method == PaymentMethod::Provider && payment.status != PaymentStatus::Failed => {
+                tx.schedule(self)
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[async_trait]
+impl Job for RefreshPayment {
+    const TYPE: &'static str = "order.refresh_payment";
+
+    fn queue(&self) -> String {
+        QUEUE.into()
+    }
+
+    fn key(&self) -> String {
+        format!("{}.{}", self.0.order, self.0.payment)
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let (mut order, payment) = (load(cx, attempt.partition, self.0.order).await?, self.0.payment);
+        collect(cx, &mut order, payment).await?;
+        if order
+            .payments
+            .get(payment)
+            .is_some_and(|payment| payment.status == PaymentStatus::Received)
+        {
+            refresh_chargeback(cx, &mut order, payment).await?;
+            if order.payments[payment].chargeback == Some(Chargeback::Open) {
+                return Ok(JobOutcome::RunAt(cx.now_ms() + CHARGEBACK_POLL_INTERVAL_MS));
+            }
+        }
+        Ok(JobOutcome::Done)
+    }
+}

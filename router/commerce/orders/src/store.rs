@@ -1,0 +1,307 @@
+//! The only code that writes an order. The new state, its history, its ledger entry and its effects share one commit.
+
+use super::{
+    aftersale,
+    effects::{ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
+    provider::{
+        CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, earlier_charge, scan_pending,
+        watch_chargebacks,
+    },
+    records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
+    sales_report,
+    webhook_events::order_webhooks,
+};
+use commerce_core::{
+    bidders::history::{OrderKey, RecordOutcome},
+    context::{Context, Transaction},
+    jobs::Job,
+    payout_accounts::PayoutAccount,
+    ports::Notification,
+    records::Page,
+    webhooks,
+};
+use commerce_types::error::{Error, Result};
+use order_model as model;
+use order_model::{
+    Action, Actor, CancelReason, Effect, EventKind, LineState, Order, PaymentMode, Request, RestoreAction, Role,
+    Transition, ledger::Balances,
+};
+
+pub(super) fn payment_mode(cx: &Context) -> PaymentMode {
+    if cx.ports.payments.is_direct() {
+        PaymentMode::Direct
+    } else {
+        PaymentMode::Provider
+    }
+}
+
+/// Reads an order that an index or a job names.
+pub(super) async fn load(tx: &mut Transaction<'_>, id: u64) -> Result<Order> {
+    let order = tx.get::<Order>(&sortable(id)).await?;
+    order.ok_or_else(|| Error::NotFound(format!("there is no order {id}")))
+}
+
+/// Applies an action of a job, and saves the result.
+pub(super) async fn apply_as_system(tx: &mut Transaction<'_>, at: LineRef, action: Action) -> Result<Order> {
+    let order = load(tx, at.order).await?;
+    let transition = model::apply(&order, &system_request(tx, at.line, action))?;
+    save(tx, transition).await
+}
+
+fn system_request(tx: &Transaction<'_>, line: usize, action: Action) -> Request {
+    Request {
+        actor: Actor::system(),
+        line,
+        action,
+        id: None,
+        mode: payment_mode(tx.context()),
+        now_ms: tx.now_ms(),
+    }
+}
+
+/// Where the seller's payouts go. `None` while they have no account at the card processor.
+async fn payout_destination(tx: &mut Transaction<'_>) -> Result<Option<String>> {
+    let provider = &tx.context().ports.payments;
+    if provider.cards().is_some() {
+        return PayoutAccount::ready_id(tx).await;
+    }
+    // Without a provider, a payout that is left over from one waits until that is back.
+    Ok((!provider.is_direct()).then(String::new))
+}
+
+/// Requests an order's due payouts if the seller can receive them.
+pub(super) async fn release_due_payouts(tx: &mut Transaction<'_>, order: Order) -> Result<Order> {
+    if order.next_payout_ms().is_some_and(|due_ms| due_ms <= tx.now_ms())
+        && let Some(destination) = payout_destination(tx).await?
+    {
+        let request = system_request(tx, 0, Action::ReleasePayouts { destination });
+        return write(tx, model::apply(&order, &request)?).await;
+    }
+    Ok(order)
+}
+
+/// Buffers all of a transition, and returns the new order.
+pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
+    check_scanned(tx, &transition).await?;
+    let added = transition.effects.iter().filter_map(|effect| match effect {
+        Effect::IndexLine(line) => Some(*line),
+        _ => None,
+    });
+    let added: Vec<usize> = added.collect();
+    let mut order = write(tx, transition).await?;
+    for line in added {
+        if let Some(earlier) = earlier_charge(tx, &order.lines[line]).await? {
+            let hold = system_request(tx, line, Action::AfterRestore(RestoreAction::Hold(earlier)));
+            order = write(tx, model::apply(&order, &hold)?).await?;
+        }
+    }
+    release_due_payouts(tx, order).await
+}
+
+/// Refuses to end an unpaid sale until the card payments that a restore has lost are known. It may have been paid.
+async fn check_scanned(tx: &Transaction<'_>, transition: &Transition) -> Result<()> {
+    let lines = &transition.order.lines;
+    let ends_unpaid = transition.events.iter().any(|event| {
+        event.kind == EventKind::Canceled && event.lines.iter().any(|at| lines[*at].state == LineState::Canceled)
+    });
+    let needs_scan = ends_unpaid && tx.context().ports.payments.cards().is_some();
+    if needs_scan && tx.last_restore().await?.is_some_and(|restore| !restore.is_scanned) {
+        return Err(scan_pending());
+    }
+    Ok(())
+}
+
+async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
+    let Transition {
+        order,
+        events,
+        postings,
+        effects,
+    } = transition;
+    let name = sortable(order.id);
+    aftersale::before_save(tx, &order, &events).await?;
+    tx.put(&name, &order).await?;
+    if order.is_open() {
+        tx.put(&name, &OpenOrder { order: order.id }).await?;
+    } else {
+        tx.delete::<OpenOrder>(&name).await?;
+    }
+    let mut sequences = Vec::new();
+    for event in &events {
+        let sequence = tx.next_sequence().await?;
+        tx.append(&format!("{name}.{}", sortable(sequence)), event)?;
+        sequences.push(sequence);
+    }
+    if !postings.is_empty() {
+        post(tx, &order, events.first(), postings).await?;
+    }
+    for effect in effects {
+        match effect {
+            Effect::Publish(at) => publish(tx, &order, &events[at], sequences[at])?,
+            Effect::IndexLine(line) => index_line(tx, &order, line, &events).await?,
+            Effect::SetDeadline(Some(due_ms)) => tx.schedule_at(&ExpireOrder { order: order.id }, due_ms)?,
+            Effect::SetDeadline(None) => tx.unschedule(&ExpireOrder { order: order.id }),
+            Effect::SetPayoutTime(due_ms) => {
+                let (seller, order) = (order.seller.clone(), order.id);
+                match due_ms {
+                    Some(due_ms) => tx.schedule_at(&ReleasePayouts { seller, order }, due_ms)?,
+                    None => tx.unschedule(&ReleasePayouts { seller, order }),
+                }
+            }
+            Effect::Collect => {
+                let is_by_request = events.iter().any(|event| event.actor.role != Role::System);
+                schedule_call(tx, &CollectPayments { order: order.id }, is_by_request)?;
+            }
+            Effect::Transfer => {
+                let is_by_request = tx.context().ports.payments.cards().is_none();
+                schedule_call(tx, &MakeTransfers { order: order.id }, is_by_request)?;
+            }
+            Effect::MoveRetention { from_ms, to_ms } => move_retention(tx, order.id, from_ms, to_ms).await?,
+        }
+    }
+    Ok(order)
+}
+
+/// A call that a request makes itself gets a head start over its job.
+fn schedule_call(tx: &mut Transaction<'_>, job: &impl Job, is_by_request: bool) -> Result<()> {
+    let delay_ms = if is_by_request { REQUEST_HEAD_START_MS } else { 0 };
+    tx.schedule_at(job, tx.now_ms() + delay_ms)
+}
+
+async fn post(tx: &mut Transaction<'_>, order: &Order, cause: Option<&model::Event>, postings: Balances) -> Result<()> {
+    let currency = order.currency;
+    let balances = tx.get::<Balances>(currency.as_str()).await?.unwrap_or_default();
+    tx.put(currency.as_str(), &balances.plus(&postings)).await?;
+    // Otherwise all sales of older releases would be reported on the day of the upgrade.
+    let migration = cause.filter(|event| event.kind == EventKind::Migrated);
+    let migrated_line = migration.and_then(|event| event.lines.first().copied());
+    let reported_ms = migrated_line.map_or(tx.now_ms(), |at| order.lines[at].created_ms);
+    sales_report::add_entry(tx, currency.as_str(), reported_ms, &postings).await?;
+    let lines = cause.into_iter().flat_map(|event| &event.lines);
+    let entry = LedgerEntry {
+        order: order.id,
+        cause: cause.map(|event| event.kind),
+        lots: lines.map(|at| order.lines[*at].auction.clone()).collect(),
+        currency,
+        at_ms: tx.now_ms(),
+        postings,
+    };
+    let name = sortable(tx.next_sequence().await?);
+    tx.append(&name, &entry)
+}
+
+fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequence: u64) -> Result<()> {
+    for webhook in order_webhooks(order, event, sequence) {
+        webhooks::publish(tx, &webhook)?;
+    }
+    for outcome in outcomes(order, event) {
+        tx.schedule(&outcome)?;
+    }
+    warn_buyer(tx, order, event)?;
+    if event.kind == EventKind::ChargebackOpened {
+        watch_chargebacks(tx, order)?;
+    }
+    let created = event.lines.iter().filter(|_| event.kind == EventKind::Created);
+    for line in created.map(|at| &order.lines[*at]).filter(|line| line.offer > 1) {
+        tx.schedule(&NotifyBuyer {
+            line: line.key(),
+            buyer: line.buyer.clone(),
+            notification: Notification::Offered {
+                auction: line.auction.clone(),
+                amount: line.price,
+                currency: order.currency,
+            },
+        })?;
+    }
+    Ok(())
+}
+
+/// Notifies the buyer of an event that starts a deadline for them: to pay in another way, or to report a problem.
+fn warn_buyer(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> Result<()> {
+    let Some(line) = event.lines.last().map(|at| &order.lines[*at]) else {
+        return Ok(());
+    };
+    let auction = line.auction.clone();
+    let notification = match event.kind {
+        EventKind::PaymentDeclined if tx.context().ports.payments.cards().is_some() => Notification::PaymentDeclined {
+            auction,
+            amount: event.amount,
+        },
+        EventKind::Delivered if event.actor.role == Role::Seller => Notification::DeliveryReported {
+            auction,
+            offer: line.offer,
+            title: line.title.clone(),
+        },
+        _ => return Ok(()),
+    };
+    tx.schedule(&NotifyBuyer {
+        line: line.key(),
+        buyer: line.buyer.clone(),
+        notification,
+    })
+}
+
+/// Counts a paid order in its buyer's favour, and an abandoned win against them. A declined offer is no strike.
+pub fn outcomes(order: &Order, event: &model::Event) -> Vec<RecordOutcome> {
+    let mut outcomes = Vec::new();
+    for line in event.lines.iter().map(|at| &order.lines[*at]) {
+        let is_buyers_fault = matches!(line.cancel_reason, Some(CancelReason::Buyer | CancelReason::Expired))
+            && line.earlier_charge.is_none();
+        let unpaid = match event.kind {
+            EventKind::Paid => None,
+            EventKind::Canceled if is_buyers_fault && line.offer == 1 => Some(line.auction.clone()),
+            _ => continue,
+        };
+        outcomes.push(RecordOutcome {
+            bidder: line.buyer.clone(),
+            order: OrderKey {
+                seller: order.seller.clone(),
+                order: order.id,
+            },
+            unpaid,
+            at_ms: event.at_ms,
+        });
+    }
+    outcomes
+}
+
+async fn index_line(tx: &mut Transaction<'_>, order: &Order, line: usize, events: &[model::Event]) -> Result<()> {
+    let is_migrated = events.iter().any(|event| event.kind == EventKind::Migrated);
+    let added_ms = if is_migrated { 0 } else { tx.now_ms() };
+    let (at, own) = (LineRef { order: order.id, line }, &order.lines[line]);
+    tx.put(&list_name(own), &at).await?;
+    index_purchase(tx, order, line, added_ms)
+}
+
+/// Lists a line among its buyer's purchases. An erasure of the account after `added_ms` covers the order.
+pub(super) fn index_purchase(tx: &mut Transaction<'_>, order: &Order, line: usize, added_ms: u64) -> Result<()> {
+    let (at, own) = (LineRef { order: order.id, line }, &order.lines[line]);
+    tx.schedule(&IndexPurchase {
+        buyer: own.buyer.clone(),
+        name: list_name(own),
+        purchase: Purchase {
+            seller: order.seller.clone(),
+            at,
+            added_ms,
+        },
+    })
+}
+
+async fn move_retention(tx: &mut Transaction<'_>, order: u64, from_ms: Option<u64>, to_ms: Option<u64>) -> Result<()> {
+    if let Some(since_ms) = from_ms {
+        tx.delete::<RetainedOrder>(&RetainedOrder { order, since_ms }.name())
+            .await?;
+    }
+    let Some(since_ms) = to_ms else { return Ok(()) };
+    let (retained, oldest) = (
+        RetainedOrder { order, since_ms },
+        tx.list::<RetainedOrder>(Page::first(1)).await?,
+    );
+    tx.put(&retained.name(), &retained).await?;
+    // The job waits for the oldest entry, and then finds the next one by itself.
+    if oldest.first().is_none_or(|oldest| since_ms < oldest.value.since_ms) {
+        let due_ms = ExpirePersonalData::next_run_ms(tx.context(), since_ms);
+        tx.schedule_at(&ExpirePersonalData {}, due_ms)?;
+    }
+    Ok(())
+}

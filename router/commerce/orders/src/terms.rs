@@ -1,0 +1,256 @@
+//! A seller's settings, and the sale terms that a lot takes from them when it opens.
+//!
+//! The terms are frozen by the first of: the job that follows the opening, a bidder's first read, and the handover.
+//! Each uses the rates that were in force at the opening, so a seller cannot slip a change in before the job.
+//!
+//! A pre-bid commits its bidder before the opening, so it caps the lot's shipping fees at those that it was placed at.
+
+use async_trait::async_trait;
+use auction::{AuctionId, AuctionView, Currency, Id, Money, Phase};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    records::{Erasure, Export, RecordKind, Retention},
+    registry::Registry,
+    site,
+};
+use commerce_types::error::Result;
+use order_model::SaleTerms;
+use serde::{Deserialize, Serialize};
+
+const SETTINGS_RECORD: &str = "settings";
+/// Replaced rates that are kept. A lot's terms are frozen within moments, so only the latest matter.
+const MAX_EARLIER_RATES: usize = 16;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<SellerSettings>().kind::<SaleTerms>();
+    registry.operation::<ReplaceSettings>().operation::<FreezeTerms>();
+    registry.kind::<FeeCap>().operation::<CapFees>();
+}
+
+/// A seller's shipping fees in one currency, in minor units.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShippingRate {
+    /// The currency.
+    pub currency: Currency,
+    /// The fee for a parcel's first lot.
+    pub fee: Money,
+    /// The fee for each further lot.
+    pub additional_fee: Money,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct EarlierRates {
+    until_ms: u64,
+    shipping: Vec<ShippingRate>,
+}
+
+/// A seller's settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SellerSettings {
+    /// At most one rate per currency. Shipping is free in other currencies.
+    pub shipping: Vec<ShippingRate>,
+    /// How to pay the seller directly.
+    pub payment_instructions: String,
+    /// Oldest first. Since format 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_rates: Vec<EarlierRates>,
+}
+
+impl RecordKind for SellerSettings {
+    const KIND: &'static str = "seller_settings";
+    const FORMAT: u32 = 2;
+    const EXPORT: Export = Export::Verbatim;
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::UntilDeleted;
+
+    fn format(&self) -> u32 {
+        if self.earlier_rates.is_empty() { 1 } else { 2 }
+    }
+}
+
+impl SellerSettings {
+    /// Reads a seller's settings.
+    pub async fn of(cx: &Context, seller: &Id) -> Result<SellerSettings> {
+        let stored = cx.records.get::<SellerSettings>(seller, SETTINGS_RECORD).await?;
+        Ok(stored.map(|stored| stored.value).unwrap_or_default())
+    }
+
+    /// Reads the settings of the seller whose partition the transaction is in.
+    pub async fn read(tx: &mut Transaction<'_>) -> Result<SellerSettings> {
+        Ok(tx.get(SETTINGS_RECORD).await?.unwrap_or_default())
+    }
+
+    /// The terms of a lot that opens at `at_ms`.
+    async fn site_terms_at(&self, cx: &Context, currency: Currency, at_ms: u64) -> Result<SaleTerms> {
+        Ok(SaleTerms {
+            commission_bps: site::commission_bps(cx, at_ms).await?,
+            ..self.terms_at(cx, currency, at_ms)
+        })
+    }
+
+    /// The terms of a lot that opens at `at_ms`, on a site without settings.
+    #[must_use]
+    pub fn terms_at(&self, cx: &Context, currency: Currency, at_ms: u64) -> SaleTerms {
+        let earlier = self.earlier_rates.iter().find(|rates| at_ms < rates.until_ms);
+        let rates = earlier.map_or(&self.shipping, |rates| &rates.shipping);
+        let rate = rates.iter().find(|rate| rate.currency == currency);
+        SaleTerms {
+            base_fee: rate.map_or(0, |rate| rate.fee),
+            additional_fee: rate.map_or(0, |rate| rate.additional_fee),
+            commission_bps: cx.options.commission_bps,
+            payout_delay_ms: cx.options.payout_delay_ms,
+        }
+    }
+}
+
+/// Replaces a seller's settings, which the caller has validated. Lots that have opened keep their terms.
+#[derive(Serialize, Deserialize)]
+pub struct ReplaceSettings {
+    /// The seller.
+    pub seller: Id,
+    /// The new rates.
+    pub shipping: Vec<ShippingRate>,
+    /// The new instructions.
+    pub payment_instructions: String,
+}
+
+#[async_trait]
+impl Operation for ReplaceSettings {
+    const NAME: &'static str = "seller.replace_settings";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let mut settings = SellerSettings::read(tx).await?;
+        let shipping = std::mem::replace(&mut settings.shipping, self.shipping.clone());
+        if shipping != self.shipping && tx.has_outbox() {
+            let (earlier, until_ms) = (&mut settings.earlier_rates, tx.now_ms());
+            earlier.push(EarlierRates { until_ms, shipping });
+            earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_RATES));
+        }
+        settings.payment_instructions.clone_from(&self.payment_instructions);
+        tx.put(SETTINGS_RECORD, &settings).await
+    }
+}
+
+/// Named after a lot: the lowest fees at which it has taken a pre-bid.
+#[derive(Serialize, Deserialize)]
+struct FeeCap(ShippingRate);
+
+impl RecordKind for FeeCap {
+    const KIND: &'static str = "fee_cap";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("public, and served with each lot");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::Until("the lot's terms are frozen");
+}
+
+/// A cap in another currency is void, because editing the currency discards the pre-bids.
+fn capped(mut terms: SaleTerms, cap: Option<FeeCap>, currency: Currency) -> SaleTerms {
+    if let Some(FeeCap(cap)) = cap.filter(|cap| cap.0.currency == currency) {
+        terms.base_fee = terms.base_fee.min(cap.fee);
+        terms.additional_fee = terms.additional_fee.min(cap.additional_fee);
+    }
+    terms
+}
+
+/// Keeps a lot's shipping fees from rising above their present amounts. Does nothing once its terms are frozen.
+#[derive(Serialize, Deserialize)]
+pub struct CapFees {
+    /// The lot's seller.
+    pub seller: Id,
+    /// The lot.
+    pub auction: AuctionId,
+    /// The lot's currency.
+    pub currency: Currency,
+}
+
+#[async_trait]
+impl Operation for CapFees {
+    const NAME: &'static str = "lot.cap_fees";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let (name, currency) = (self.auction.as_str(), self.currency);
+        if tx.get::<SaleTerms>(name).await?.is_some() {
+            return Ok(());
+        }
+        let (settings, cap) = (SellerSettings::read(tx).await?, tx.get::<FeeCap>(name).await?);
+        let terms = capped(settings.terms_at(tx.context(), currency, u64::MAX), cap, currency);
+        let cap = FeeCap(ShippingRate {
+            currency,
+            fee: terms.base_fee,
+            additional_fee: terms.additional_fee,
+        });
+        tx.put(name, &cap).await
+    }
+}
+
+/// Returns a lot's terms, and freezes them if that has not happened yet.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct FreezeTerms {
+    pub(super) seller: Id,
+    pub(super) auction: AuctionId,
+    pub(super) currency: Currency,
+    pub(super) opened_ms: u64,
+}
+
+#[async_trait]
+impl Operation for FreezeTerms {
+    const NAME: &'static str = "lot.freeze_terms";
+    type Output = SaleTerms;
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<SaleTerms> {
+        let name = self.auction.as_str();
+        if let Some(terms) = tx.get(name).await? {
+            return Ok(terms);
+        }
+        let (cx, settings) = (tx.context(), SellerSettings::read(tx).await?);
+        let terms = settings.site_terms_at(cx, self.currency, self.opened_ms).await?;
+        let terms = capped(terms, tx.get::<FeeCap>(name).await?, self.currency);
+        tx.delete::<FeeCap>(name).await?;
+        tx.put(name, &terms).await?;
+        Ok(terms)
+    }
+}
+
+/// When an auction opened, by the wall clock. `None` if it has not.
+pub async fn opened_ms(cx: &Context, view: &AuctionView) -> Result<Option<u64>> {
+    if matches!(view.phase, Phase::Draft | Phase::Scheduled) {
+        return Ok(None);
+    }
+    let first = cx.ports.cluster.events(&view.id, 0, 1, 1).await?;
+    let open = first
+        .first()
+        .filter(|event| matches!(event.kind, auction::EventKind::Open(_)));
+    Ok(open.map(|event| event.at_ms.unwrap_or_else(|| cx.now_ms())))
+}
+
+/// A lot's terms, and whether they are frozen. Until the lot opens, they follow the seller's settings and its cap.
+pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool)> {
+    let (seller, currency) = (view.definition.seller.clone(), view.definition.terms.currency);
+    let Some(opened_ms) = opened_ms(cx, view).await?.filter(|_| cx.has_outbox()) else {
+        let settings = SellerSettings::of(cx, &seller).await?;
+        let cap = cx.records.get::<FeeCap>(&seller, view.id.as_str()).await?;
+        let terms = settings.site_terms_at(cx, currency, u64::MAX).await?;
+        return Ok((capped(terms, cap.map(|cap| cap.value), currency), false));
+    };
+    let freeze = FreezeTerms {
+        seller,
+        auction: view.id.clone(),
+        currency,
+        opened_ms,
+    };
+    Ok((cx.call(&freeze).await?, true))
+}

@@ -1,0 +1,103 @@
+//! The webhooks of an order's events: one for each lot that an event concerns.
+
+use api::webhook::{ORDER_EVENT_TYPES, OrderEventData};
+use auction::AuctionId;
+use commerce_core::webhooks::WebhookEvent;
+use commerce_types::ids::base32;
+use order_model::{Event, EventKind, Line, LineState, Order};
+
+/// The order number that people quote, such as `7K3M-9QXA-2B`. Each offer of a lot has its own.
+#[must_use]
+pub fn order_number(auction: &AuctionId, offer: u32) -> String {
+    let name = format!("{auction}.{offer}");
+    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
+    let bits = digest.as_ref().iter().take(8);
+    let bits = bits.fold(0, |bits, byte| (bits << 8) | u64::from(*byte));
+    format!(
+        "{}-{}-{}",
+        base32(bits, 4),
+        base32(bits >> 20, 4),
+        base32(bits >> 40, 2)
+    )
+    .to_ascii_uppercase()
+}
+
+/// A line's state among the seven that release 0.2.0 had, which the field `status` keeps to.
+#[must_use]
+pub fn first_api_status(line: &Line) -> LineState {
+    match line.undisputed_state() {
+        state if state.is_ended() => LineState::Canceled,
+        state => state,
+    }
+}
+
+fn webhook_type(kind: EventKind) -> Option<&'static str> {
+    Some(match kind {
+        EventKind::Created => "order.created",
+        EventKind::CheckedOut => "order.checked_out",
+        EventKind::PaymentReported => "order.payment_reported",
+        EventKind::PaymentRejected => "order.payment_rejected",
+        EventKind::PaymentDeclined => "order.payment_declined",
+        EventKind::Paid => "order.paid",
+        EventKind::Shipped => "order.shipped",
+        EventKind::Delivered => "order.delivered",
+        EventKind::Canceled => "order.canceled",
+        EventKind::Refunded => "order.refunded",
+        EventKind::PartlyRefunded => "order.partly_refunded",
+        EventKind::PaidOut => "order.paid_out",
+        EventKind::ChargebackOpened => "order.chargeback_opened",
+        EventKind::ChargebackClosed => "order.chargeback_closed",
+        EventKind::Disputed => "order.disputed",
+        EventKind::DisputeResolved => "order.dispute_resolved",
+        EventKind::CheckoutReset
+        | EventKind::AddressChanged
+        | EventKind::DeadlineChanged
+        | EventKind::TrackingChanged => "order.updated",
+        EventKind::Migrated
+        | EventKind::PaymentStarted
+        | EventKind::PaymentAbandoned
+        | EventKind::DeliveryAccepted
+        | EventKind::PayoutReversed
+        | EventKind::RefundSent
+        | EventKind::HoldReleased
+        | EventKind::PersonalDataErased => return None,
+    })
+}
+
+fn webhook_data(order: &Order, at: usize, sequence: u64) -> OrderEventData {
+    let line = &order.lines[at];
+    OrderEventData {
+        auction: line.auction.as_str().to_owned(),
+        number: order_number(&line.auction, line.offer),
+        offer: line.offer,
+        status: first_api_status(line).as_str().to_owned(),
+        state: Some(line.state.as_str().to_owned()),
+        seller: order.seller.as_str().to_owned(),
+        buyer: line.buyer.as_str().to_owned(),
+        currency: order.currency.as_str().to_owned(),
+        amount: line.price,
+        shipping_fee: line.shipping_fee,
+        total: line.total(),
+        refunded: Some(line.refunded()),
+        amount_due: Some(order.amount_due(at)),
+        combined: order.combined_with(at).into_iter().map(str::to_owned).collect(),
+        sequence: Some(sequence),
+    }
+}
+
+/// `sequence` is the event's number in the seller's partition. It does not repeat, even after a restore.
+pub(super) fn order_webhooks(order: &Order, event: &Event, sequence: u64) -> Vec<WebhookEvent> {
+    let Some(kind) = webhook_type(event.kind) else {
+        return Vec::new();
+    };
+    debug_assert!(
+        ORDER_EVENT_TYPES.iter().any(|(listed, _)| *listed == kind),
+        "{kind} is missing from the API description"
+    );
+    let webhook = |at: &usize| {
+        let occurrence = format!("{} {sequence} {}", order.lines[*at].key(), event.at_ms);
+        let data = webhook_data(order, *at, sequence);
+        WebhookEvent::new(kind, &occurrence, &data, event.at_ms)
+    };
+    event.lines.iter().map(webhook).collect()
+}

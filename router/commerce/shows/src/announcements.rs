@@ -1,0 +1,331 @@
+//! Tells a seller's followers that a show has gone live, without a replicated write for each of them.
+//!
+//! Followers read the [`Announcement`] in the seller's partition (fan-out on read). It commits with two jobs. One writes
+//! an [`Alert`] to a site-wide partition, which each edge watches for its open pages. The other sends the push messages,
+//! and commits its position after each page of followers.
+
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    follows::{follower_page, is_following},
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::{Consistency, Notification},
+    records::{Erasure, Export, Page, RecordKind, Retention, put_at, write},
+    registry::Registry,
+    seller_status::SellerStatus,
+};
+use commerce_types::{
+    error::{Error, Result},
+    ids::{ShowId, fixed_id, is_registered},
+};
+use futures_util::{StreamExt as _, stream};
+use marketplace::{account::AccountOp, record::Change};
+use serde::{Deserialize, Serialize};
+
+const QUEUE: &str = "announcements";
+const LATEST: &str = "latest";
+/// Minimum time between two alerts of one seller's followers. A push message that is this late is dropped.
+const COOLDOWN_MS: u64 = 30 * 60_000;
+/// How long an edge has to act on an alert.
+const ALERT_LIFETIME_MS: u64 = 60_000;
+const ALERTS_PER_READ: usize = 1_000;
+/// Expired alerts that each new one deletes.
+const ALERTS_PER_PRUNE: usize = 16;
+const MAX_CONCURRENT_FOLLOWERS: usize = 16;
+
+/// Registers this feature's record kinds, operations and jobs.
+pub fn register(registry: &mut Registry) {
+    registry.kind::<Announcement>().kind::<Alert>().kind::<LiveNotice>();
+    registry.operation::<Announce>().operation::<ContinuePush>();
+    registry.job::<AlertEdges>().job::<PushToFollowers>();
+}
+
+/// In the seller's partition: the show that went live last.
+#[derive(Serialize, Deserialize)]
+struct Announcement {
+    #[serde(flatten)]
+    notice: LiveNotice,
+    /// When the followers were last alerted, to this show or an earlier one.
+    alerted_ms: u64,
+}
+
+impl RecordKind for Announcement {
+    const KIND: &'static str = "announcement";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("a copy of a public show's title");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::Until("the seller's next show replaces it");
+}
+
+/// A show has gone live. Below cluster version 6 each follower stores one, named after the seller, because that is what
+/// release 0.2.0 reads.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct LiveNotice {
+    /// The show's id.
+    pub show: String,
+    /// The show's title.
+    pub title: String,
+    /// When it went live.
+    pub at_ms: u64,
+}
+
+impl RecordKind for LiveNotice {
+    const KIND: &'static str = "live-notice";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("a copy of a public announcement");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::UntilDeleted;
+}
+
+/// In [`alert_partition`], with a name that sorts by time.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Alert {
+    /// The seller who has a new announcement.
+    pub seller: Id,
+    at_ms: u64,
+}
+
+impl RecordKind for Alert {
+    const KIND: &'static str = "announcement-alert";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("only an id and a time");
+    const ERASURE: Erasure = Erasure::Keep("only an id and a time");
+    const RETENTION: Retention = Retention::Until("a later alert finds it older than a minute");
+}
+
+/// The partition that an edge watches for new alerts.
+#[must_use]
+pub fn alert_partition() -> Id {
+    fixed_id("announcement-alerts")
+}
+
+/// Reads a seller's announcement. Many followers do so at once, so the read takes no quorum round.
+pub async fn latest(cx: &Context, seller: &Id) -> Result<Option<LiveNotice>> {
+    let store = cx.records.with_consistency(Consistency::Leader);
+    let stored = store.get::<Announcement>(seller, LATEST).await?;
+    Ok(stored.map(|stored| stored.value.notice))
+}
+
+/// The alerts that have not expired.
+pub async fn recent_alerts(cx: &Context) -> Result<Vec<Alert>> {
+    let newest = cx
+        .records
+        .list::<Alert>(&alert_partition(), Page::last(ALERTS_PER_READ))
+        .await?;
+    let alerts = newest.into_iter().map(|alert| alert.value);
+    Ok(alerts
+        .filter(|alert| alert.at_ms + ALERT_LIFETIME_MS >= cx.now_ms())
+        .collect())
+}
+
+/// Replaces the seller's announcement, and alerts the followers unless the cooldown is running.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Announce {
+    pub(crate) seller: Id,
+    pub(crate) show: ShowId,
+    pub(crate) title: String,
+    pub(crate) at_ms: u64,
+}
+
+impl Announce {
+    fn notice(&self) -> LiveNotice {
+        LiveNotice {
+            show: self.show.to_string(),
+            title: self.title.clone(),
+            at_ms: self.at_ms,
+        }
+    }
+}
+
+#[async_trait]
+impl Operation for Announce {
+    const NAME: &'static str = "show.announce";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let previous = tx.get::<Announcement>(LATEST).await?;
+        let is_outdated = previous.as_ref().is_some_and(|newer| newer.notice.at_ms > self.at_ms);
+        if is_outdated || !SellerStatus::read(tx).await?.can_sell_lot(self.at_ms) {
+            return Ok(());
+        }
+        let last_alert_ms = previous.map(|previous| previous.alerted_ms);
+        let cooling_since_ms = last_alert_ms.filter(|alerted_ms| self.at_ms < alerted_ms + COOLDOWN_MS);
+        let (notice, alerted_ms) = (self.notice(), cooling_since_ms.unwrap_or(self.at_ms));
+        if cooling_since_ms.is_none() {
+            tx.schedule(&AlertEdges {})?;
+            let batch = Batch::After(String::new());
+            tx.schedule(&PushToFollowers { alerted_ms, batch })?;
+        }
+        tx.put(LATEST, &Announcement { notice, alerted_ms }).await
+    }
+}
+
+/// Tells every edge that the seller has a new announcement.
+#[derive(Serialize, Deserialize)]
+struct AlertEdges {}
+
+#[async_trait]
+impl Job for AlertEdges {
+    const TYPE: &'static str = "announcement.alert";
+
+    fn queue(&self) -> String {
+        "indexes".into()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let (partition, seller, at_ms) = (alert_partition(), attempt.partition.clone(), cx.now_ms());
+        let oldest = cx
+            .records
+            .list::<Alert>(&partition, Page::first(ALERTS_PER_PRUNE))
+            .await?;
+        let expired = oldest
+            .iter()
+            .filter(|alert| alert.value.at_ms + ALERT_LIFETIME_MS < at_ms);
+        let mut writes: Vec<_> = expired
+            .map(|alert| write(Alert::KIND, &alert.name, None, Change::Delete))
+            .collect();
+        writes.push(put_at(&format!("{at_ms:016}-{seller}"), &Alert { seller, at_ms }, 0)?);
+        cx.records.commit(&partition, writes).await.map(|_| JobOutcome::Done)
+    }
+}
+
+/// Some of a seller's followers.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Batch {
+    /// The page after this follower.
+    After(String),
+    /// Followers whose notification failed. They are retried on their own, so that the others get no repeat.
+    Failed(Vec<Id>),
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct PushToFollowers {
+    alerted_ms: u64,
+    batch: Batch,
+}
+
+#[async_trait]
+impl Job for PushToFollowers {
+    const TYPE: &'static str = "announcement.push";
+
+    fn queue(&self) -> String {
+        QUEUE.into()
+    }
+
+    fn key(&self) -> String {
+        match &self.batch {
+            Batch::After(follower) => format!("{}.after.{follower}", self.alerted_ms),
+            Batch::Failed(followers) => format!(
+                "{}.failed.{}",
+                self.alerted_ms,
+                followers.first().map_or("", Id::as_str)
+            ),
+        }
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let (seller, alerted_ms) = (attempt.partition, self.alerted_ms);
+        let announcement = cx.records.get::<Announcement>(seller, LATEST).await?;
+        let Some(announcement) = announcement.filter(|_| cx.now_ms() < alerted_ms + COOLDOWN_MS) else {
+            return Ok(JobOutcome::Done);
+        };
+        let (followers, next_page) = match &self.batch {
+            Batch::After(after) => follower_page(&cx.records, seller, after)
+                .await
+                .map(|page| (page.followers, page.next))?,
+            Batch::Failed(followers) => (followers.clone(), None),
+        };
+        let failed = notify_each(cx, seller, &announcement.value.notice, followers).await;
+        let retry = (!failed.is_empty()).then_some(Batch::Failed(failed));
+        if retry.as_ref() == Some(&self.batch) {
+            return Err(Error::Unavailable("cannot notify some followers of a show".into()));
+        }
+        let batches = next_page.map(Batch::After).into_iter().chain(retry);
+        let next: Vec<_> = batches.map(|batch| PushToFollowers { alerted_ms, batch }).collect();
+        if !next.is_empty() {
+            let (seller, done) = (seller.clone(), self.clone());
+            cx.call(&ContinuePush { seller, done, next }).await?;
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+/// Replaces a finished batch with those that follow from it.
+#[derive(Serialize, Deserialize)]
+struct ContinuePush {
+    seller: Id,
+    done: PushToFollowers,
+    next: Vec<PushToFollowers>,
+}
+
+#[async_trait]
+impl Operation for ContinuePush {
+    const NAME: &'static str = "announcement.continue_push";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        tx.unschedule(&self.done);
+        self.next.iter().try_for_each(|job| tx.schedule(job))
+    }
+}
+
+/// The seller's name. An unavailable account only leaves it out of the message.
+async fn seller_name(cx: &Context, seller: &Id) -> String {
+    if is_registered(seller)
+        && let Ok(Ok(account)) = cx.ports.cluster.account(seller, AccountOp::Read).await
+    {
+        return account.name.clone();
+    }
+    String::new()
+}
+
+/// Sends the push messages, and below cluster version 6 stores the notices. Returns the followers for whom that failed.
+async fn notify_each(cx: &Context, seller: &Id, notice: &LiveNotice, followers: Vec<Id>) -> Vec<Id> {
+    let message = &Notification::Live {
+        show: notice.show.clone(),
+        title: notice.title.clone(),
+        seller: seller_name(cx, seller).await,
+    };
+    let notify = |follower: Id| async move {
+        let sent = async {
+            if !is_following(&cx.records, &follower, seller).await? {
+                return Ok(());
+            }
+            if !cx.has_outbox() {
+                cx.records.put(&follower, seller.as_str(), notice).await?;
+            }
+            cx.ports.notifier.notify(&follower, message).await
+        };
+        sent.await.is_err().then_some(follower)
+    };
+    let results = stream::iter(followers)
+        .map(notify)
+        .buffer_unordered(MAX_CONCURRENT_FOLLOWERS);
+    let mut failed: Vec<Id> = results.filter_map(std::future::ready).collect().await;
+    failed.sort_unstable();
+    failed
+}
+
+/// Notifies all followers below cluster version 6. Nothing is retried.
+pub(crate) async fn fan_out_without_outbox(cx: &Context, announce: &Announce) -> Result<()> {
+    let (seller, notice, mut next) = (&announce.seller, announce.notice(), Some(String::new()));
+    while let Some(after) = next {
+        let page = follower_page(&cx.records, seller, &after).await?;
+        let failed = notify_each(cx, seller, &notice, page.followers).await.len();
+        if failed > 0 {
+            tracing::warn!(%seller, failed, "cannot notify some followers of a show");
+        }
+        next = page.next;
+    }
+    Ok(())
+}

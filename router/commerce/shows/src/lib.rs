@@ -1,0 +1,50 @@
+//! Shows: one stream, chat and audience for a queue of lots, each of which is an ordinary auction.
+//!
+//! A show is a record and a *stage*: a draft auction with the show's id that never starts, and that carries the stream,
+//! the chat and the bans.
+//!
+//! | Partition | Record | Purpose |
+//! |---|---|---|
+//! | show id | `Show` | details, queue and results |
+//! | show id | `ActiveShow` | exists until the show has ended and its stage is closed |
+//! | lot id | `LotClaim` | names the only show that may list the lot, or marks a direct start |
+//! | seller id | `SellerShow` | the seller's shows |
+//! | seller id | `OpenShows` | the shows that count against the seller's quota |
+//! | lot id | `ReminderEntry` | the users to notify when the lot is next |
+//! | user id | `Reminder` | the user's reminders |
+//! | `shows` | `Listing` | the shows on the home page |
+//!
+//! A request changes the record by compare-and-swap. The shard schedules the show's jobs in the same apply step
+//! (`marketplace::outbox`), so whatever the request leaves undone is completed.
+
+pub mod announcements;
+mod claims;
+mod jobs;
+mod listings;
+mod model;
+mod polling;
+mod quota;
+pub mod reminders;
+pub mod repair;
+mod steps;
+mod store;
+
+pub use claims::{ClaimedDraft, add_lot, add_lots, claim_for_start, media_source, read_draft, show_of};
+pub use listings::listings;
+pub use model::{After, Listing, Lot, LotSummary, Show, ShowDetails, ShowLimits};
+pub use polling::poll_until_upgrade;
+pub use steps::observe_lot;
+pub use steps::{create, end, end_all, read_lot, start_next};
+pub use store::{get, limits, no_such_show, of_seller, update};
+
+use commerce_core::registry::Registry;
+
+/// Registers this feature's record kinds, operations and jobs.
+pub fn register(registry: &mut Registry) {
+    store::register(registry);
+    claims::register(registry);
+    quota::register(registry);
+    listings::register(registry);
+    reminders::register(registry);
+    jobs::register(registry);
+}

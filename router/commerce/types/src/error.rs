@@ -1,0 +1,126 @@
+//! The errors of all commerce operations. They are serializable, because an operation runs at its shard's leader.
+
+use crate::{ids::ShowId, payments::PaymentError};
+use auction::Reason;
+use serde::{Deserialize, Serialize};
+
+/// The result of a commerce operation.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// Why an operation failed. The texts are for the caller, and never quote personal data.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Error {
+    /// The object does not exist, or the caller may not know of it.
+    #[error("{0}")]
+    NotFound(String),
+    /// The auction has no order, or the caller is not a party to it.
+    #[error("the auction has no order")]
+    NotSold,
+    /// The payment provider declined the payment.
+    #[error("the payment was declined")]
+    Declined,
+    /// The action needs a lot that the buyer is paying for on the card processor's page.
+    #[error("the buyer has a payment page open")]
+    PaymentPageOpen,
+    /// The caller may not do this.
+    #[error("{0}")]
+    Forbidden(String),
+    /// The object's state does not allow the action.
+    #[error("{0}")]
+    WrongState(String),
+    /// The request rests on a value that has since changed.
+    #[error("{0}")]
+    Stale(String),
+    /// A field of the request is invalid.
+    #[error("{field}: {why}")]
+    Invalid {
+        /// The field's path in the request.
+        field: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// A quota or a size limit would be exceeded.
+    #[error("{0}")]
+    Limit(String),
+    /// A refusal for the `auction::Reason` of this number.
+    #[error("refused with reason {0}")]
+    Rejected(u16),
+    /// A rule of shows forbids the request.
+    #[error(transparent)]
+    Show(#[from] ShowRefusal),
+    /// The feature needs this cluster version.
+    #[error("this feature needs cluster version {0}; run `admin cluster upgrade`")]
+    NeedsVersion(u32),
+    /// A record of this kind was written by a newer release, and rewriting it would lose data.
+    #[error("a {0} record has a newer format than this node supports; finish the upgrade")]
+    NewerFormat(String),
+    /// A stored record of this kind cannot be decoded.
+    #[error("a {0} record cannot be decoded")]
+    Corrupt(String),
+    /// A write got no response in time. It may still take effect.
+    #[error("the request timed out")]
+    Timeout,
+    /// The disk of a shard's leader is full.
+    #[error("the disk of a shard's leader is full")]
+    DiskFull,
+    /// A shard or a service cannot be used at the moment.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// The refusals that only shows have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ShowRefusal {
+    /// The auction is a lot of this show.
+    #[error("the auction is a lot of show {0}")]
+    InShow(ShowId),
+    /// The show has ended.
+    #[error("the show has ended")]
+    Ended,
+    /// The show has reached a limit on its size.
+    #[error("{0}")]
+    Full(String),
+    /// A lot is starting or live.
+    #[error("a lot is running")]
+    LotRunning,
+    /// No lot is queued.
+    #[error("no lot is queued")]
+    QueueEmpty,
+    /// The seller has reached this quota.
+    #[error("a seller may have at most {0} shows that have not ended")]
+    TooMany(usize),
+}
+
+impl From<PaymentError> for Error {
+    /// A refusal that the caller has not handled is retried like an outage, so that the stuck job raises an alert.
+    fn from(error: PaymentError) -> Error {
+        match error {
+            PaymentError::Declined => Error::Unavailable("the payment provider refused the request".into()),
+            PaymentError::Unavailable => Error::Unavailable(error.to_string()),
+        }
+    }
+}
+
+impl Error {
+    /// An invalid field.
+    pub fn invalid(field: &str, why: impl Into<String>) -> Error {
+        Error::Invalid {
+            field: field.into(),
+            why: why.into(),
+        }
+    }
+
+    /// A refusal for a reason that the state machines use too.
+    #[must_use]
+    pub fn rejected(reason: Reason) -> Error {
+        Error::Rejected(reason.number())
+    }
+
+    /// Whether the error is temporary, so that the same request may succeed later.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Error::Timeout | Error::DiskFull | Error::Unavailable(_))
+    }
+}

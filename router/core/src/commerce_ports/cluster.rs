@@ -1,0 +1,176 @@
+//! The shards as `commerce` sees them, through the edge's routing and retries.
+
+use crate::{
+    ports::{Accounts, Freshness, Orders, Records},
+    routing::{RouteError, ShardRouter},
+};
+use async_trait::async_trait;
+use auction::{AuctionId, AuctionView, Command, Event, Id, Reason, Verdict};
+use bytes::Bytes;
+use commerce_core::ports::{Cluster, Consistency};
+use commerce_types::error::{Error, Result};
+use marketplace::{
+    account::{AccountOp, AccountResult},
+    order::OrderResult,
+    outbox::{MARKER_KIND, shard_partition},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey, Selection},
+};
+use parking_lot::Mutex;
+use placement::ShardId;
+use std::{collections::BTreeSet, sync::Arc};
+use tokio::sync::watch;
+
+pub struct RoutedCluster {
+    pub routes: Arc<ShardRouter>,
+    pub records: Arc<dyn Records>,
+    pub orders: Arc<dyn Orders>,
+    pub accounts: Arc<dyn Accounts>,
+    /// The shards whose outbox marker has been seen.
+    pub marked_shards: Mutex<BTreeSet<ShardId>>,
+}
+
+fn to_error(error: RouteError) -> Error {
+    match error {
+        RouteError::Timeout => Error::Timeout,
+        RouteError::Unavailable => Error::Unavailable("a shard has no reachable leader".into()),
+        RouteError::DiskFull => Error::DiskFull,
+        RouteError::NotFound => Error::rejected(Reason::NotFound),
+        RouteError::Lost => Error::rejected(Reason::Lost),
+    }
+}
+
+impl RoutedCluster {
+    /// A shard's own partition is stored in that shard, whatever its id hashes to.
+    fn shard_of(&self, partition: &Id) -> ShardId {
+        let own = marketplace::outbox::shard_of_partition(partition);
+        own.map_or_else(|| self.routes.shard_of(partition), ShardId)
+    }
+
+    async fn record_request(&self, shard: ShardId, request: RecordRequest) -> Result<RecordReply> {
+        let call = |node| self.records.record_request(node, shard, request.clone());
+        self.routes.at_leader(shard, call).await.map_err(to_error)
+    }
+}
+
+#[async_trait]
+impl Cluster for RoutedCluster {
+    fn version(&self) -> u32 {
+        self.routes.map().cluster_version()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.records.wall_ms()
+    }
+
+    async fn query(&self, query: RecordQuery, consistency: Consistency) -> Result<RecordReply> {
+        let shard = self.shard_of(&query.partition);
+        let request = match consistency {
+            Consistency::Linearizable => RecordRequest::Query(query),
+            Consistency::Leader => RecordRequest::LeaderQuery(query),
+        };
+        self.record_request(shard, request).await
+    }
+
+    async fn commit(&self, commit: RecordCommit) -> Result<bool> {
+        let shard = self.shard_of(&commit.partition);
+        let reply = self.record_request(shard, RecordRequest::Commit(commit)).await?;
+        Ok(reply.committed)
+    }
+
+    async fn forward(&self, partition: &Id, request: Bytes) -> Result<Option<Bytes>> {
+        let shard = self.shard_of(partition);
+        let call = |node| self.records.forward_operation(node, shard, request.clone());
+        self.routes.at_leader(shard, call).await.map_err(to_error)
+    }
+
+    fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
+        self.records.due_jobs(now_ms, limit)
+    }
+
+    fn job_changes(&self) -> watch::Receiver<u64> {
+        self.records.job_changes()
+    }
+
+    fn led_records(&self, kind: &str) -> Vec<Record> {
+        self.records.led_records(kind)
+    }
+
+    async fn is_outbox_on(&self, id: &Id) -> Result<bool> {
+        let shard = self.shard_of(id);
+        if self.marked_shards.lock().contains(&shard) {
+            return Ok(true);
+        }
+        let Some(partition) = shard_partition(shard.0) else {
+            return Ok(false);
+        };
+        let marker = RecordQuery {
+            kind: MARKER_KIND.into(),
+            partition,
+            select: Selection::Name(String::new()),
+        };
+        let is_on = !self.query(marker, Consistency::Linearizable).await?.records.is_empty();
+        if is_on {
+            self.marked_shards.lock().insert(shard);
+        }
+        Ok(is_on)
+    }
+
+    async fn seller_of(&self, auction: &AuctionId) -> Result<Option<Id>> {
+        let view = self.auction(auction, Consistency::Leader).await?;
+        Ok(view.map(|view| view.definition.seller))
+    }
+
+    fn shard_count(&self) -> u32 {
+        self.routes.map().shards
+    }
+
+    fn shard_number(&self, partition: &Id) -> u32 {
+        self.shard_of(partition).0
+    }
+
+    async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>> {
+        let shard = ShardId(shard);
+        let call = |node| self.routes.auctions.closed_ids(node, shard, after, limit);
+        self.routes.at_leader(shard, call).await.map_err(to_error)
+    }
+
+    async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
+        let keys = self.records.scan_keys(ShardId(shard), scan).await;
+        keys.map_err(|error| Error::Unavailable(format!("cannot scan shard {shard}: {error}")))
+    }
+
+    async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult> {
+        let shard = self.routes.shard_of(auction);
+        let call = |node| self.orders.order_command(node, shard, auction, None);
+        self.routes.at_leader(shard, call).await.map_err(to_error)
+    }
+
+    async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>> {
+        let freshness = match consistency {
+            Consistency::Linearizable => Freshness::Linearizable,
+            // The nearest replica, which is the leader's own inside an operation of the same shard.
+            Consistency::Leader => Freshness::AtLeast(0),
+        };
+        match self.routes.read(auction, freshness).await {
+            Err(RouteError::NotFound | RouteError::Lost) => Ok(None),
+            view => view.map(Some).map_err(to_error),
+        }
+    }
+
+    async fn events(&self, auction: &AuctionId, after: u64, limit: usize, at_least: u64) -> Result<Vec<Arc<Event>>> {
+        self.routes
+            .events(auction, after, limit, at_least)
+            .await
+            .map_err(to_error)
+    }
+
+    async fn submit(&self, command: Command) -> Result<Verdict> {
+        self.routes.submit(command).await.map_err(to_error)
+    }
+
+    async fn account(&self, account: &Id, op: AccountOp) -> Result<AccountResult> {
+        let shard = self.routes.shard_of(account);
+        let call = |node| self.accounts.account_command(node, shard, account, op.clone());
+        self.routes.at_leader(shard, call).await.map_err(to_error)
+    }
+}

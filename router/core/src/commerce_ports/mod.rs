@@ -1,0 +1,6 @@
+//! Connects the `commerce` crate to the edge: its ports, and its errors as HTTP problems.
+
+mod cluster;
+mod problem;
+
+pub use cluster::RoutedCluster;

@@ -1,0 +1,218 @@
+//! The WebSocket frames that the server sends (`docs/api/websocket.md`).
+
+use crate::{
+    dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, MediaBody, VerdictBody},
+    http::problem::Problem,
+};
+use axum::extract::ws::Utf8Bytes;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// A lot that is new, has changed or has moved.
+#[derive(Serialize, ToSchema)]
+pub struct PlacedLot<'a> {
+    /// The lot's position in the new list.
+    #[schema(value_type = u32)]
+    pub index: usize,
+    pub lot: &'a api::Lot,
+}
+
+/// A WebSocket frame sent by the server.
+#[derive(Serialize, ToSchema)]
+#[serde(tag = "t", rename_all = "lowercase")]
+pub enum ServerFrame<'a> {
+    Hello {
+        node: u64,
+        region: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        user: Option<api::User>,
+        s: f64,
+        /// The edge's wall clock at `s`, in Unix milliseconds.
+        #[schema(required = false)]
+        unix_ms: u64,
+        /// The base URL for `/hls/`, or empty for this edge's own. Absent from releases without HLS.
+        #[schema(required = false)]
+        hls_base_url: &'a str,
+        /// Base URLs of up to three other edges with room, for failover.
+        edges: Vec<String>,
+        /// Optional client frames that this edge supports.
+        capabilities: &'static [&'static str],
+        hears: &'static [&'static str],
+    },
+    Snap {
+        a: &'a str,
+        epoch: u64,
+        offset: u64,
+        auction: AuctionBody,
+        recent: Vec<EventBody>,
+    },
+    /// A show and its queue. Sent after `join`, and on each change.
+    Show {
+        a: &'a str,
+        show: &'a api::Show,
+    },
+    /// A change since the previous `show` or `show_delta` frame, for a client that joined with `deltas`.
+    #[serde(rename = "show_delta")]
+    ShowDelta {
+        a: &'a str,
+        /// The new show, with an empty `lots`.
+        show: &'a api::Show,
+        /// The auction ids of the lots that have left the show.
+        removed: Vec<&'a str>,
+        /// Take these lots out of the list too, and then insert each at its index, in this order.
+        placed: Vec<PlacedLot<'a>>,
+    },
+    /// The show of which an auction is a lot. Sent after `join`, even one refused as `not_open`, and on each change.
+    Lot {
+        a: &'a str,
+        /// Absent if the draft has left its show.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        show: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        show_title: Option<&'a str>,
+    },
+    Resumed {
+        a: &'a str,
+        epoch: u64,
+        offset: u64,
+    },
+    Event {
+        a: &'a str,
+        event: EventBody,
+    },
+    Changed {
+        a: &'a str,
+        auction: AuctionBody,
+    },
+    State {
+        a: &'a str,
+        price: u64,
+        /// Minimum next bid. It has no second name here, because this frame is fanned out after bids.
+        least: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        leader: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ends_at: Option<u64>,
+        seq: u64,
+        /// State mode only: the number of accepted bids.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        bids: Option<u64>,
+        /// State mode only: the newest unseen bids and all unseen events of other types, oldest first.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        events: Option<Vec<EventBody>>,
+    },
+    /// State mode: everything that changed in a room since the previous batch.
+    Batch {
+        a: &'a str,
+        /// Server frames, to be handled in order.
+        #[schema(value_type = Vec<Object>)]
+        frames: Vec<&'a serde_json::value::RawValue>,
+    },
+    Clock {
+        a: &'a str,
+        now: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ends_at: Option<u64>,
+        s: f64,
+        err_ms: u32,
+        held: bool,
+        /// One-way delay from this edge to the shard's leader. Absent if the leader is on the same network.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        delay_ms: Option<u32>,
+    },
+    Verdict {
+        a: &'a str,
+        id: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        verdict: Option<VerdictBody>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        problem: Option<Problem>,
+    },
+    Chat {
+        a: &'a str,
+        chat: ChatBody,
+    },
+    /// A chat message was deleted.
+    Gone {
+        a: &'a str,
+        chat_epoch: u64,
+        cseq: u64,
+    },
+    /// The chat's moderation settings.
+    #[serde(rename = "house")]
+    ChatSettings {
+        a: &'a str,
+        #[serde(rename = "house")]
+        settings: ChatSettingsBody,
+    },
+    Counts {
+        a: &'a str,
+        viewers: u64,
+        /// Estimated number of unique viewers so far.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        unique_viewers: Option<u64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        came: Option<u64>,
+        /// Whether the hidden reserve is met. Absent if there is no reserve.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reserve_met: Option<bool>,
+    },
+    /// Reaction totals across all viewers.
+    Felt {
+        a: &'a str,
+        heart: u64,
+        clap: u64,
+        fire: u64,
+        wow: u64,
+    },
+    /// Display names of registered users, by id.
+    Names {
+        a: &'a str,
+        names: std::collections::BTreeMap<&'a str, &'a str>,
+    },
+    /// An item's images and videos that are ready, in display order. Sent after `watch`, and on each change.
+    Media {
+        a: &'a str,
+        items: Vec<MediaBody>,
+    },
+    /// A watched private topic changed for this user, who should fetch it again.
+    Invalidate {
+        /// `order`, `bidders` or `me`.
+        what: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        a: Option<&'a str>,
+    },
+    Pong {
+        #[schema(value_type = f64)]
+        c: &'a serde_json::Number,
+        s: f64,
+    },
+    Capture {
+        media: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        line: Option<CaptureBody>,
+    },
+    Problem {
+        problem: Problem,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        a: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        id: Option<&'a str>,
+    },
+}
+
+/// Maps a viewer's RTP timestamps to capture time.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = Capture)]
+pub struct CaptureBody {
+    /// RTP timestamp of a frame captured at `s`.
+    pub rtp: u32,
+    pub rate: u32,
+    pub s: f64,
+    pub legs_ms: Vec<f64>,
+}
+
+/// Serializes a frame, which cannot fail for these types.
+pub fn encode(frame: &ServerFrame<'_>) -> Utf8Bytes {
+    serde_json::to_string(frame).unwrap_or_else(|_| "{}".into()).into()
+}

@@ -1,0 +1,168 @@
+//! Error responses as RFC 9457 problem details, with a stable `code`.
+//!
+//! A code is either an `auction::Reason`, as in verdicts, or an [`EdgeCode`]. A problem never contains internal details
+//! such as addresses, error chains or tokens.
+
+mod codes;
+
+use crate::dto::VerdictBody;
+use auction::{Reason, Verdict};
+use axum::{
+    body::Body,
+    http::{HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+pub use codes::{EdgeCode, ProblemCode};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// A problem's `type` URI, serialized from its code.
+#[derive(Clone, Copy, Debug)]
+pub struct ProblemType(&'static str);
+
+impl Serialize for ProblemType {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(&format_args!("/problems/{}", self.0))
+    }
+}
+
+/// An RFC 9457 problem.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Problem {
+    /// `/problems/{code}`.
+    #[serde(rename = "type")]
+    #[schema(value_type = String)]
+    pub kind: ProblemType,
+    /// A one-line summary in English.
+    pub title: &'static str,
+    /// The HTTP status.
+    pub status: u16,
+    /// Details for developers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub detail: Option<Box<str>>,
+    /// The stable error code.
+    pub code: &'static str,
+    /// A one-line summary in Korean.
+    pub ko: &'static str,
+    /// The verdict, if a shard rejected the command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Box<VerdictBody>>,
+    /// For `busy`: milliseconds to wait before retrying with the same id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after_ms: Option<u32>,
+    #[serde(skip)]
+    pub retry_after_s: Option<u32>,
+}
+
+impl Problem {
+    pub fn edge(code: EdgeCode) -> Problem {
+        let status = code.status();
+        let (code, title, ko) = code.row();
+        Problem {
+            kind: ProblemType(code),
+            title,
+            status: status.as_u16(),
+            detail: None,
+            code,
+            ko,
+            verdict: None,
+            retry_after_ms: None,
+            retry_after_s: None,
+        }
+    }
+
+    pub fn reason(reason: Reason) -> Problem {
+        let status = match reason {
+            Reason::Auth => StatusCode::FORBIDDEN,
+            Reason::NotFound => StatusCode::NOT_FOUND,
+            Reason::Lost => StatusCode::GONE,
+            Reason::Rate => StatusCode::TOO_MANY_REQUESTS,
+            Reason::Invalid | Reason::TooBig => StatusCode::UNPROCESSABLE_ENTITY,
+            _ => StatusCode::CONFLICT,
+        };
+        Problem {
+            kind: ProblemType(reason.code()),
+            title: reason.english(),
+            status: status.as_u16(),
+            detail: None,
+            code: reason.code(),
+            ko: reason.korean(),
+            verdict: None,
+            retry_after_ms: None,
+            retry_after_s: None,
+        }
+    }
+
+    /// 401: the token is missing or invalid.
+    pub fn unauthenticated(detail: &str) -> Problem {
+        let mut problem = Problem::reason(Reason::Auth).with_detail(detail);
+        problem.status = StatusCode::UNAUTHORIZED.as_u16();
+        problem
+    }
+
+    /// 403: an API token lacks a scope. The usual title asks the user to sign in, which would not help.
+    pub fn missing_scope(scope: &str) -> Problem {
+        Problem {
+            title: "This API token is not allowed to do this.",
+            ko: "이 API 토큰에는 권한이 없습니다.",
+            ..Problem::reason(Reason::Auth).with_detail(format!("the API token lacks the scope {scope}"))
+        }
+    }
+
+    /// 429, with `Retry-After`.
+    pub fn rate(wait_ms: u64) -> Problem {
+        Problem {
+            retry_after_s: Some(wait_ms.div_ceil(1000).max(1) as u32),
+            ..Problem::reason(Reason::Rate)
+        }
+    }
+
+    pub fn with_detail(mut self, detail: impl Into<String>) -> Problem {
+        self.detail = Some(detail.into().into());
+        self
+    }
+
+    /// Malformed JSON is `bad_request`, and a wrong value is `invalid`.
+    pub fn json(error: &serde_json::Error) -> Problem {
+        // serde_json calls `1e400` a syntax error, but it is valid JSON that is out of range for every field.
+        let out_of_range = error.to_string().starts_with("number out of range");
+        match error.classify() {
+            _ if out_of_range => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
+            serde_json::error::Category::Data => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
+            _ => Problem::edge(EdgeCode::BadRequest).with_detail(error.to_string()),
+        }
+    }
+}
+
+impl From<&Verdict> for Problem {
+    /// Converts a rejection. Must not be called with an accepted verdict, which would become `invalid`.
+    fn from(verdict: &Verdict) -> Problem {
+        let reason = verdict.outcome.err().unwrap_or(Reason::Invalid);
+        Problem {
+            verdict: Some(Box::new(verdict.into())),
+            ..Problem::reason(reason)
+        }
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        crate::metrics::problem(self.code);
+        let body = serde_json::to_vec(&self).unwrap_or_default();
+        let mut response = Response::new(Body::from(body));
+        *response.status_mut() = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let headers = response.headers_mut();
+        headers.insert(
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/problem+json"),
+        );
+        if let Some(seconds) = self.retry_after_s {
+            headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        }
+        if self.status == StatusCode::UNAUTHORIZED.as_u16() {
+            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        response
+    }
+}

@@ -1,0 +1,39 @@
+//! Validation of the text fields in request bodies. Each error is a 422 that names its field.
+
+use super::problem::Problem;
+use crate::util::text::{checked_block, checked_line};
+use auction::Reason;
+
+pub fn invalid(field: &str, cause: &str) -> Problem {
+    Problem::reason(Reason::Invalid).with_detail(format!("{field}: {cause}"))
+}
+
+/// Trims and validates text that may have several lines.
+pub fn text_block(field: &str, text: &str, max_chars: usize) -> Result<String, Problem> {
+    checked_block(text, max_chars).map_err(|cause| invalid(field, &cause))
+}
+
+/// Trims and validates one line of text.
+pub fn text_line(field: &str, text: &str, max_chars: usize, is_required: bool) -> Result<String, Problem> {
+    checked_line(text, max_chars, is_required).map_err(|cause| invalid(field, &cause))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_block_may_have_line_breaks() {
+        // input | as a block | as a required line
+        for (text, block, line) in [
+            (" 달항아리 ", Some("달항아리"), Some("달항아리")),
+            ("a\r\nb", Some("a\nb"), None),
+            (" ", Some(""), None),
+            ("a\tb", None, None),
+            ("abcde", None, None),
+        ] {
+            assert_eq!(text_block("f", text, 4).ok().as_deref(), block, "{text:?}");
+            assert_eq!(text_line("f", text, 4, true).ok().as_deref(), line, "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! What every part of the edge uses: the [`ports`] to the rest of the node, [`options`], the [`routing`] of requests to
+//! shard leaders, and [`http`] plumbing.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
+
+pub mod bid_stats;
+pub mod commerce_ports;
+pub mod dto;
+pub mod frames;
+pub mod http;
+mod ice_servers;
+pub mod metrics;
+#[warn(missing_docs)]
+pub mod options;
+pub mod playback;
+#[warn(missing_docs)]
+pub mod ports;
+pub mod presence;
+pub mod record_store;
+pub mod records;
+pub mod routing;
+pub mod util;

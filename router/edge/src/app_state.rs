@@ -1,0 +1,449 @@
+//! The composition root: builds the shared services from the [`Ports`], and each feature's state from those.
+//!
+//! A handler names only its own feature's state, which `api::routes` passes to the handler's crate.
+
+use commerce::{Commerce, ports::Payments};
+use parking_lot::Mutex;
+use quick_cache::sync::Cache;
+use router_accounts::{AccountsState, export::ExportState, my_auctions::MyAuctionsState};
+use router_admin::{
+    AdminState,
+    consistency::ConsistencyCheck,
+    dependency_probe::{self, DependencyProbe},
+    tokens::ApiTokens,
+};
+use router_auth::{
+    Authorizer, Tokens,
+    api_token::{ApiTokenVerifier, TokenRecord},
+    login::{self, ProviderEntry},
+    rate_limits::RateLimits,
+    route_state::ExtractorState,
+    signer::Signer,
+};
+use router_core::{
+    commerce_ports::RoutedCluster,
+    http::{extract::ExtractorConfig, static_files::WebApp},
+    options::Options,
+    ports::{
+        Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, Records, ShardClocks,
+        Streams,
+    },
+    record_store::RecordStore,
+    routing::ShardRouter,
+    util::{cache_capacity::CacheCapacity, rate_limit::RateLimiter, shared_cache::SharedCache, time::Uptime},
+};
+use router_live::{
+    auctions::{
+        AuctionsState,
+        dispatch::BidDispatcher,
+        lists::{AuctionLists, MAX_CONCURRENT_PAGES},
+        submit::CommandSubmitter,
+    },
+    bidders_api::{BiddersState, guest_bans},
+    chat::service::ChatService,
+    redis_sync::{self, RedisSync},
+    room::Rooms,
+};
+use router_media::{
+    hls::HlsState,
+    item_media::{ItemMediaState, gallery, lost, worker},
+    recordings::cache::RecordingsState,
+    video::VideoState,
+};
+use router_orders::{
+    aftersale::{AfterSaleState, ratings},
+    orders::{
+        OrdersState,
+        legacy::{self, service::OrderService, settlement},
+    },
+    payments_api::{self, PaymentsState},
+};
+use router_services::{
+    account_store::{AccountStore, IndexQueue},
+    audit::{self, AuditLog},
+    history::HistoryState,
+    push::{self, PushSender, PushService, notifier::PushNotifier},
+    redis_state::RedisState,
+    webhooks::{self, WebhookConfig, Webhooks, sender::HttpWebhookSender},
+};
+use router_shows::{
+    link_previews::{self, LinkPreviews},
+    public_pages::{PublicPagesState, snapshot},
+    search::SearchState,
+    shows::{ShowDirectory, ShowsState, feed::ShowFeeds},
+};
+use router_site::{
+    site::{self, SiteState},
+    social::{self, Social},
+};
+use router_socket::{live_updates::LiveUpdates, ws::SocketState};
+use std::{
+    ops::Deref,
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
+};
+use tokio::sync::{Semaphore, watch};
+
+/// The edge's dependencies.
+#[derive(Clone)]
+pub struct Ports {
+    /// Replicated auctions.
+    pub auctions: Arc<dyn Auctions>,
+    /// Replicated accounts.
+    pub accounts: Arc<dyn Accounts>,
+    /// Replicated orders.
+    pub orders: Arc<dyn Orders>,
+    /// Replicated records.
+    pub records: Arc<dyn Records>,
+    /// Replicated item media and its processing jobs.
+    pub media_jobs: Arc<dyn MediaJobs>,
+    /// The shards' clocks and leaders.
+    pub clocks: Arc<dyn ShardClocks>,
+    /// The cluster map.
+    pub map: Arc<dyn ClusterMapSource>,
+    /// Chat, sequenced by shard leaders.
+    pub chats: Arc<dyn Chats>,
+    /// This node's SFU.
+    pub streams: Arc<dyn Streams>,
+    /// Stored recordings.
+    pub recordings: Arc<dyn Recordings>,
+    /// Cluster administration.
+    pub admin: Arc<dyn Admin>,
+    /// The payment provider.
+    pub payments: Arc<dyn Payments>,
+    /// The receivers of webhooks.
+    pub webhooks: WebhookConfig,
+    /// Best-effort state shared between edges.
+    pub redis: RedisState,
+    /// The archive of past auctions. `None` disables search and history.
+    pub archive: Option<archive::Archive>,
+    /// Write queue of the archive, for audit entries below cluster version 6.
+    pub journal: archive::Outbox,
+    /// Store for item images and videos. `None` disables uploads and downloads on this node.
+    pub media_store: Option<media_store::MediaStore>,
+    /// The files of the web app.
+    pub web_app: WebApp,
+}
+
+/// Builds a state in an `Arc` from three optional parts: `from owner(a, b)` clones those fields of `owner`, `: c, d`
+/// clones those local variables, and `; e: value` sets the remaining fields.
+macro_rules! wire {
+    (
+        $state:ident $(from $owner:ident($($taken:ident),+))* $(: $($local:ident),+)?
+        $(; $($field:ident: $value:expr),+)?
+    ) => {
+        Arc::new($state {
+            $($($taken: $owner.$taken.clone(),)+)*
+            $($($local: $local.clone(),)+)?
+            $($($field: $value,)+)?
+        })
+    };
+}
+
+/// The services that several features share.
+pub(crate) struct Services {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) tokens: Arc<Tokens>,
+    authorizer: Arc<Authorizer>,
+    pub(crate) signer: Arc<Signer>,
+    pub(crate) providers: Arc<Vec<ProviderEntry>>,
+    pub(crate) audit: AuditLog,
+    pub(crate) redis: RedisState,
+    pub(crate) uptime: Uptime,
+    pub(crate) draining: watch::Sender<bool>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) records: Arc<RecordStore>,
+    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) submitter: Arc<CommandSubmitter>,
+    pub(crate) auction_lists: Arc<AuctionLists>,
+    pub(crate) chat: Arc<ChatService>,
+    pub(crate) push: Arc<PushService>,
+    pub(crate) commerce: Arc<Commerce>,
+    pub(crate) legacy_orders: Arc<OrderService>,
+}
+
+/// The lots whose frozen terms an edge caches.
+const FROZEN_TERMS_CAPACITY: usize = 1_024;
+
+fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks: &Arc<Webhooks>) -> Commerce {
+    let settings = commerce::Options {
+        webhook_retry_ms: ports.webhooks.retry_ms,
+        ..options.orders.clone()
+    };
+    let ports = commerce::ports::Ports {
+        cluster: webhooks.cluster.clone(),
+        payments: ports.payments.clone(),
+        webhooks: webhooks.clone(),
+        notifier: Arc::new(PushNotifier(push.clone())),
+    };
+    Commerce::new(settings, ports, |registry| {
+        registry.kind::<TokenRecord>();
+        audit::register_kinds(registry);
+        social::register_kinds(registry);
+        webhooks::register_kinds(registry);
+    })
+}
+
+impl Services {
+    fn new(options: Options, ports: &Ports) -> Services {
+        let options = Arc::new(options);
+        let uptime = Uptime::start();
+        let timeout = Duration::from_millis(options.node_timeout_ms);
+        let deadline = Duration::from_millis(options.deadline_ms);
+        let routes = Arc::new(ShardRouter::new(
+            ports.auctions.clone(),
+            ports.clocks.clone(),
+            &*ports.map,
+            timeout,
+            deadline,
+        ));
+        let limits = Arc::new(RateLimits::new(&options, ports.redis.is_configured()));
+        let signer = Arc::new(Signer::new(&options));
+        let capacity = CacheCapacity::of(options.cache_bytes);
+        let accounts = wire!(AccountStore:
+            routes, limits;
+            port: ports.accounts.clone(), names: Cache::new(capacity.names),
+            index_queue: IndexQueue::new(capacity.index_updates));
+        let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
+        let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone()));
+        let cluster = wire!(RoutedCluster from ports(records, orders, accounts):
+            routes; marked_shards: Mutex::default());
+        let records = Arc::new(RecordStore {
+            store: commerce::records::RecordStore::new(cluster.clone()),
+        });
+        let audit = AuditLog::new(cluster.clone(), ports.journal.clone(), deadline);
+        let webhooks = wire!(Webhooks:
+            routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
+        let commerce = Arc::new(commerce(&options, ports, &push, &webhooks));
+        let rooms = wire!(Rooms from ports(chats, redis):
+            options, routes, accounts, commerce, uptime; rooms: Default::default());
+        let attempts = limits.clone();
+        let verifier = ApiTokenVerifier::new(records.clone(), Box::new(move |peer| attempts.check_api_token(peer)));
+        let tokens = Arc::new(Tokens::new(&options));
+        Services {
+            authorizer: wire!(Authorizer from ports(accounts): options, routes, tokens; api_tokens: verifier),
+            tokens,
+            providers: Arc::new(login::providers(&options.providers)),
+            redis: ports.redis.clone(),
+            draining: watch::Sender::new(false),
+            submitter: wire!(CommandSubmitter: options, routes, accounts, rooms, webhooks; admission: Default::default()),
+            auction_lists: wire!(AuctionLists:
+                options, routes;
+                active_list: Default::default(), closed_pages: Default::default(),
+                page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
+            chat: wire!(ChatService from ports(chats): routes, limits, audit, rooms),
+            legacy_orders: wire!(OrderService from ports(payments):
+                options, routes, records, webhooks, push;
+                port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),
+            options,
+            routes,
+            limits,
+            signer,
+            audit,
+            uptime,
+            accounts,
+            records,
+            rooms,
+            push,
+            commerce,
+        }
+    }
+}
+
+/// The state of every feature and background task.
+pub(crate) struct Features {
+    pub(crate) services: Services,
+    pub(crate) item_media: Arc<ItemMediaState>,
+    pub(crate) probe: Arc<DependencyProbe>,
+    pub(crate) search: Arc<SearchState>,
+    pub(crate) ws: Arc<SocketState>,
+    pub(crate) accounts: Arc<AccountsState>,
+    pub(crate) admin: Arc<AdminState>,
+    pub(crate) consistency: Arc<ConsistencyCheck>,
+    pub(crate) after_sale: Arc<AfterSaleState>,
+    pub(crate) auctions: Arc<AuctionsState>,
+    pub(crate) bidders: Arc<BiddersState>,
+    pub(crate) export: Arc<ExportState>,
+    pub(crate) extractors: ExtractorState,
+    pub(crate) history: Arc<HistoryState>,
+    pub(crate) hls: Arc<HlsState>,
+    pub(crate) link_previews: Arc<LinkPreviews>,
+    pub(crate) my_auctions: Arc<MyAuctionsState>,
+    pub(crate) orders: Arc<OrdersState>,
+    pub(crate) payments: Arc<PaymentsState>,
+    pub(crate) public_pages: Arc<PublicPagesState>,
+    pub(crate) recordings: Arc<RecordingsState>,
+    redis_sync: Arc<RedisSync>,
+    pub(crate) shows: Arc<ShowsState>,
+    pub(crate) site: Arc<SiteState>,
+    pub(crate) social: Arc<Social>,
+    pub(crate) video: Arc<VideoState>,
+}
+
+fn extractor_state(services: &Services) -> ExtractorState {
+    ExtractorState {
+        authorizer: services.authorizer.clone(),
+        config: ExtractorConfig {
+            proxies: services.options.proxies.clone(),
+            body_max: services.options.body_max,
+        },
+    }
+}
+
+fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
+    wire!(SearchState from services(options, routes, limits, auction_lists) from ports(archive, chats);
+        searches: Default::default(), active_cache: Default::default(), scan_permits: Semaphore::new(1),
+        closed_bodies: Cache::new(CacheCapacity::of(services.options.cache_bytes).summaries))
+}
+
+fn public_pages_state(search: &Arc<SearchState>, show_directory: &Arc<ShowDirectory>) -> Arc<PublicPagesState> {
+    wire!(PublicPagesState from show_directory(options, routes, accounts, rooms, item_media): search, show_directory;
+        home: Default::default(), show_search: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY))
+}
+
+fn video_state(services: &Services, ports: &Ports) -> Arc<VideoState> {
+    wire!(VideoState from services(options, routes, limits, tokens, signer, authorizer, rooms) from ports(streams);
+        ice_servers: Arc::new(services.options.ice_servers.clone()).into())
+}
+
+fn after_sale_state(services: &Services) -> Arc<AfterSaleState> {
+    wire!(AfterSaleState from services(limits, audit, accounts, commerce);
+        reputations: SharedCache::new(ratings::CACHE_CAPACITY))
+}
+
+fn site_state(services: &Services, ports: &Ports) -> Arc<SiteState> {
+    wire!(SiteState from services(options, routes, limits, audit, accounts, commerce);
+        web_app: ports.web_app, logos: Default::default(), documents: Default::default())
+}
+
+fn item_media_state(services: &Services, ports: &Ports) -> Arc<ItemMediaState> {
+    wire!(ItemMediaState from services(options, routes, limits, signer, audit, rooms, commerce);
+        jobs: ports.media_jobs.clone(), store: ports.media_store.clone(), suspects: Default::default(),
+        galleries: SharedCache::new(gallery::CAPACITY), sources: SharedCache::new(gallery::CAPACITY))
+}
+
+fn socket_state(services: &Services, ports: &Ports, show_directory: &Arc<ShowDirectory>) -> Arc<SocketState> {
+    let live_updates = wire!(LiveUpdates
+        from services(options, routes, accounts, records, commerce) from show_directory(item_media);
+        legacy: services.legacy_orders.clone(),
+        topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
+    let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
+    wire!(SocketState
+        from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, draining)
+        from ports(streams): live_updates, show_feeds;
+        sockets: AtomicUsize::new(0), address_sockets: Mutex::default(),
+        refusal_log: RateLimiter::new(6, 6, 1, false),
+        bids: BidDispatcher::new(services.submitter.clone()))
+}
+
+/// The state of the edge and its middleware. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct AppState(Arc<Features>);
+
+impl AppState {
+    pub(crate) fn new(options: Options, ports: Ports) -> AppState {
+        let services = Services::new(options, &ports);
+        let auctions = wire!(AuctionsState
+            from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
+            from ports(chats, admin));
+        let social = wire!(Social from services(options, routes, limits, audit, accounts, records, commerce);
+            images: Default::default());
+        let history = wire!(HistoryState from services(routes, limits, audit, accounts) from ports(archive, chats));
+        let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, records, commerce):
+            history; legacy: services.legacy_orders.clone(), frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
+        let search = search_state(&services, &ports);
+        let site = site_state(&services, &ports);
+        let item_media = item_media_state(&services, &ports);
+        let show_directory = wire!(ShowDirectory from services(options, routes, accounts, rooms, commerce): item_media);
+        AppState(Arc::new(Features {
+            accounts: wire!(AccountsState from services(
+                options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce
+            ): auctions, social),
+            admin: wire!(AdminState from services(options, routes, audit, authorizer) from ports(admin);
+                restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens from services(records, audit))),
+            after_sale: after_sale_state(&services),
+            bidders: wire!(BiddersState from services(tokens): auctions),
+            consistency: wire!(ConsistencyCheck from services(limits, commerce, audit)),
+            export: wire!(ExportState from services(options, routes, accounts, auction_lists):
+                orders, search, history, social),
+            extractors: extractor_state(&services),
+            hls: Arc::new(HlsState::new(
+                &services.options,
+                services.rooms.clone(),
+                ports.streams.clone(),
+            )),
+            link_previews: wire!(LinkPreviews:
+                social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
+            my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
+            payments: wire!(PaymentsState from services(limits, commerce)),
+            probe: wire!(DependencyProbe from services(providers);
+                store: ports.media_store.clone(), warnings: Mutex::default()),
+            public_pages: public_pages_state(&search, &show_directory),
+            recordings: wire!(RecordingsState from services(routes, rooms, commerce) from ports(recordings);
+                cache: Default::default()),
+            redis_sync: wire!(RedisSync from services(redis, routes, limits, tokens, rooms)),
+            shows: wire!(ShowsState from services(commerce): auctions, show_directory),
+            video: video_state(&services, &ports),
+            ws: socket_state(&services, &ports, &show_directory),
+            auctions,
+            history,
+            item_media,
+            orders,
+            search,
+            site,
+            social,
+            services,
+        }))
+    }
+
+    /// Spawns the tasks that run for the lifetime of the edge. They hold weak references, and end when it is dropped.
+    pub(crate) fn spawn_background_tasks(&self) {
+        let services = &self.services;
+        let push_interval = Duration::from_millis(services.options.intervals.push_poll_ms);
+        tokio::spawn(push::run(Arc::downgrade(&services.push), push_interval));
+        if let Some(store) = self.item_media.store.clone() {
+            tokio::spawn(lost::run(Arc::downgrade(&self.item_media), store.clone()));
+            // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
+            tokio::spawn(async move { store.presign("none", 0).await });
+            tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
+        }
+        let bans_interval = Duration::from_millis(services.options.intervals.guest_bans_poll_ms);
+        tokio::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
+        let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
+        tokio::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
+        tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
+        tokio::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce)));
+        tokio::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
+        let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);
+        tokio::spawn(legacy::sweep_addresses(
+            Arc::downgrade(&services.commerce),
+            sweep_interval,
+        ));
+        let (jobs, mut draining) = (services.commerce.run_jobs(), services.draining.subscribe());
+        tokio::spawn(async move {
+            // Jobs continue while the edge drains. The channel closes when it is dropped.
+            let dropped = async { while draining.changed().await.is_ok() {} };
+            tokio::select! { () = jobs => {}, () = dropped => {} }
+        });
+        if !services.legacy_orders.webhooks.config.endpoints.is_empty() {
+            let interval = Duration::from_millis(services.legacy_orders.webhooks.config.poll_ms);
+            tokio::spawn(webhooks::delivery::run(
+                Arc::downgrade(&services.legacy_orders.webhooks),
+                interval,
+            ));
+        }
+        if services.redis.is_configured() {
+            tokio::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
+        }
+    }
+}
+
+impl Deref for AppState {
+    type Target = Features;
+
+    fn deref(&self) -> &Features {
+        &self.0
+    }
+}

@@ -1,0 +1,11 @@
+//! What holds for all routes: authorization, bad input, HTTP semantics, limits and deprecated names.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+mod access;
+mod anonymous;
+mod bad_input;
+mod deprecated_names;
+mod http;
+mod http_semantics;
+mod proxies;

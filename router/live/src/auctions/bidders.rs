@@ -1,0 +1,240 @@
+//! Bidder approval: bidders request it, and the seller, moderators and operators approve or ban them.
+
+use super::{AuctionsState, commands::submit_action};
+use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
+use axum::extract::{Path, State};
+use commerce::ids::RoomId;
+use futures_util::{StreamExt, stream};
+use router_auth::{AuthUser, User};
+use router_core::{
+    dto::Amount,
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+    util::{ids::base32, renamed_fields::with_standard_names},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// Auctions updated concurrently when a user is banned site-wide.
+const MAX_CONCURRENT_UPDATES: usize = 32;
+
+/// Whether a bidder has requested approval, is approved or is banned.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum BidderApproval {
+    Asked,
+    Admitted,
+    Barred,
+}
+
+/// A bidder's approval status.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Bidder)]
+pub(crate) struct BidderFields {
+    /// The bidder's id.
+    who: String,
+    standing: BidderApproval,
+    /// The bidder's bid limit. Absent if unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    up_to: Option<u64>,
+}
+
+with_standard_names! {
+    /// A bidder's approval status.
+    pub(crate) struct BidderRow(BidderFields) {
+        status: BidderApproval = standing,
+    }
+}
+
+/// The bidders visible to the caller.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Bidders)]
+pub struct BiddersBody {
+    items: Vec<BidderRow>,
+}
+
+fn row(who: &Id, standing: ApprovalStatus) -> BidderRow {
+    let (standing, up_to) = match standing {
+        ApprovalStatus::Requested => (BidderApproval::Asked, None),
+        ApprovalStatus::Approved { up_to } => {
+            (BidderApproval::Admitted, Some(up_to).filter(|up_to| *up_to < MONEY_MAX))
+        }
+        ApprovalStatus::Banned { .. } => (BidderApproval::Barred, None),
+    };
+    BidderRow(BidderFields {
+        who: who.into(),
+        standing,
+        up_to,
+    })
+}
+
+async fn visible_bidders(
+    state: &Arc<AuctionsState>,
+    auction: &AuctionId,
+    user: &User,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    let view = state.routes.read(auction, Freshness::Linearizable).await?;
+    let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
+    let all = staff || user.id == view.definition.seller;
+    let visible = view.bidders.iter().filter(|(who, _)| all || *who == user.id);
+    let items = visible.map(|(who, standing)| row(who, *standing)).collect();
+    Ok(axum::Json(BiddersBody { items }))
+}
+
+/// List bidders with an approval status. The seller, moderators and operators see all of them, and others see only
+/// themselves.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", tag = "bidders", params(("id" = String, Path)),
+    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<AuctionsState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    visible_bidders(&state, &auction, &user).await
+}
+
+/// Request approval to bid.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", tag = "bidders", params(("id" = String, Path)),
+    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn request_approval(
+    State(state): State<Arc<AuctionsState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    // A redundant request would change nothing, but would be stored for the lifetime of the auction.
+    let before = visible_bidders(&state, &auction, &user).await?;
+    let own = before.items.iter().find(|row| row.who == user.id.as_str());
+    if own.is_some_and(|row| !matches!(row.standing, BidderApproval::Barred)) {
+        return Ok(before);
+    }
+    submit_action(&state, &user, auction.clone(), key, Action::RequestApproval).await?;
+    visible_bidders(&state, &auction, &user).await
+}
+
+/// A bidder's new status.
+#[derive(Deserialize, ToSchema)]
+#[serde(tag = "status", rename_all = "snake_case", deny_unknown_fields)]
+#[schema(as = BidderStatusRequest)]
+pub enum StatusRequest {
+    /// The bidder may bid.
+    Admitted {
+        /// The bid limit. Absent if unlimited.
+        #[schema(value_type = Option<u64>, maximum = 1_000_000_000_000_000_u64)]
+        up_to: Option<Amount>,
+    },
+    /// The bidder may not bid, request approval or chat.
+    Barred {},
+    /// Clears the status.
+    None {},
+}
+
+/// A [`StatusRequest`] whose tag may have its deprecated name, `standing`. serde has no alias for a tag.
+#[derive(Deserialize)]
+#[serde(try_from = "Map<String, Value>")]
+pub struct StatusBody(StatusRequest);
+
+impl TryFrom<Map<String, Value>> for StatusBody {
+    type Error = serde_json::Error;
+
+    fn try_from(mut fields: Map<String, Value>) -> Result<StatusBody, serde_json::Error> {
+        if !fields.contains_key("status")
+            && let Some(status) = fields.remove("standing")
+        {
+            fields.insert("status".into(), status);
+        }
+        serde_json::from_value(Value::Object(fields)).map(StatusBody)
+    }
+}
+
+/// Approve or ban a bidder. Earlier bids stay valid.
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", tag = "bidders", request_body = StatusRequest,
+    params(("id" = String, Path), ("who" = String, Path)),
+    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub async fn set_status(
+    State(state): State<Arc<AuctionsState>>,
+    Path((auction, who)): Path<(String, String)>,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(StatusBody(request)): Json<StatusBody>,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
+    let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
+    let standing = match request {
+        StatusRequest::Admitted { up_to } => Some(ApprovalStatus::Approved {
+            up_to: match up_to {
+                None => MONEY_MAX,
+                Some(Amount::Valid(up_to)) => up_to,
+                Some(Amount::TooBig) => return Err(Problem::reason(Reason::TooBig)),
+            },
+        }),
+        StatusRequest::Barred {} => Some(ApprovalStatus::Banned { staff: false }),
+        StatusRequest::None {} => None,
+    };
+    submit_action(
+        &state,
+        &user,
+        auction.clone(),
+        key,
+        Action::SetApproval {
+            bidder: who,
+            status: standing,
+        },
+    )
+    .await?;
+    visible_bidders(&state, &auction, &user).await
+}
+
+/// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.
+pub async fn set_banned_everywhere(
+    state: &Arc<AuctionsState>,
+    user: &User,
+    who: &Id,
+    barred: bool,
+) -> Result<(), Problem> {
+    // Bypass the cache, which may lack an auction that just started.
+    state.auction_lists.invalidate().await;
+    let active = state.auction_lists.active().await?;
+    let mut updates = Vec::new();
+    for view in active.views.iter() {
+        let is_draft = view.phase == Phase::Draft && RoomId::of(&view.id).auction().is_some();
+        if is_draft || view.definition.seller == *who {
+            continue;
+        }
+        let command = auction::Command {
+            auction: view.id.clone(),
+            actor: user.actor(),
+            id: Id::parse(&format!("edge-{}", base32(rand::random(), 12))),
+            first_sent: None,
+            action: Action::SetApproval {
+                bidder: who.clone(),
+                status: barred.then_some(ApprovalStatus::Banned { staff: true }),
+            },
+        };
+        let state = state.clone();
+        updates.push(async move { state.submitter.submit(command).await });
+    }
+    let results: Vec<Result<auction::Verdict, Problem>> = stream::iter(updates)
+        .buffer_unordered(MAX_CONCURRENT_UPDATES)
+        .collect()
+        .await;
+    // A rejection is fine: the auction has closed, or runs under a rules version without bans.
+    let failed = results.iter().filter(|verdict| verdict.is_err()).count() + active.missing.len();
+    if failed == 0 {
+        return Ok(());
+    }
+    tracing::warn!(%who, failed, "failed to apply a ban in some auctions");
+    let problem =
+        Problem::edge(EdgeCode::Unavailable).with_detail("some auctions could not be updated: retry the request");
+    Err(Problem {
+        retry_after_s: Some(1),
+        ..problem
+    })
+}

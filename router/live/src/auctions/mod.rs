@@ -1,0 +1,41 @@
+//! Auctions: the submission of commands and bids, cached lists, and the HTTP endpoints built on them.
+
+pub mod bidders;
+pub mod commands;
+pub mod dispatch;
+pub mod lists;
+pub mod new_id;
+pub(crate) mod pre_bids;
+pub mod queries;
+mod show_rules;
+pub mod standing;
+pub mod submit;
+#[cfg(test)]
+mod tests;
+
+use commerce::Commerce;
+use lists::AuctionLists;
+use router_auth::rate_limits::RateLimits;
+use router_core::{
+    options::Options,
+    ports::{Admin, Chats},
+    routing::ShardRouter,
+};
+use router_services::{account_store::AccountStore, audit::AuditLog};
+use std::sync::Arc;
+use submit::CommandSubmitter;
+
+/// State of the auction endpoints.
+pub struct AuctionsState {
+    pub options: Arc<Options>,
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub submitter: Arc<CommandSubmitter>,
+    pub auction_lists: Arc<AuctionLists>,
+    pub commerce: Arc<Commerce>,
+    pub chats: Arc<dyn Chats>,
+    /// Reports the replica's position for a local export.
+    pub admin: Arc<dyn Admin>,
+}

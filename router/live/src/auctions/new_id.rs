@@ -1,0 +1,125 @@
+//! Generates the ids of auctions and shows, on the seller's home shard if there is one.
+//!
+//! With an idempotency key, an id is a function of the request and the shard count alone. Changing that function would
+//! let a retry during a rolling upgrade create a second auction.
+
+use auction::{Id, Reason};
+use commerce::ids::ShowId;
+use placement::{ClusterMap, ShardId};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    util::{
+        home_shard::{first_on, home_shard},
+        ids::base32,
+    },
+};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// Where to create an auction or a show.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ShardQuery {
+    /// Generate an id on this shard. The default is the seller's home shard, or any shard if the seller has none.
+    #[param(minimum = 1, maximum = 4096)]
+    pub shard: Option<u32>,
+}
+
+/// What an id is for.
+#[derive(Clone, Copy)]
+pub enum IdKind {
+    Auction,
+    Show,
+    /// The copy of a lot. Its key is that lot's id.
+    Relisting,
+}
+
+impl IdKind {
+    fn seed(self, seller: &Id, key: &Id) -> u64 {
+        let kind = match self {
+            IdKind::Auction => "auction",
+            IdKind::Show => "show",
+            IdKind::Relisting => "relisting",
+        };
+        let digest = ring::digest::digest(&ring::digest::SHA256, format!("{kind} of {seller} {key}").as_bytes());
+        let first = digest.as_ref().first_chunk();
+        first.map_or(0, |first| u64::from_be_bytes(*first))
+    }
+
+    fn id(self, bits: u64) -> Option<Id> {
+        let name = base32(bits, 10);
+        match self {
+            IdKind::Auction | IdKind::Relisting => Id::parse(&name),
+            IdKind::Show => ShowId::from_name(&name).map(|show| show.as_id().clone()),
+        }
+    }
+}
+
+/// Generates an id on `shard`, or else on the seller's home shard. A retry with the same key gets the same id.
+pub fn new_id(
+    map: &ClusterMap,
+    kind: IdKind,
+    seller: &Id,
+    key: Option<&Id>,
+    shard: Option<u32>,
+) -> Result<Id, Problem> {
+    let unavailable = || Problem::edge(EdgeCode::Unavailable);
+    let seed = key.map_or_else(rand::random, |key| kind.seed(seller, key));
+    let anywhere = kind.id(seed).ok_or_else(unavailable)?;
+    let Some(target) = shard.map(ShardId).or_else(|| home_shard(map, seller)) else {
+        return Ok(anywhere);
+    };
+    // An edge that has no map yet would choose another id than the others.
+    if map.shards == 0 {
+        return Err(unavailable());
+    }
+    if !(1..=map.shards).contains(&target.0) {
+        return Err(Problem::reason(Reason::Invalid).with_detail(format!("shard: must be from 1 to {}", map.shards)));
+    }
+    let candidates = (0..u64::MAX).map_while(|draw| kind.id(seed.wrapping_add(draw)));
+    Ok(first_on(map, candidates, |shard| shard == target).unwrap_or(anywhere))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOMED: &str = "m-3f9c0a51d7e2b8846c1f0db0a7ed0002";
+
+    fn generate(shards: u32, kind: IdKind, seller: &str) -> Option<String> {
+        let map = ClusterMap {
+            shards,
+            ..ClusterMap::default()
+        };
+        let [seller, key] = [seller, "k1"].map(|id| Id::parse(id).unwrap());
+        Some(new_id(&map, kind, &seller, Some(&key), None).ok()?.to_string())
+    }
+
+    #[test]
+    fn a_seller_without_a_home_gets_the_ids_of_release_0_2_0() {
+        for (kind, seller, id) in [
+            (IdKind::Auction, "m-3f9c0a51d7e2b8846c1f0d92ab47e105", "bnvmjd1hwk"),
+            (IdKind::Show, "guest-lou-x7k2m9ab", "show-xaqwk8p6b1qjx2"),
+            (IdKind::Relisting, "m-ann", "3g7622fcp3"),
+        ] {
+            assert_eq!(generate(16, kind, seller).unwrap(), id);
+        }
+    }
+
+    #[test]
+    fn ids_land_on_the_home_shard_at_any_shard_count() {
+        for shards in [1, 2, 16, 4096] {
+            for kind in [IdKind::Auction, IdKind::Show, IdKind::Relisting] {
+                for seller in [HOMED, "guest-ann-x7k2o9ab"] {
+                    let id = generate(shards, kind, seller).unwrap();
+                    assert_eq!(placement::shard_of(&id, shards), placement::shard_of(seller, shards));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn an_edge_without_a_map_does_not_guess() {
+        assert_eq!(generate(0, IdKind::Auction, HOMED), None);
+    }
+}

@@ -1,0 +1,218 @@
+//! A bidder's pre-bid: a hidden maximum on a lot that has not opened. The auction's shard stores and applies it.
+//!
+//! An account also answers for the pre-bids of the guests that it has claimed. A shopper who signs in after placing one
+//! could otherwise not withdraw it, and would bid against it.
+
+use super::AuctionsState;
+use auction::{
+    Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Id, Money, Phase, Reason, Rights, Verdict,
+    rules::pre_bid::PRE_BIDS_MAX,
+};
+use axum::{extract::State, http::StatusCode};
+use commerce::orders::{guests::party_ids, terms::CapFees};
+use router_auth::{AuthUser, Bidder};
+use router_core::{
+    dto::Amount,
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+    util::ids::base32,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// The caller's pre-bid.
+#[derive(Serialize, ToSchema)]
+#[schema(as = PreBid)]
+pub(crate) struct PreBidBody {
+    /// The hidden maximum, in minor units. `null` if there is none, or once the auction has opened.
+    #[schema(required = true)]
+    amount: Option<u64>,
+}
+
+/// A pre-bid to place.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewPreBid {
+    /// The hidden maximum, in minor units: at least the start price, and below the buy-now price.
+    #[schema(value_type = u64, maximum = 1_000_000_000_000_000_u64)]
+    amount: Amount,
+    /// The auction's `version` that the bidder saw. If the seller has edited it since, the pre-bid is `stale`.
+    version: Option<u32>,
+}
+
+/// Get the caller's pre-bid.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions", params(("id" = String, Path)),
+    responses((status = 200, body = PreBidBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<AuctionsState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<PreBidBody>, Problem> {
+    state.limits.check_command(&user)?;
+    let own = state.routes.standing(&auction, &user.id).await?.pre_bid;
+    let as_guest = Box::pin(placed_as_guest(&state, &auction, &user.id)).await?;
+    let amount = as_guest.into_iter().map(|(_, maximum)| maximum).chain(own).max();
+    Ok(axum::Json(PreBidBody { amount }))
+}
+
+/// Place or replace a pre-bid on a show's waiting lot, or on a scheduled auction.
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions", request_body = NewPreBid,
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 200, body = PreBidBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
+        (status = 429, body = Problem), (status = 504, body = Problem)))]
+pub(crate) async fn place(
+    State(state): State<Arc<AuctionsState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    Bidder(bidder): Bidder,
+    IdempotencyKey(key): IdempotencyKey,
+    Json(input): Json<NewPreBid>,
+) -> Result<axum::Json<PreBidBody>, Problem> {
+    let Amount::Valid(maximum) = input.amount else {
+        return Err(Problem::reason(Reason::TooBig));
+    };
+    state.limits.check_command(&user)?;
+    require_support(&state)?;
+    let view = state.routes.read(&auction, Freshness::Linearizable).await?;
+    Box::pin(check_show(&state, &view, &user.id)).await?;
+    // The token has the bidder's standing, but only the account knows whether they may still bid.
+    let actor = if user.rights.has(Rights::BIDDER) {
+        bidder
+    } else {
+        user.actor()
+    };
+    let action = Action::PreBid {
+        maximum,
+        salt: rand::random(),
+        version: input.version,
+    };
+    let verdict = submit(&state, &auction, actor, key, action).await?;
+    if verdict.outcome.is_err() {
+        return Err(rejection(&verdict));
+    }
+    state.accounts.index_bid(&user.id, &auction);
+    let cap = CapFees {
+        seller: view.definition.seller,
+        auction: view.id,
+        currency: view.definition.terms.currency,
+    };
+    // The pre-bid stands, so a failure from here on must make the client retry, and not read as a rejection.
+    let capped = Box::pin(state.commerce.call(&cap)).await;
+    let replaced = Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await;
+    if capped.is_err() || replaced.is_err() {
+        return Err(Problem::edge(EdgeCode::Timeout));
+    }
+    Ok(axum::Json(PreBidBody { amount: Some(maximum) }))
+}
+
+/// Withdraw the caller's pre-bid, if there is one. That is possible until the auction opens.
+#[utoipa::path(delete, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions",
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),
+        (status = 504, body = Problem)))]
+pub(crate) async fn withdraw(
+    State(state): State<Arc<AuctionsState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    IdempotencyKey(key): IdempotencyKey,
+) -> Result<StatusCode, Problem> {
+    state.limits.check_command(&user)?;
+    require_support(&state)?;
+    Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await?;
+    let verdict = submit(&state, &auction, user.actor(), key, Action::WithdrawPreBid).await?;
+    check_withdrawn(&verdict).map(|()| StatusCode::NO_CONTENT)
+}
+
+/// A replica of an earlier release would stop at the command.
+fn require_support(state: &AuctionsState) -> Result<(), Problem> {
+    let unsupported = || Problem::edge(EdgeCode::Unavailable).with_detail("pre-bids need cluster version 6");
+    state.commerce.has_outbox().then_some(()).ok_or_else(unsupported)
+}
+
+/// Refuses a draft that is in no show, or whose show has banned the bidder. Any other phase is left to the shard, so
+/// that a retry gets its first verdict.
+async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<(), Problem> {
+    if view.phase != Phase::Draft {
+        return Ok(());
+    }
+    let Some(show) = commerce::shows::show_of(&state.commerce, &view.id).await? else {
+        return Err(Problem::reason(Reason::NotOpen).with_detail("the auction is neither scheduled nor in a show"));
+    };
+    // This read may be stale or fail, because the show copies its bans to the lot before it starts it.
+    let stage = state.routes.read(show.id.as_id(), Freshness::AtLeast(0)).await;
+    let mut statuses = stage.iter().flat_map(|stage| &stage.bidders);
+    if statuses.any(|(user, status)| user == bidder && matches!(status, ApprovalStatus::Banned { .. })) {
+        return Err(Problem::reason(Reason::Barred));
+    }
+    Ok(())
+}
+
+/// The pre-bids of the guests that `user` has claimed, as (guest, maximum).
+async fn placed_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) -> Result<Vec<(Id, Money)>, Problem> {
+    let mut placed = Vec::new();
+    if !state.commerce.has_outbox() {
+        return Ok(placed);
+    }
+    for guest in party_ids(&state.commerce, user).await? {
+        if guest != *user {
+            let maximum = state.routes.standing(auction, &guest).await?.pre_bid;
+            placed.extend(maximum.map(|maximum| (guest, maximum)));
+        }
+    }
+    Ok(placed)
+}
+
+async fn withdraw_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) -> Result<(), Problem> {
+    for (id, _) in placed_as_guest(state, auction, user).await? {
+        let rights = Rights::default();
+        let verdict = submit(state, auction, Actor { id, rights }, None, Action::WithdrawPreBid).await?;
+        check_withdrawn(&verdict)?;
+    }
+    Ok(())
+}
+
+/// `stale` means that there was nothing to withdraw.
+fn check_withdrawn(verdict: &Verdict) -> Result<(), Problem> {
+    match verdict.outcome {
+        Ok(()) | Err(Reason::Stale) => Ok(()),
+        Err(reason) => Err(Problem::reason(reason)),
+    }
+}
+
+async fn submit(
+    state: &AuctionsState,
+    auction: &AuctionId,
+    actor: Actor,
+    key: Option<Id>,
+    action: Action,
+) -> Result<Verdict, Problem> {
+    let command = Command {
+        auction: auction.clone(),
+        actor,
+        // Generate a key if the client sent none, so that the edge's own retries are idempotent.
+        id: key.or_else(|| Id::parse(&format!("edge-{}", base32(rand::random(), 12)))),
+        first_sent: None,
+        action,
+    };
+    Box::pin(state.submitter.submit(command)).await
+}
+
+/// Adds the cause to the rejections that have another meaning for a pre-bid than for a bid.
+fn rejection(verdict: &Verdict) -> Problem {
+    let detail = match verdict.outcome {
+        Err(Reason::Low) => format!("amount: must be at least {}", verdict.min_next_bid),
+        Err(Reason::TooBig) => "amount: must be below the buy-now price".into(),
+        Err(Reason::Stale) => "version: the seller has edited the auction; read it again".into(),
+        Err(Reason::WrongPhase) => "the auction has opened; place a bid instead".into(),
+        Err(Reason::Rate) => format!("the auction has {PRE_BIDS_MAX} pre-bids, or has rejected too many of yours"),
+        _ => return Problem::from(verdict),
+    };
+    Problem::from(verdict).with_detail(detail)
+}

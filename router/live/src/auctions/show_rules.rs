@@ -1,0 +1,90 @@
+//! What the auction endpoints must observe for a show's lots and its stage.
+
+use super::AuctionsState;
+use api::LotStatus;
+use auction::{Action, AuctionId, Phase, Reason, Rights};
+use commerce::{
+    Context,
+    ids::RoomId,
+    shows::{self, LotSummary, Show},
+};
+use marketplace::outbox::shard_of_partition;
+use router_auth::User;
+use router_core::http::problem::{EdgeCode, Problem};
+
+/// Refuses an action that would bypass a show.
+pub(super) async fn check(cx: &Context, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
+    if let RoomId::Show(_) = RoomId::of(auction) {
+        return match action {
+            Action::SetApproval { .. } => Ok(()),
+            Action::Create(_) => Err(Problem::reason(Reason::Taken)),
+            _ => Err(Problem::reason(Reason::NotFound)),
+        };
+    }
+    match action {
+        Action::Create(_) if shard_of_partition(auction).is_some() => Err(Problem::reason(Reason::Taken)),
+        Action::Start { .. } | Action::Schedule { .. } | Action::Delete { .. } | Action::Cancel { .. } => {
+            let Some(show) = shows::show_of(cx, auction).await? else {
+                return Ok(());
+            };
+            let is_cancel = matches!(action, Action::Cancel { .. });
+            let is_held = show
+                .lot(auction)
+                .is_some_and(|lot| lot.is_waiting() || (lot.status == LotStatus::Starting && !is_cancel));
+            if is_held {
+                let detail = format!(
+                    "the auction is a waiting lot of show {}: remove it from there first",
+                    show.id
+                );
+                return Err(Problem::edge(EdgeCode::InShow).with_detail(detail));
+            }
+            Ok(())
+        }
+        Action::Edit { definition, .. } => match shows::show_of(cx, auction).await? {
+            // A dry run, so that an edit is not applied if its show has no room for it.
+            Some(mut show) => Ok(show.edit_lot(auction, LotSummary::from(&**definition), shows::limits(cx))?),
+            None => Ok(()),
+        },
+        _ => Ok(()),
+    }
+}
+
+/// Claims a draft that `action` will start or schedule, so that no show can add it meanwhile.
+pub(super) async fn claim_for_start(
+    state: &AuctionsState,
+    user: &User,
+    auction: &AuctionId,
+    action: &Action,
+) -> Result<(), Problem> {
+    if !matches!(action, Action::Start { .. } | Action::Schedule { .. }) || !state.commerce.records.is_available() {
+        return Ok(());
+    }
+    let draft = match shows::read_draft(&state.commerce, auction).await {
+        // The shard rejects the command for the same reason.
+        Err(commerce::Error::Rejected(_)) => return Ok(()),
+        draft => draft?,
+    };
+    // The shard rejects a stranger's command, which must not keep the draft out of its seller's shows.
+    let is_authorized = draft.view.definition.seller == user.id || user.rights.has(Rights::OPERATOR);
+    if draft.view.phase == Phase::Draft && is_authorized {
+        shows::claim_for_start(&state.commerce, draft).await?;
+    }
+    Ok(())
+}
+
+/// Copies an edited auction's summary to its show, if it has one.
+pub(super) async fn refresh_lot(cx: &Context, id: &AuctionId, auction: &api::Auction) -> Result<(), Problem> {
+    let Some(show) = shows::show_of(cx, id).await? else {
+        return Ok(());
+    };
+    let summary = LotSummary {
+        title: auction.title.clone(),
+        currency: auction.currency.clone(),
+        start_price: auction.start_price,
+        duration_ms: auction.duration_ms,
+        buy_now: auction.buy_now,
+    };
+    let edit = |show: &mut Show| show.edit_lot(id, summary.clone(), shows::limits(cx));
+    shows::update(cx, &show.id, edit).await?;
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! Site-wide bans of guests.
+//!
+//! A guest has no account to refuse at the next refresh, and their token lasts for weeks. Every edge therefore polls the
+//! list of bans, and rejects those guests' tokens. Active auctions get the ban at once, through their shards.
+
+use super::{BiddersState, standing::BidderRecord};
+use crate::auctions::bidders::set_banned_everywhere;
+use axum::extract::{Path, State};
+use commerce::bidders::guest_bans;
+use router_auth::{AuthUser, User};
+use router_core::{
+    http::{Json, problem::Problem, text::invalid},
+    util::{ids::is_guest, text::checked_line},
+};
+use serde::Deserialize;
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+use utoipa::ToSchema;
+
+const MAX_REASON_CHARS: usize = 300;
+
+/// Why a guest is banned.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct GuestBan {
+    /// For the audit log.
+    #[schema(max_length = 300, pattern = r"^[^\x00-\x1f\x7f-\x9f]*$")]
+    reason: String,
+}
+
+/// Ban a guest from the whole site. For moderators and operators. Recorded in the audit log.
+#[utoipa::path(put, path = "/api/v1/admin/guests/{id}/ban", tag = "bidders", request_body = GuestBan,
+    params(("id" = String, Path, pattern = "^guest-[A-Za-z0-9_-]{1,58}$")),
+    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn ban(
+    State(state): State<Arc<BiddersState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<GuestBan>,
+) -> Result<axum::Json<BidderRecord>, Problem> {
+    set_ban(&state, &user, &id, Some(&request.reason)).await
+}
+
+/// Lift a guest's ban. For moderators and operators. Recorded in the audit log.
+#[utoipa::path(delete, path = "/api/v1/admin/guests/{id}/ban", tag = "bidders",
+    params(("id" = String, Path, pattern = "^guest-[A-Za-z0-9_-]{1,58}$")),
+    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 422, body = Problem)))]
+pub(crate) async fn unban(
+    State(state): State<Arc<BiddersState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<BidderRecord>, Problem> {
+    set_ban(&state, &user, &id, None).await
+}
+
+/// Bans a guest for `reason`, or lifts the ban if there is none.
+async fn set_ban(
+    state: &BiddersState,
+    user: &User,
+    id: &str,
+    reason: Option<&str>,
+) -> Result<axum::Json<BidderRecord>, Problem> {
+    let (guest, auctions) = (state.authorize_staff(user, id)?, &state.auctions);
+    if !is_guest(&guest) {
+        return Err(invalid(
+            "id",
+            "must be a guest; ban an account with PUT /api/v1/admin/users/{id}",
+        ));
+    }
+    let reason = reason.map(|reason| checked_line(reason, MAX_REASON_CHARS, false));
+    let reason = reason.transpose().map_err(|why| invalid("reason", &why))?;
+    let is_banned = reason.is_some();
+    let token_ttl_ms = is_banned.then_some(auctions.options.token_ttl_ms);
+    let banned = guest_bans::set(&auctions.commerce, &guest, token_ttl_ms).await?;
+    state.tokens.set_banned_guests(banned);
+    let verb = if is_banned { "ban" } else { "unban" };
+    let entry = auctions
+        .audit
+        .record(user, &format!("{verb} {guest}"), reason.as_deref());
+    set_banned_everywhere(auctions, user, &guest, is_banned).await?;
+    entry.await?;
+    BidderRecord::for_staff(state, &guest).await
+}
+
+/// Copies the bans to this edge until it is dropped. After a failed read it keeps those that it has.
+pub async fn poll(state: Weak<BiddersState>, interval: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        let Some(state) = state.upgrade() else { return };
+        match guest_bans::list(&state.auctions.commerce).await {
+            Ok(banned) => state.tokens.set_banned_guests(banned),
+            Err(error) => tracing::debug!(%error, "cannot read the banned guests"),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Chat moderation endpoints, for the seller, the chat's own moderators, site moderators and operators.
+
+use super::service::ChatService;
+use auction::{AuctionId, Id, Reason};
+use axum::extract::State;
+use futures_util::StreamExt;
+use marketplace::moderation::{ModerationAction, ModerationCommand};
+use router_auth::{AuthUser, User, visibility::read_visible};
+use router_core::{
+    dto::ChatSettingsBody,
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
+    records::moderation_audit_text,
+    util::{ids::base32, time::wall_ms},
+};
+use router_services::chat::{TEXT_MAX, word_filter};
+use std::{sync::Arc, time::Duration};
+
+/// Maximum length of a banned word in characters.
+const MAX_WORD_CHARS: usize = 30;
+
+/// Validates an action and converts it to a port command.
+fn to_command(
+    action: api::ModerationAction,
+    auction: &AuctionId,
+    user: &User,
+    key: Option<Id>,
+) -> Result<ChatCommand, Problem> {
+    let unavailable = || Problem::edge(EdgeCode::Unavailable);
+    let person = |who: &str| {
+        Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+    };
+    let rule = |order| {
+        ChatCommand::Settings(ModerationCommand {
+            auction: auction.clone(),
+            actor: user.actor(),
+            // The leader sets the time.
+            now_ms: 0,
+            action: order,
+        })
+    };
+    Ok(match action {
+        api::ModerationAction::Slow { s } => rule(ModerationAction::SlowMode { interval_s: s }),
+        api::ModerationAction::Quiet { who, minutes } => rule(ModerationAction::Mute {
+            user: person(&who)?,
+            duration_ms: u64::from(minutes) * 60_000,
+        }),
+        api::ModerationAction::Host { who, is } => rule(ModerationAction::SetModerator {
+            user: person(&who)?,
+            enabled: is,
+        }),
+        api::ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
+            return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
+        }
+        api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
+            text: text.trim().into(),
+        }),
+        api::ModerationAction::Word { word, is } => {
+            let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
+            let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
+            rule(ModerationAction::BanWord {
+                word: word.ok_or_else(invalid)?,
+                enabled: is,
+            })
+        }
+        api::ModerationAction::Announce { text } => ChatCommand::Announce {
+            auction: auction.clone(),
+            actor: user.actor(),
+            line: ChatMessage {
+                chat_epoch: 0,
+                cseq: 0,
+                from: user.id.clone(),
+                name: user.name.clone(),
+                id: key
+                    .or_else(|| Id::parse(&base32(rand::random(), 12)))
+                    .ok_or_else(unavailable)?,
+                text,
+                event: None,
+                is_announcement: true,
+                at_ms: 0,
+            },
+        },
+        api::ModerationAction::Delete { chat_epoch, cseq } => ChatCommand::Delete {
+            auction: auction.clone(),
+            actor: user.actor(),
+            position: (chat_epoch, cseq),
+        },
+    })
+}
+
+/// Moderate an auction's chat. All viewers receive the resulting settings.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat",
+    params(("id" = String, Path)), request_body = api::ModerationAction,
+    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub async fn moderate(
+    State(state): State<Arc<ChatService>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(request): Json<api::ModerationAction>,
+) -> Result<axum::Json<ChatSettingsBody>, Problem> {
+    state.limits.check_command(&user)?;
+    let shard = state.routes.shard_of(&auction);
+    let order = to_command(request, &auction, &user, key.0)?;
+    let chats = &state.chats;
+    let result = state
+        .routes
+        .at_leader(shard, |node| chats.moderate(node, order.clone()))
+        .await?;
+    match result {
+        Ok(moderation) => {
+            if let Some(what) = moderation_audit_text(&order, &moderation).filter(|_| state.audit.is_replicated()) {
+                state.audit.record(&user, &what, None).await?;
+            }
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&moderation, wall_ms())))
+        }
+        // The message to delete does not exist.
+        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::MessageNotFound)),
+        Err(reason) => Err(Problem::reason(reason)),
+    }
+}
+
+/// How long to wait for the leader's first stream item, which holds the settings.
+const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Get a chat's moderation settings, including banned words and muted users. For its moderators.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat", params(("id" = String, Path)),
+    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub async fn settings(
+    State(state): State<Arc<ChatService>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<ChatSettingsBody>, Problem> {
+    let (shard, chats) = (state.routes.shard_of(&auction), &state.chats);
+    // Fail fast for an unknown auction, which would otherwise wait for the timeout.
+    read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    // A subscription starts with the settings.
+    let mut event = state
+        .routes
+        .at_leader(shard, |node| chats.follow(node, &auction, None))
+        .await?;
+    let first = tokio::time::timeout(FIRST_ITEM_TIMEOUT, event.next())
+        .await
+        .ok()
+        .flatten();
+    match first.and_then(|line| line.event) {
+        Some(ChatEvent::Settings(moderation)) if moderation.may_moderate(&user.actor()) => {
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&moderation, wall_ms())))
+        }
+        Some(ChatEvent::Settings(_)) => Err(Problem::reason(Reason::Auth)),
+        _ => Err(Problem::reason(Reason::NotFound)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use auction::Rights;
+
+    #[test]
+    fn a_pinned_message_has_the_message_length_limit() {
+        let user = User::for_test(Id::parse("seller").unwrap(), Rights::default());
+        let auction = AuctionId::parse("tea").unwrap();
+        for (chars, is_accepted) in [(TEXT_MAX, true), (TEXT_MAX + 1, false)] {
+            let pin = api::ModerationAction::Pin {
+                text: "차".repeat(chars),
+            };
+            assert_eq!(to_command(pin, &auction, &user, None).is_ok(), is_accepted, "{chars}");
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! A room's subscriptions at its shard's leader: chat, the auction's head, and viewer counts with reactions.
+//!
+//! Their traffic depends on changes, not on viewers, and an idle room has none. A node without the last two
+//! subscriptions is polled instead.
+
+use crate::room::{Room, RoomStatus, publish::publish_chat};
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use placement::NodeId;
+use router_core::{
+    ports::{AuctionHead, Freshness},
+    presence::{HyperLogLog, PresenceReport},
+    routing::changes::{LeaderSubscription, retry_delay},
+    util::time::wall_ms,
+};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+use tokio::time;
+
+/// How often a polled leader is asked for the auction's head and the viewer counts.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a node is polled before a subscription is tried again, in case it has been upgraded.
+const POLL_PERIOD: Duration = Duration::from_secs(30);
+
+/// Waits for the feed's first snapshot, so that a room for an unknown auction subscribes to nothing else.
+pub(super) async fn opened(room: &Room) {
+    let mut status = room.status.subscribe();
+    let _ = status.wait_for(|status| *status != RoomStatus::Opening).await;
+}
+
+/// Follows the chat, resuming after the last message.
+pub(super) async fn follow_chat(room: Arc<Room>) {
+    opened(&room).await;
+    let (routes, chats, auction) = (&room.registry.routes, &room.registry.chats, &room.id);
+    loop {
+        let after = room.buffers.lock().chat.last;
+        let open = |node| async move { chats.follow(node, auction, after).await.map(Some) };
+        if let Some(LeaderSubscription::Open(_, mut messages)) = routes.subscribe_at_leader(room.shard, open).await {
+            while let Some(message) = messages.next().await {
+                room.screens.chat.lock().observe(&message, wall_ms());
+                publish_chat(&room, &message);
+            }
+            room.screens.chat.lock().disconnect();
+        }
+        time::sleep(retry_delay()).await;
+    }
+}
+
+/// Follows the leader's version of the auction, which reveals a stale feed.
+pub(super) async fn follow_head(room: Arc<Room>) {
+    opened(&room).await;
+    let routes = &room.registry.routes;
+    loop {
+        let open = |node| routes.auctions.follow_head(node, room.shard, &room.id);
+        match routes.subscribe_at_leader(room.shard, open).await {
+            Some(LeaderSubscription::Open(_, mut heads)) => {
+                while let Some(head) = heads.next().await {
+                    apply_head(&room, head);
+                }
+            }
+            Some(LeaderSubscription::Unsupported(_)) => poll_head(&room).await,
+            None => {}
+        }
+        time::sleep(retry_delay()).await;
+    }
+}
+
+fn apply_head(room: &Room, head: AuctionHead) {
+    room.expect(head.seq);
+    *room.reserve_met.lock() = head.reserve_met;
+}
+
+/// Reads the leader's version while a live auction has viewers. The read needs no quorum.
+async fn poll_head(room: &Room) {
+    let (routes, started) = (&room.registry.routes, Instant::now());
+    while started.elapsed() < POLL_PERIOD {
+        time::sleep(POLL_INTERVAL).await;
+        let watched = room.live.load(Ordering::Relaxed) && room.viewers() > 0;
+        let Some(node) = routes.leader(room.shard).filter(|_| watched) else {
+            continue;
+        };
+        let read = routes.auctions.read(node, room.shard, &room.id, Freshness::AtLeast(0));
+        if let Ok(Ok(view)) = time::timeout(node_timeout(room), read).await {
+            apply_head(room, AuctionHead::from(&view));
+        }
+    }
+}
+
+/// Reports this edge's viewers and reactions, and receives the counts of the other edges.
+pub(super) async fn exchange_presence(room: Arc<Room>) {
+    opened(&room).await;
+    let (routes, chats) = (&room.registry.routes, &room.registry.chats);
+    loop {
+        let open = |node| chats.exchange_presence(node, &room.id, presence_changes(room.clone()));
+        match routes.subscribe_at_leader(room.shard, open).await {
+            Some(LeaderSubscription::Open(_, mut totals)) => {
+                while let Some(others) = totals.next().await {
+                    room.merge_presence(&others);
+                }
+            }
+            Some(LeaderSubscription::Unsupported(node)) => poll_presence(&room, node).await,
+            None => {}
+        }
+        time::sleep(retry_delay()).await;
+    }
+}
+
+/// Yields a report at once, and then at most one per `counts_interval_ms` if there is something new.
+fn presence_changes(room: Arc<Room>) -> BoxStream<'static, PresenceReport> {
+    let first = room.presence_report([0; 4]);
+    let changes = stream::unfold((room, first.clone()), |(room, previous)| async move {
+        let current = loop {
+            time::sleep(counts_interval(&room)).await;
+            let current = room.presence_report(room.take_reactions().unwrap_or_default());
+            if current != previous {
+                break current;
+            }
+        };
+        let mut report = current.clone();
+        if current.unique_viewers == previous.unique_viewers {
+            report.unique_viewers = HyperLogLog::default();
+        }
+        let reactions = [0; 4];
+        Some((report, (room, PresenceReport { reactions, ..current })))
+    });
+    stream::iter([first]).chain(changes).boxed()
+}
+
+/// Reports to `node` with one call each, until a call fails. Reactions are best effort and are not retried.
+async fn poll_presence(room: &Room, node: NodeId) {
+    let started = Instant::now();
+    let (mut reported_at, mut reported) = (None::<Instant>, 1);
+    while started.elapsed() < POLL_PERIOD {
+        time::sleep(counts_interval(room)).await;
+        let (reactions, viewers) = (room.take_reactions(), room.viewers());
+        // An empty room is reported only once.
+        let is_due = viewers + reported > 0 && reported_at.is_none_or(|at| at.elapsed() >= POLL_INTERVAL);
+        if reactions.is_none() && !is_due {
+            continue;
+        }
+        let report = room.presence_report(reactions.unwrap_or_default());
+        let request = room.registry.chats.report_presence(node, &room.id, report);
+        let Ok(Ok(others)) = time::timeout(node_timeout(room), request).await else {
+            return;
+        };
+        room.merge_presence(&others);
+        (reported_at, reported) = (Some(Instant::now()), viewers);
+    }
+}
+
+fn counts_interval(room: &Room) -> Duration {
+    Duration::from_millis(room.registry.options.counts_interval_ms)
+}
+
+fn node_timeout(room: &Room) -> Duration {
+    Duration::from_millis(room.registry.options.node_timeout_ms)
+}

@@ -1,0 +1,212 @@
+//! Encodes what a room receives from the shard into frames, buffers them and wakes the fan-out.
+
+use super::{
+    Room, RoomStatus,
+    chat_sampler::ChatSampler,
+    event_buffer::{LatestState, PushOutcome, Topic},
+    ticker::publish_clock,
+};
+use auction::{AuctionView, Event, EventKind, FeedPosition, Id, Phase, ShardTime};
+use router_core::{
+    dto::{AuctionBody, ChatBody, ChatSettingsBody, event_body},
+    frames::ServerFrame,
+    metrics,
+    ports::{ChatEvent, ChatMessage},
+    presence::viewer_hash,
+    util::time::wall_ms,
+};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
+
+/// The audience, over all edges, from which a busy chat is sampled.
+const MIN_SAMPLED_AUDIENCE: u64 = 200;
+
+/// Applies a snapshot, which starts the feed or replaces a position that could not be resumed.
+/// `recent` holds the events just before it, for display.
+pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: AuctionView, recent: &[Arc<Event>]) {
+    let frame = |e: &Event| {
+        room.encode(&ServerFrame::Event {
+            a: room.id.as_str(),
+            event: event_body(e),
+        })
+    };
+    let recent = recent.iter().filter(|e| e.seq <= position.offset);
+    let recent: Vec<_> = recent.map(|e| (e.clone(), frame(e))).collect();
+    recent.iter().for_each(|(event, _)| room.queue_names_of(event));
+    [Some(&view.definition.seller), view.leader.as_ref()]
+        .into_iter()
+        .for_each(|id| room.queue_name(id));
+    let continues = {
+        // Lock order everywhere: the cached view, then the room state.
+        let mut cached = room.cached_view.lock();
+        let mut buffers = room.buffers.lock();
+        let generation = buffers.events.generation;
+        buffers.events.restart(position);
+        if buffers.events.generation != generation {
+            buffers.events.prefill(recent);
+            buffers.latest = Some(Arc::new(LatestState::of(&view)));
+            if generation > 0 {
+                metrics::feed_resubscribed(true);
+                // The old epoch's view may have a higher seq and must not win over this one.
+                *cached = None;
+            }
+        }
+        buffers.events.generation == generation
+    };
+    room.deadline.store(view.ends_at.map_or(0, |s| s.0), Ordering::Relaxed);
+    set_live(room, matches!(view.phase, Phase::Live | Phase::Paused), view.shard_time);
+    if continues && position.offset == 0 {
+        // Viewers keep their cursors, and may have missed unnumbered changes.
+        publish_change(room, view);
+    } else {
+        room.cache_view(view);
+    }
+    room.head.send_replace(position.offset);
+    room.status.send_if_modified(|status| {
+        let opening = *status == RoomStatus::Opening;
+        if opening {
+            *status = RoomStatus::Open;
+        }
+        opening
+    });
+    publish_clock(room);
+    room.fanout.wake();
+}
+
+/// Records whether the room's auction was live at shard time `at`.
+fn set_live(room: &Room, is_live: bool, at: ShardTime) {
+    // Before the flag, so that the ticker cannot take the idle shard's clock for a stalled one.
+    if is_live && !room.live.load(Ordering::Relaxed) {
+        room.registry.routes.clocks.note_live_auction(room.shard, at);
+    }
+    room.live.store(is_live, Ordering::Relaxed);
+}
+
+/// Publishes a definition change from before the auction went live.
+pub(super) fn publish_change(room: &Arc<Room>, view: AuctionView) {
+    let now = room.registry.routes.clocks.clock(room.shard).map(|c| c.now);
+    let message = ServerFrame::Changed {
+        a: room.id.as_str(),
+        auction: AuctionBody::of(&view, room.shard.0, now),
+    };
+    let frame = room.encode(&message);
+    room.cache_view(view);
+    room.buffers.lock().frames.set(Topic::Changed, frame);
+    room.fanout.wake();
+}
+
+/// Encodes an event once and publishes it to all viewers. Returns false on a gap.
+pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
+    match room.buffers.lock().events.classify(event.seq) {
+        PushOutcome::Old => return true,
+        PushOutcome::Gap => return false,
+        PushOutcome::Next => {}
+    }
+    let span = tracing::trace_span!("edge.fanout", auction = %room.id, seq = event.seq);
+    let _in = span.enter();
+    let terms = room
+        .cached_view
+        .lock()
+        .as_ref()
+        .map(|v| v.view.definition.terms.clone());
+    let least = terms.map_or(event.price, |t| t.min_next_bid(event.price, event.leader.is_some()));
+    let frame = room.encode(&ServerFrame::Event {
+        a: room.id.as_str(),
+        event: event_body(&event),
+    });
+    room.queue_names_of(&event);
+    let seq = event.seq;
+    let moved = room.deadline.swap(event.ends_at.0, Ordering::Relaxed) != event.ends_at.0;
+    let closed = matches!(event.kind, EventKind::Close { .. });
+    set_live(room, !closed, event.shard_time);
+    room.buffers.lock().push_event(event, frame, least);
+    room.head.send_replace(seq);
+    if moved {
+        publish_clock(room);
+    }
+    if closed {
+        room.fanout.wake_now();
+    } else {
+        room.fanout.wake();
+    }
+    true
+}
+
+/// Selects the chat messages that a large room shows to everybody.
+#[derive(Default)]
+pub(super) struct ChatFilter {
+    moderators: BTreeSet<Id>,
+    sampler: ChatSampler,
+}
+
+fn is_shown_to_all(room: &Room, message: &ChatMessage, author: u64) -> bool {
+    if room.total_viewers() < MIN_SAMPLED_AUDIENCE
+        || message.is_announcement
+        || room.seller().as_ref() == Some(&message.from)
+    {
+        return true;
+    }
+    // With the leader's timestamp all edges pick the same sample, so moderators see what other edges' viewers see.
+    let at_ms = if message.at_ms > 0 { message.at_ms } else { wall_ms() };
+    let mut filter = room.chat_filter.lock();
+    filter.moderators.contains(&message.from) || filter.sampler.admit(author, at_ms)
+}
+
+/// Publishes a chat message, a deletion, new settings or reaction totals. Ignores duplicates.
+pub(super) fn publish_chat(room: &Room, message: &ChatMessage) {
+    let position = (message.chat_epoch, message.cseq);
+    if let Some(ChatEvent::Reactions([heart, clap, fire, wow])) = message.event {
+        let a = room.id.as_str();
+        let frame = room.encode(&ServerFrame::Felt {
+            a,
+            heart,
+            clap,
+            fire,
+            wow,
+        });
+        room.buffers.lock().frames.set(Topic::Reactions, frame);
+        room.fanout.wake();
+        return;
+    }
+    if let Some(ChatEvent::Settings(settings)) = &message.event {
+        let frame = room.encode(&ServerFrame::ChatSettings {
+            a: room.id.as_str(),
+            settings: ChatSettingsBody::from(&**settings),
+        });
+        room.chat_filter.lock().moderators.clone_from(&settings.moderators);
+        room.buffers.lock().frames.set(Topic::Settings, frame);
+        room.fanout.wake();
+        return;
+    }
+    let known = room
+        .buffers
+        .lock()
+        .chat
+        .last
+        .is_some_and(|(epoch, cseq)| epoch == message.chat_epoch && message.cseq <= cseq);
+    if known {
+        return;
+    }
+    if let Some(ChatEvent::Deleted((chat_epoch, cseq))) = message.event {
+        let frame = room.encode(&ServerFrame::Gone {
+            a: room.id.as_str(),
+            chat_epoch,
+            cseq,
+        });
+        room.buffers.lock().chat.delete(position, (chat_epoch, cseq), frame);
+    } else {
+        let frame = room.encode(&ServerFrame::Chat {
+            a: room.id.as_str(),
+            chat: ChatBody::from(message),
+        });
+        let author = viewer_hash(message.from.as_str());
+        if is_shown_to_all(room, message, author) {
+            room.buffers.lock().chat.push(position, frame);
+        } else {
+            room.buffers.lock().chat.withhold(position, author, frame);
+        }
+    }
+    room.fanout.wake();
+}

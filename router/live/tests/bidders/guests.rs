@@ -1,0 +1,121 @@
+//! Bans of guests, and guests who pose as the seller.
+
+use super::{bid, shop};
+use auction::{Id, Rights};
+use reqwest::Method;
+use router_testkit::harness::{TestEdge, TestUser, options};
+use serde_json::json;
+use std::time::Duration;
+
+async fn guest_named(edge: &TestEdge, name: &str, role: &str) -> TestUser {
+    let request = json!({"name": name, "role": role});
+    let (_, body) = edge.call(Method::POST, "/api/v1/auth/guest", None, request).await;
+    TestUser {
+        token: body["token"].as_str().unwrap().into(),
+        id: body["user"]["id"].as_str().unwrap().into(),
+    }
+}
+
+/// Posts in a room, and returns `ok` or the problem's code.
+async fn chat(edge: &TestEdge, room: &str, who: &TestUser) -> String {
+    let mut socket = edge.authed_socket(who).await;
+    socket.join(room).await;
+    socket
+        .send(json!({"t": "chat", "a": room, "id": "m", "text": who.id}))
+        .await;
+    loop {
+        let frame = socket.next().await;
+        if frame["t"] == "problem" {
+            return frame["problem"]["code"].as_str().unwrap().into();
+        }
+        if frame["t"] == "chat" && frame.to_string().contains(&who.id) {
+            return "ok".into();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_guest_cannot_post_under_the_sellers_name() {
+    let edge = TestEdge::new().await;
+    let mut sue = edge.member("Sue");
+    let rights = marketplace::account::DEFAULT_RIGHTS;
+    sue.token = edge
+        .edge
+        .tokens()
+        .mint(&Id::parse(&sue.id).unwrap(), "Sue", rights)
+        .unwrap()
+        .0;
+    let minji = guest_named(&edge, "민지 Shop", "seller").await;
+    edge.live(&sue, "jar").await;
+    edge.live(&minji, "cup").await;
+    for (room, name, expected) in [
+        ("jar", "sUE", "seller_name"),
+        ("jar", "Ｓｕｅ", "seller_name"),
+        ("jar", "S u\u{200b}e\u{3164}", "seller_name"),
+        ("jar", "★Sue.", "seller_name"),
+        ("jar", "Susan", "ok"),
+        ("cup", "\u{1106}\u{1175}\u{11ab}지shop", "seller_name"),
+        ("cup", "Sue", "ok"),
+    ] {
+        let guest = guest_named(&edge, name, "bidder").await;
+        assert_eq!(chat(&edge, room, &guest).await, expected, "{name}");
+    }
+    assert_eq!(chat(&edge, "cup", &minji).await, "ok");
+}
+
+/// Waits until an edge's poll makes it answer a guest's renewal with `status`.
+async fn wait_for_renewal(edge: &TestEdge, guest: &TestUser, status: u16) {
+    let poll = async {
+        while edge
+            .call(Method::GET, "/api/v1/me/bidding", Some(guest), json!({}))
+            .await
+            .0
+            != status
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(testkit::timing::limit(Duration::from_secs(20)), poll)
+        .await
+        .unwrap();
+    let renewal = edge
+        .call(Method::POST, "/api/v1/auth/guest", Some(guest), json!({}))
+        .await;
+    assert_eq!(renewal.0, status);
+}
+
+#[tokio::test]
+async fn a_ban_reaches_every_edge_and_later_lots_and_can_be_lifted() {
+    let shop = shop().await;
+    let (edge, guest, staff) = (
+        &shop.edge,
+        shop.edge.guest("bidder").await,
+        shop.staff(Rights::MODERATOR),
+    );
+    let polling_every = |poll_ms| {
+        let mut options = options();
+        options.intervals.guest_bans_poll_ms = poll_ms;
+        TestEdge::over(edge.fake.clone(), options, |ports| ports)
+    };
+    let (polling, unaware) = (polling_every(10).await, polling_every(3_600_000).await);
+    edge.live(&shop.seller, "jar").await;
+    let (path, amount) = (format!("admin/guests/{}/ban", guest.id), json!({"amount": 1_000}));
+    let reason = json!({"reason": "spam"});
+    assert_eq!(shop.send(Method::PUT, &path, &shop.seller, reason.clone()).await.0, 403);
+    assert_eq!(
+        shop.send(Method::PUT, "admin/guests/m-ann/ban", &staff, reason.clone())
+            .await
+            .0,
+        422
+    );
+    assert_eq!(shop.ok(Method::PUT, &path, &staff, reason).await["banned"], true);
+    assert_eq!(bid(&unaware, "jar", &guest, amount.clone()).await, "barred");
+    wait_for_renewal(&polling, &guest, 401).await;
+    edge.live(&shop.seller, "cup").await;
+    for edge in [edge, &polling] {
+        assert_eq!(bid(edge, "cup", &guest, amount.clone()).await, "auth");
+    }
+    assert_eq!(shop.ok(Method::DELETE, &path, &staff, json!({})).await["banned"], false);
+    wait_for_renewal(&polling, &guest, 200).await;
+    assert_eq!(bid(&polling, "jar", &guest, amount).await, "ok");
+}

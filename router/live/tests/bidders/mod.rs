@@ -1,0 +1,100 @@
+//! Who may bid: levels, the limit for new bidders, strikes, guests, and pre-bids.
+
+mod guests;
+mod levels;
+mod pre_bids;
+mod strikes;
+
+use auction::{Currency, Id};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use reqwest::Method;
+use router::{BidderPolicy, Options, WebhookConfig};
+use router_testkit::{
+    harness::{TestEdge, TestUser, item, options, send_json},
+    shop::Shop,
+};
+use serde_json::{Value, json};
+
+const LIMIT: u64 = 50_000;
+
+/// One paid order lifts the limit, and two strikes suspend.
+fn strict_options() -> Options {
+    Options {
+        bidders: BidderPolicy {
+            new_bidder_limits: vec![(Currency(*b"KRW"), LIMIT)],
+            paid_orders: 1,
+            suspension_strikes: 2,
+            ..BidderPolicy::default()
+        },
+        ..options()
+    }
+}
+
+async fn shop() -> Shop {
+    Shop::with(6, strict_options(), WebhookConfig::default()).await
+}
+
+/// A user with an account, whose tokens come from the refresh endpoint.
+struct Member {
+    user: TestUser,
+    refresh_token: String,
+}
+
+impl Member {
+    async fn sign_in(edge: &TestEdge, name: &str) -> Member {
+        let user = edge.member(name);
+        let (account, session) = (Id::parse(&user.id).unwrap(), Id::parse("s").unwrap());
+        let refresh_token = edge.edge.first_refresh_token(account, session);
+        let mut member = Member { user, refresh_token };
+        member.refresh(edge).await;
+        member
+    }
+
+    /// Returns the new token's `bidding` claim.
+    async fn refresh(&mut self, edge: &TestEdge) -> Value {
+        let request = json!({"refresh_token": self.refresh_token});
+        let (status, body) = edge.call(Method::POST, "/api/v1/auth/refresh", None, request).await;
+        assert_eq!(status, 200, "{body}");
+        self.user.token = body["token"].as_str().unwrap().into();
+        self.refresh_token = body["refresh_token"].as_str().unwrap().into();
+        let claims = URL_SAFE_NO_PAD.decode(self.user.token.split('.').nth(1).unwrap());
+        serde_json::from_slice::<Value>(&claims.unwrap()).unwrap()["bidding"].take()
+    }
+}
+
+/// The body of a create request, with a level in place of `guests`.
+fn lot(id: &str, level: &str) -> Value {
+    let mut lot = item(id);
+    lot.as_object_mut().unwrap().remove("guests");
+    lot["bidder_level"] = json!(level);
+    lot
+}
+
+async fn start(shop: &Shop, lot: Value) -> Value {
+    let path = format!("auctions/{}/start", lot["id"].as_str().unwrap());
+    shop.ok(Method::POST, "auctions", &shop.seller, lot).await;
+    shop.ok(Method::POST, &path, &shop.seller, json!({})).await
+}
+
+/// Bids under a new key, and returns `ok` or the problem's code.
+async fn bid(edge: &TestEdge, lot: &str, who: &TestUser, body: Value) -> String {
+    let request = edge.http.post(edge.url(&format!("/api/v1/auctions/{lot}/bids")));
+    let key = format!("k{}", rand::random::<u64>());
+    let request = request.bearer_auth(&who.token).header("idempotency-key", key);
+    let (_, body) = send_json(request.json(&body)).await;
+    body["code"].as_str().unwrap_or("ok").into()
+}
+
+/// Checks that a plain and a maximum bid are refused with `code`, over HTTP and over a WebSocket.
+async fn assert_refused(edge: &TestEdge, lot: &str, who: &TestUser, amount: u64, code: &str) {
+    let mut socket = edge.authed_socket(who).await;
+    for max in [false, true] {
+        assert_eq!(bid(edge, lot, who, json!({"amount": amount, "max": max})).await, code);
+        let id = format!("k{}", rand::random::<u64>());
+        socket
+            .send(json!({"t": "bid", "a": lot, "id": id, "amount": amount, "max": max}))
+            .await;
+        let frame = socket.until(&["verdict"]).await;
+        assert_eq!(frame["verdict"]["code"], code, "{frame}");
+    }
+}

@@ -1,0 +1,64 @@
+//! Serves Low-Latency HLS (`docs/design/hls.md`) from a stream's origin, to players or to a CDN.
+//!
+//! No request is authenticated, so every response may be shared, and only public streams are served. There is no rate
+//! limit per address, because a CDN sends everything from a few. The `cache` bounds the work instead.
+
+mod cache;
+pub(crate) mod handlers;
+
+use crate::video::whip_whep::authorize;
+use auction::{AuctionId, AuctionView, rules::phase::Access};
+use cache::FileCache;
+use placement::NodeId;
+use router_core::{http::problem::Problem, options::Options, ports::Streams, util::shared_cache::SharedCache};
+use router_live::room::Rooms;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::Semaphore;
+
+const CACHE_BYTES: usize = 64 << 20;
+/// Streams whose origin an edge remembers.
+const ORIGINS_CAPACITY: usize = 4_096;
+/// The inverse of the share of `connections_max` that held requests may take. A player uses a second connection for
+/// media, so a quarter leaves about half of the connections to bids and new WebSockets.
+const CONNECTIONS_PER_HELD_REQUEST: usize = 4;
+
+/// The node that ingests a public stream, `None` if nobody publishes, or the reason why the public may not watch.
+type StreamLookup = Result<Option<NodeId>, Problem>;
+
+/// State of the HLS endpoints.
+pub struct HlsState {
+    rooms: Arc<Rooms>,
+    streams: Arc<dyn Streams>,
+    origins: SharedCache<AuctionId, StreamLookup, Problem>,
+    origin_ttl: Duration,
+    /// One permit for each request in `public_origin`, which may wait for a shard's leader.
+    lookups: Semaphore,
+    files: Arc<FileCache>,
+}
+
+impl HlsState {
+    pub fn new(options: &Options, rooms: Arc<Rooms>, streams: Arc<dyn Streams>) -> HlsState {
+        let held_max = options.connections_max.div_ceil(CONNECTIONS_PER_HELD_REQUEST);
+        HlsState {
+            rooms,
+            streams,
+            origins: SharedCache::new(ORIGINS_CAPACITY),
+            origin_ttl: Duration::from_millis(options.list_cache_ms),
+            lookups: Semaphore::new(held_max),
+            files: Arc::new(FileCache::new(CACHE_BYTES, held_max)),
+        }
+    }
+
+    /// Applies WHEP's rules for an anonymous viewer. A denial is cached too, because it costs a read at the leader.
+    async fn public_origin(&self, id: &AuctionId) -> StreamLookup {
+        let load = async {
+            let check = |view: &AuctionView| authorize(view, None, Access::Watch);
+            match self.rooms.authorize_shared(id, check).await {
+                Ok(view) => Ok(Ok(view.stream.as_ref().map(|(node, _)| NodeId(*node)))),
+                Err(denial) if denial.status < 500 => Ok(Err(denial)),
+                Err(failure) => Err(failure),
+            }
+        };
+        self.origins.get(id, |_, age| age < self.origin_ttl, load).await?
+    }
+}

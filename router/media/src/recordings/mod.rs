@@ -1,0 +1,5 @@
+//! The endpoints of recordings and receipts. `router_core::playback` decides what they serve.
+
+pub mod cache;
+pub(crate) mod handlers;
+pub(crate) mod receipt;

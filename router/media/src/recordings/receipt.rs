@@ -1,0 +1,182 @@
+//! The receipt of a sale: item, winner, price, final bids and a video clip of the close.
+//!
+//! Receipts are not stored. Any node derives one from the auction's events and recording. The same sale data is
+//! embedded in the clip's MP4 file, so that the file is self-contained.
+
+use super::{
+    cache::{AuctionRecordings, RecordingsState, load},
+    handlers::{SALE, length_ms, path},
+};
+use auction::{AuctionId, EventKind};
+use axum::extract::{Query, State, rejection::QueryRejection};
+use router_core::{
+    dto::{EventBody, event_body},
+    http::{
+        AuctionPath,
+        problem::{EdgeCode, Problem},
+        query,
+    },
+    playback::{Clip, Part, codecs, hls_plays, metadata_box, sold},
+    ports::{Recording, Segment},
+    util::renamed_fields::with_standard_names,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+/// Bids shown on a receipt.
+const MAX_BIDS: usize = 10;
+
+/// A segment file of a clip.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ClipPart {
+    name: String,
+    bytes: u64,
+    sha256: String,
+}
+
+/// A video clip of the close.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Clip)]
+pub(crate) struct ClipFields {
+    stream: String,
+    /// The node that recorded it.
+    node: u64,
+    /// URL of the HLS playlist.
+    playlist: String,
+    /// False if browsers cannot play the playlist (VP8 in MP4, or audio that starts late). Use `file` instead.
+    hls: bool,
+    /// URL of the clip as one MP4 file.
+    file: String,
+    /// Time of the close in Unix milliseconds, by the recording node's clock.
+    sold_at_ms: u64,
+    /// Offset of the close within the clip, in milliseconds.
+    moment_ms: u64,
+    duration_ms: u64,
+    /// False while the last seconds are still being recorded.
+    whole: bool,
+    /// Some media is missing, or the stream did not span the ten seconds before the close.
+    lossy: bool,
+    /// The codecs (RFC 6381).
+    codecs: Vec<String>,
+    /// The segments that follow the initialization segment.
+    parts: Vec<ClipPart>,
+}
+
+with_standard_names! {
+    /// A video clip of the close.
+    pub(crate) struct ClipBody(ClipFields) {
+        complete: bool = whole,
+    }
+}
+
+/// The public facts of a sale.
+///
+/// They are the same on every node and contain nothing private.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Sale)]
+pub(crate) struct SaleBody {
+    auction: String,
+    title: String,
+    seller: String,
+    currency: String,
+    price: u64,
+    winner: Option<String>,
+    /// The auction's last event. Its hash `h` commits to all earlier events.
+    close: EventBody,
+    /// The last ten accepted bids, oldest first.
+    bids: Vec<EventBody>,
+}
+
+/// A sale and its clip.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Receipt)]
+pub(crate) struct ReceiptBody {
+    #[serde(flatten)]
+    sale: SaleBody,
+    /// Absent if the stream was down or not recorded, or if another node has the recording (see `shared`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clip: Option<ClipBody>,
+    /// False if nodes have separate stores, so that another node may have the clip.
+    shared: bool,
+}
+
+/// Read consistency.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ReceiptQuery {
+    /// The `seq` of the close, if known. Excludes replicas that are behind it.
+    at_least: Option<u64>,
+}
+
+impl SaleBody {
+    /// `None` if the auction did not sell.
+    pub(crate) fn of(auction: &AuctionId, loaded: &AuctionRecordings) -> Option<SaleBody> {
+        let close = loaded.tail.iter().rev().find(|event| sold(event))?;
+        let bids = loaded
+            .tail
+            .iter()
+            .filter(|event| matches!(event.kind, EventKind::Bid { .. }));
+        let mut bids: Vec<EventBody> = bids.rev().take(MAX_BIDS).map(|event| event_body(event)).collect();
+        bids.reverse();
+        let definition = &loaded.view.definition;
+        Some(SaleBody {
+            auction: auction.into(),
+            title: definition.title.clone(),
+            seller: (&definition.seller).into(),
+            currency: definition.terms.currency.as_str().into(),
+            price: close.price,
+            winner: close.leader.as_ref().map(Into::into),
+            close: event_body(close),
+            bids,
+        })
+    }
+
+    /// The sale as MP4 metadata for the clip.
+    pub(crate) fn metadata_box(&self) -> Option<Part> {
+        let facts = serde_json::to_string(self).ok()?;
+        Some(metadata_box(&self.title, &facts))
+    }
+}
+
+fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> ClipBody {
+    let start_us = clip.segments.first().map_or(clip.moment_us, |segment| segment.start_us);
+    let part = |segment: &&Segment| ClipPart {
+        name: segment.name.clone(),
+        bytes: segment.bytes,
+        sha256: segment.sha256.clone(),
+    };
+    ClipBody(ClipFields {
+        stream: recording.stream.clone(),
+        node: recording.node,
+        playlist: path(auction, &recording.stream, "sale.m3u8"),
+        hls: hls_plays(recording, &clip.segments),
+        file: path(auction, &recording.stream, SALE),
+        sold_at_ms: clip.moment_us / 1_000,
+        moment_ms: clip.moment_us.saturating_sub(start_us) / 1_000,
+        duration_ms: length_ms(&clip.segments),
+        whole: clip.complete,
+        lossy: clip.lossy,
+        codecs: codecs(recording, &clip.segments),
+        parts: clip.segments.iter().map(part).collect(),
+    })
+}
+
+/// Get the receipt of a sale, with its final bids and a clip of the close.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", tag = "receipt",
+    params(("id" = String, Path), ReceiptQuery),
+    responses((status = 200, body = ReceiptBody), (status = 404, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn receipt(
+    State(state): State<Arc<RecordingsState>>,
+    AuctionPath(auction): AuctionPath,
+    params: Result<Query<ReceiptQuery>, QueryRejection>,
+) -> Result<axum::Json<ReceiptBody>, Problem> {
+    let at_least = query(params)?.at_least.unwrap_or(0);
+    let loaded = load(&state, &auction, at_least).await?;
+    let sale = SaleBody::of(&auction, &loaded).ok_or_else(|| Problem::edge(EdgeCode::NotSold))?;
+    Ok(axum::Json(ReceiptBody {
+        sale,
+        clip: loaded.clip().map(|clip| clip_body(&auction, clip)),
+        shared: state.recordings.is_shared(),
+    }))
+}

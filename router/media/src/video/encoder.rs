@@ -1,0 +1,85 @@
+//! The endpoint that tells a seller which encoder settings harm viewers, as measured by the node that ingests the stream.
+
+use super::{
+    VideoState,
+    whip_whep::{authorize, to_problem},
+};
+use auction::rules::phase::Access;
+use axum::extract::State;
+use placement::NodeId;
+use router_auth::{AuthUser, visibility::authorize_read};
+use router_core::{
+    http::{AuctionPath, problem::Problem},
+    ports::{EncoderStatus, Freshness},
+};
+use serde::Serialize;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// An encoder setting that the seller should change.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum EncoderWarning {
+    /// The stream has B-frames, which browsers do not play smoothly.
+    BFrames,
+    /// Keyframes are rare and the encoder ignores requests for one, so new viewers wait.
+    LongKeyframeInterval,
+    /// RTP packets are too large for a path with an MTU of 1,280 bytes, so some viewers get no video.
+    LargePackets,
+    /// The audio is not Opus, so the stream has only video.
+    UnsupportedAudio,
+}
+
+/// Measurements of the seller's video encoder.
+#[derive(Serialize, ToSchema)]
+#[schema(as = EncoderStatus)]
+pub struct EncoderBody {
+    /// Empty if the settings are fine or no video is live.
+    warnings: Vec<EncoderWarning>,
+    /// The time between the last two keyframes, or since the last one if that is longer. 0 without video.
+    keyframe_interval_ms: u64,
+    /// Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval.
+    ignores_keyframe_requests: bool,
+    /// Whether the video is not H.264, so that the stream cannot be served as HLS.
+    codec_unfit_for_hls: bool,
+    /// A bit mask of the simulcast layers that nobody watches, which the encoder may pause. Bit 0 is the lowest layer.
+    unwatched_layers: u8,
+}
+
+impl From<EncoderStatus> for EncoderBody {
+    fn from(status: EncoderStatus) -> EncoderBody {
+        let warnings = [
+            status.b_frames.then_some(EncoderWarning::BFrames),
+            status.delays_viewers.then_some(EncoderWarning::LongKeyframeInterval),
+            status.large_packets.then_some(EncoderWarning::LargePackets),
+            status.unsupported_audio.then_some(EncoderWarning::UnsupportedAudio),
+        ];
+        EncoderBody {
+            warnings: warnings.into_iter().flatten().collect(),
+            keyframe_interval_ms: status.keyframe_interval_ms,
+            ignores_keyframe_requests: status.ignores_keyframe_requests,
+            codec_unfit_for_hls: status.codec_unfit_for_hls,
+            unwatched_layers: status.unwatched_layers,
+        }
+    }
+}
+
+/// Check the encoder settings of the live stream. For the seller. Poll it: a long keyframe interval takes seconds to show.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/encoder", tag = "encoder", params(("id" = String, Path)),
+    responses((status = 200, body = EncoderBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),
+        (status = 503, body = Problem)))]
+pub async fn status(
+    State(state): State<Arc<VideoState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<EncoderBody>, Problem> {
+    state.limits.check_command(&user)?;
+    let publish = |view: &_| authorize(view, Some(&user), Access::Publish);
+    let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), publish).await?;
+    let status = match &view.stream {
+        Some((origin, _)) => state.streams.encoder_status(&auction, NodeId(*origin)).await,
+        None => Ok(EncoderStatus::default()),
+    };
+    Ok(axum::Json(status.map_err(to_problem)?.into()))
+}

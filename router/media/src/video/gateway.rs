@@ -1,0 +1,127 @@
+//! Authorizes RTMP and SRT encoders for the ingest gateway, in the format of MediaMTX's HTTP authentication.
+//!
+//! The key in the body is the credential. The rate limit is per key, because all sellers share the gateway's address.
+
+use super::{VideoState, whip_whep::authorize};
+use auction::{AuctionView, Id, Reason, rules::phase::Access};
+use axum::{extract::State, http::StatusCode};
+use router_auth::{TokenError, invalid_token, visibility::authorize_read};
+use router_core::{
+    http::{
+        Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+};
+use serde::{Deserialize, Serialize};
+use std::{net::IpAddr, sync::Arc};
+use utoipa::ToSchema;
+
+/// The first segment of a stream's path at the gateway, which RTMP calls the application.
+pub(super) const APPLICATION: &str = "live";
+
+/// A client's attempt to use the gateway. Other fields are ignored.
+// Not `Debug`, because it contains a key.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct GatewayRequest {
+    /// `publish` for an encoder, or `read` for the process that republishes its stream by WHIP.
+    #[serde(default)]
+    action: String,
+    /// `live/` and the id of the show or auction.
+    #[serde(default)]
+    path: String,
+    /// The query of the client's URL, which contains `key=`.
+    #[serde(default)]
+    query: String,
+    /// The client's address. Only loopback addresses may read.
+    #[serde(default)]
+    ip: String,
+}
+
+impl GatewayRequest {
+    fn auction_and_key(&self) -> Option<(Id, &str)> {
+        let auction = Id::parse(self.path.strip_prefix(APPLICATION)?.strip_prefix('/')?)?;
+        let key = self.query.split('&').find_map(|item| item.strip_prefix("key="))?;
+        Some((auction, key))
+    }
+
+    fn is_allowed_action(&self) -> bool {
+        let is_local = self
+            .ip
+            .parse::<IpAddr>()
+            .is_ok_and(|ip| ip.to_canonical().is_loopback());
+        self.action == "publish" || (self.action == "read" && is_local)
+    }
+}
+
+/// The gateway may admit the client.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct GatewayGrant {
+    /// Whether the show or auction has a publisher, which may be this gateway.
+    live: bool,
+}
+
+/// Gives every final refusal the status 403. The gateway retries after other statuses, such as an older node's 404.
+fn refusal(mut problem: Problem) -> Problem {
+    if problem.status < 500 && problem.status != StatusCode::TOO_MANY_REQUESTS.as_u16() {
+        problem.status = StatusCode::FORBIDDEN.as_u16();
+    }
+    problem
+}
+
+/// The gateway lets a running stream outlast a 401, so a ban must be a refusal.
+fn key_problem(why: TokenError) -> Problem {
+    match why {
+        TokenError::Denied => Problem::edge(EdgeCode::Blocked),
+        _ => invalid_token(why),
+    }
+}
+
+/// Authorize an RTMP or SRT encoder. For the ingest gateway.
+#[utoipa::path(post, path = "/api/v1/gateway/authorize", tag = "gateway", request_body = GatewayRequest,
+    responses((status = 200, body = GatewayGrant), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 429, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn authorize_client(
+    State(state): State<Arc<VideoState>>,
+    Json(request): Json<GatewayRequest>,
+) -> Result<axum::Json<GatewayGrant>, Problem> {
+    let malformed = || Problem::unauthenticated("the stream's name must be live/ID?key=KEY");
+    let (auction, key) = request.auction_and_key().ok_or_else(malformed)?;
+    let token = state.tokens.verify_gateway_key(&state.signer, &auction, key);
+    let token = token.map_err(key_problem)?;
+    state.limits.check_gateway_key(&token)?;
+    if !request.is_allowed_action() {
+        return Err(Problem::reason(Reason::Auth).with_detail("the gateway is only for publishing"));
+    }
+    let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
+    // Not a refusal, because a seller who signs out of their only browser does not mean to end the stream.
+    let seller = seller.ok_or_else(|| invalid_token(TokenError::Denied))?;
+    let check = |view: &AuctionView| authorize(view, Some(&seller), Access::Publish);
+    let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), check).await;
+    let live = view.map_err(refusal)?.stream.is_some();
+    Ok(axum::Json(GatewayGrant { live }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_banned_guests_key_is_refused_and_an_expired_one_is_only_invalid() {
+        assert_eq!(key_problem(TokenError::Denied).status, 403);
+        assert_eq!(key_problem(TokenError::Expired).status, 401);
+    }
+
+    #[test]
+    fn only_final_errors_are_refusals() {
+        let table = [
+            (Problem::reason(Reason::NotFound), 403),
+            (Problem::reason(Reason::Closed), 403),
+            (Problem::rate(1_000), 429),
+            (Problem::edge(EdgeCode::Unavailable), 503),
+        ];
+        for (problem, status) in table {
+            assert_eq!(refusal(problem).status, status);
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! WHIP (RFC 9725) and WHEP endpoints. They authorize each request and pass it to an SFU.
+//!
+//! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
+//! may watch only once it is public. A closed auction allows neither.
+//! A show's id addresses its stage, which anyone may watch until the show ends.
+//!
+//! A spectator who can play HLS is refused when the SFUs near capacity, which reserves the rest for bidders.
+
+use super::{VideoState, ice_session};
+use auction::{
+    AuctionId, AuctionView, Reason, Rights,
+    rules::phase::{Access, check_access},
+};
+use axum::{
+    extract::{FromRef, FromRequestParts, Path, Query, Request, State},
+    http::{HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
+    response::{IntoResponse, Response},
+};
+use commerce::ids::RoomId;
+use placement::NodeId;
+use router_auth::{
+    Caller, TokenError, User,
+    extract::{bearer, missing_token},
+    invalid_token,
+    visibility::authorize_read,
+};
+use router_core::{
+    http::{
+        AuctionPath, Json, Peer,
+        extract::{body, has_content_type, query, trace_parent},
+        problem::{EdgeCode, Problem},
+    },
+    metrics,
+    ports::{Freshness, LayerLimit, MediaAnswer, MediaRefusal, PortError, Refusal},
+    util::time::wall_ms,
+};
+use std::{net::IpAddr, sync::Arc};
+use tracing::{Instrument as _, field::Empty};
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
+
+/// A publisher to the auction in the path, authenticated by an access token, or by its stream key or gateway key.
+pub(crate) struct Publisher(pub(crate) User);
+
+impl<S: Send + Sync> FromRequestParts<S> for Publisher
+where
+    Arc<VideoState>: FromRef<S>,
+{
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Publisher, Problem> {
+        let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
+        let state = Arc::<VideoState>::from_ref(state);
+        let token = bearer(&parts.headers)?.ok_or_else(missing_token)?;
+        let gateway_key = state.tokens.verify_gateway_key(&state.signer, &auction, token);
+        if gateway_key != Err(TokenError::Signature) {
+            let key = gateway_key.map_err(invalid_token)?;
+            let seller = state.authorizer.confirm_gateway_key(key).await?;
+            return seller.map(Publisher).ok_or_else(|| invalid_token(TokenError::Denied));
+        }
+        let (token, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
+        if scope.is_some_and(|scope| scope != auction) {
+            return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
+        }
+        state.authorizer.confirm(token).await.map(Publisher)
+    }
+}
+
+/// Checks that the caller may watch or publish.
+pub fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Result<(), Problem> {
+    let owner = user.filter(|user| user.id == view.definition.seller);
+    let access = match RoomId::of(&view.id) {
+        RoomId::Auction(_) if owner.is_none() => action,
+        RoomId::Auction(_) | RoomId::Show(_) => Access::Publish,
+    };
+    check_access(view.phase, access).map_err(Problem::reason)?;
+    if action == Access::Publish && !owner.is_some_and(|owner| owner.rights.has(Rights::SELLER)) {
+        return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));
+    }
+    Ok(())
+}
+
+/// The query of an offer.
+#[derive(serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct OfferQuery {
+    /// The client's media region. An SFU there is preferred if it has room. The default is the edge's region.
+    region: Option<String>,
+}
+
+/// A protocol that a viewer can play instead of WebRTC.
+#[derive(serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Fallback {
+    Hls,
+}
+
+/// The part of an offer's query that only viewers send.
+#[derive(serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ViewerQuery {
+    /// Marks a spectator who can play HLS, and who gets `busy` when the SFUs near capacity. Bidders omit it.
+    #[param(inline)]
+    fallback: Option<Fallback>,
+}
+
+/// Handles a WHIP or WHEP offer. Starts a trace, or continues the caller's.
+async fn offer(
+    state: &VideoState,
+    auction: &AuctionId,
+    user: Option<&User>,
+    peer: IpAddr,
+    (action, request): (Access, Request),
+) -> Result<Response, Problem> {
+    let span = if action == Access::Publish {
+        tracing::info_span!("edge.whip", %auction, outcome = Empty)
+    } else {
+        tracing::info_span!("edge.whep", %auction, outcome = Empty)
+    };
+    if let Some(parent) = trace_parent(request.headers()) {
+        // Fails only if no tracing layer is installed, and then there is no trace to continue.
+        let _ = span.set_parent(parent);
+    }
+    let negotiation = negotiate(state, auction, user, peer, (action, request));
+    let response = negotiation.instrument(span.clone()).await;
+    span.record(
+        "outcome",
+        response.as_ref().err().map_or("accepted", |problem| problem.code),
+    );
+    response
+}
+
+/// Applies the rate limit and authorization, and passes the offer to an SFU.
+async fn negotiate(
+    state: &VideoState,
+    auction: &AuctionId,
+    user: Option<&User>,
+    peer: IpAddr,
+    (action, request): (Access, Request),
+) -> Result<Response, Problem> {
+    state.limits.check_offer(peer)?;
+    let OfferQuery { region } = query(Query::try_from_uri(request.uri()))?;
+    let ViewerQuery { fallback } = match action {
+        Access::Watch => query(Query::try_from_uri(request.uri()))?,
+        _ => ViewerQuery { fallback: None },
+    };
+    let sdp = text(state, request, "application/sdp").await?;
+    let check = |view: &AuctionView| authorize(view, user, action);
+    let view = if action == Access::Publish {
+        authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?
+    } else {
+        state.rooms.authorize_shared(auction, check).await?
+    };
+    let tag = ice_session::tag(&sdp);
+    let streams = &state.streams;
+    let result = if action == Access::Publish {
+        streams.publish(auction, region.as_deref(), sdp).await
+    } else {
+        let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
+        let is_spectator = fallback.is_some() && user.is_none_or(|user| user.id != view.definition.seller);
+        if is_spectator && origin.is_some() && !streams.has_spare_capacity(region.as_deref()) {
+            metrics::hls_overflow();
+            return Err(Problem {
+                retry_after_s: Some(1),
+                ..Problem::edge(EdgeCode::Busy).with_detail("the remaining capacity is reserved for bidders; play HLS")
+            });
+        }
+        streams.watch(auction, origin, region.as_deref(), sdp).await
+    };
+    let who = user.map_or("anyone", |user| user.id.as_str());
+    let links = state.ice_servers.load().links(who, wall_ms() / 1_000);
+    let mut response = answer(result.map_err(to_problem)?, links);
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    Ok(response)
+}
+
+/// Reads a non-empty, size-limited text body of the given content type.
+async fn text(state: &VideoState, request: Request, kind: &str) -> Result<String, Problem> {
+    if !has_content_type(request.headers(), kind) {
+        return Err(Problem::edge(EdgeCode::Unsupported).with_detail(format!("send {kind}")));
+    }
+    let bytes = body(request, state.options.sdp_max).await?;
+    let read = String::from_utf8(bytes.into()).ok().filter(|t| !t.trim().is_empty());
+    read.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be non-empty UTF-8 text"))
+}
+
+fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
+    let location = format!("/media/{}", answer.session);
+    let headers = [
+        (header::LOCATION, location),
+        (header::CONTENT_TYPE, "application/sdp".to_owned()),
+    ];
+    let mut response = (StatusCode::CREATED, headers, answer.sdp).into_response();
+    for link in links {
+        if let Ok(mut link) = HeaderValue::try_from(link) {
+            // It contains a TURN credential.
+            link.set_sensitive(true);
+            response.headers_mut().append(header::LINK, link);
+        }
+    }
+    response
+}
+
+pub(super) fn to_problem(error: PortError) -> Problem {
+    match error {
+        PortError::NotFound => Problem::reason(Reason::NotFound),
+        PortError::Refused(Refusal::Reason(reason)) => Problem::reason(reason),
+        PortError::Refused(ref refusal @ Refusal::Media { kind, .. }) => {
+            let code = match kind {
+                MediaRefusal::BadRequest => EdgeCode::BadRequest,
+                MediaRefusal::TooLarge => EdgeCode::TooLarge,
+                MediaRefusal::Unsupported => EdgeCode::Unsupported,
+                MediaRefusal::Busy => EdgeCode::Busy,
+                MediaRefusal::Unavailable => EdgeCode::Unavailable,
+            };
+            Problem {
+                retry_after_s: matches!(code, EdgeCode::Busy | EdgeCode::Unavailable).then_some(1),
+                ..Problem::edge(code).with_detail(refusal.to_string())
+            }
+        }
+        PortError::Refused(refusal) => Problem::edge(EdgeCode::BadRequest).with_detail(refusal.to_string()),
+        PortError::Unreachable(_) | PortError::NotLeader { .. } => Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Unavailable)
+        },
+    }
+}
+
+/// Publish the seller's stream (WHIP).
+#[utoipa::path(post, path = "/whip/{id}", tag = "media", params(("id" = String, Path), OfferQuery),
+    request_body(content = String, content_type = "application/sdp"),
+    responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
+        (status = 403, body = Problem), (status = 415, body = Problem)))]
+pub(crate) async fn publish(
+    State(state): State<Arc<VideoState>>,
+    AuctionPath(auction): AuctionPath,
+    Publisher(user): Publisher,
+    Peer(peer): Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    offer(&state, &auction, Some(&user), peer, (Access::Publish, request)).await
+}
+
+/// Watch a stream (WHEP).
+#[utoipa::path(post, path = "/whep/{id}", tag = "media", params(("id" = String, Path), OfferQuery, ViewerQuery),
+    request_body(content = String, content_type = "application/sdp"),
+    responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
+        (status = 415, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn watch(
+    State(state): State<Arc<VideoState>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+    Peer(peer): Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    offer(&state, &auction, user.as_ref(), peer, (Access::Watch, request)).await
+}
+
+/// Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1).
+#[utoipa::path(get, path = "/whip/{id}", tag = "media", params(("id" = String, Path)), responses((status = 204)))]
+pub(crate) async fn get_whip(_: AuctionPath) -> StatusCode {
+    StatusCode::NO_CONTENT
+}
+
+/// Check the WHEP endpoint. It has no representation.
+#[utoipa::path(get, path = "/whep/{id}", tag = "media", params(("id" = String, Path)), responses((status = 204)))]
+pub(crate) async fn get_whep(_: AuctionPath) -> StatusCode {
+    StatusCode::NO_CONTENT
+}
+
+/// Check a session URL. It has no representation, and the response does not reveal whether the session exists.
+#[utoipa::path(get, path = "/media/{session}", tag = "media",
+    params(("session" = String, Path)), responses((status = 204)))]
+pub(crate) async fn get_session() -> StatusCode {
+    StatusCode::NO_CONTENT
+}
+
+/// Responds to an `OPTIONS` request that is not a CORS preflight.
+pub(crate) async fn options() -> StatusCode {
+    StatusCode::OK
+}
+
+/// The `Accept-Post` header for any `OPTIONS` request to an endpoint, preflights included (RFC 9725, section 4.2).
+pub fn accept_post(request: &Request) -> Option<(HeaderName, HeaderValue)> {
+    let is_endpoint = |prefix: &&str| request.uri().path().starts_with(prefix);
+    let applies = request.method() == Method::OPTIONS && ["/whip/", "/whep/"].iter().any(is_endpoint);
+    applies.then(|| {
+        (
+            HeaderName::from_static("accept-post"),
+            HeaderValue::from_static("application/sdp"),
+        )
+    })
+}
+
+/// Validates a session id, which is also the credential for its session. A malformed id is a 404.
+fn session(text: &str) -> Result<&str, Problem> {
+    let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
+    let fits = (1..=128).contains(&text.len()) && text.bytes().all(plain);
+    if fits {
+        Ok(text)
+    } else {
+        Err(Problem::reason(Reason::NotFound))
+    }
+}
+
+/// Trickle ICE candidates or restart ICE, for the ICE session that `If-Match` names.
+#[utoipa::path(patch, path = "/media/{session}", tag = "media",
+    params(("session" = String, Path), ("If-Match" = String, Header)),
+    request_body(content = String, content_type = "application/trickle-ice-sdpfrag"),
+    responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
+        (status = 428, body = Problem)))]
+pub(crate) async fn patch(
+    State(state): State<Arc<VideoState>>,
+    Path(id): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    const KIND: &str = "application/trickle-ice-sdpfrag";
+    let condition = request.headers().get(header::IF_MATCH).cloned();
+    let mut fragment = text(&state, request, KIND).await?;
+    let (session, streams) = (session(&id)?, &state.streams);
+    if let Some(name) = ice_session::required_ufrag(condition.as_ref())? {
+        match streams.patch(session, ice_session::probe_fragment(&name)).await {
+            Ok(_) => fragment = ice_session::without_restart(fragment, &name),
+            Err(PortError::Refused(_)) => return Err(ice_session::stale_session()),
+            Err(error) => return Err(to_problem(error)),
+        }
+    }
+    let tag = ice_session::tag(&fragment);
+    let Some(answer) = streams.patch(session, fragment).await.map_err(to_problem)? else {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    };
+    let mut response = ([(header::CONTENT_TYPE, KIND)], answer).into_response();
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    Ok(response)
+}
+
+/// An upper bound on the simulcast layer. Without either field, the viewer gets the best layer that the connection can
+/// carry.
+#[derive(serde::Deserialize, utoipa::ToSchema)]
+pub(crate) struct LayerChoice {
+    /// The display height in device pixels. Selects the smallest layer that is at least this high.
+    #[schema(maximum = 65_535)]
+    max_height: Option<u16>,
+    /// The deprecated name of `max_height`.
+    rows: Option<u16>,
+    /// A layer's RID. Mutually exclusive with `max_height`.
+    name: Option<String>,
+}
+
+/// Select a simulcast layer.
+#[utoipa::path(put, path = "/media/{session}/layer", tag = "media",
+    params(("session" = String, Path)), request_body = LayerChoice,
+    responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn select_layer(
+    State(state): State<Arc<VideoState>>,
+    Path(id): Path<String>,
+    Json(action): Json<LayerChoice>,
+) -> Result<StatusCode, Problem> {
+    let choice = match (action.max_height.or(action.rows), action.name) {
+        (None, None) => LayerLimit::Best,
+        (Some(rows), None) => LayerLimit::MaxHeight(rows),
+        (None, Some(name)) => LayerLimit::Layer(name),
+        (Some(_), Some(_)) => {
+            return Err(Problem::edge(EdgeCode::BadRequest).with_detail("max_height or name, not both"));
+        }
+    };
+    let streams = &state.streams;
+    streams.select_layer(session(&id)?, choice).await.map_err(to_problem)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// End a media session.
+#[utoipa::path(delete, path = "/media/{session}", tag = "media", params(("session" = String, Path)),
+    responses((status = 200), (status = 404, body = Problem)))]
+pub(crate) async fn end(State(state): State<Arc<VideoState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
+    state.streams.end(session(&id)?).await.map_err(to_problem)?;
+    Ok(StatusCode::OK)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sfu_errors_map_to_problems() {
+        // SFU error | status | code
+        let table = [
+            ("busy: this node is full: viewers", 503, "busy"),
+            ("unavailable: media is unavailable: it stops", 503, "unavailable"),
+            ("too_large: the SDP is longer than 9 bytes", 413, "too_large"),
+            ("bad_request: the SDP can't be used: no ICE", 400, "bad_request"),
+            ("not an offer", 400, "bad_request"),
+        ];
+        for (why, status, code) in table {
+            let problem = to_problem(PortError::Refused(Refusal::decode(why)));
+            assert_eq!((problem.status, problem.code), (status, code), "{why}");
+        }
+    }
+}

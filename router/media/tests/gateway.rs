@@ -1,0 +1,167 @@
+//! The RTMP and SRT gateway's keys and its authorization endpoint.
+
+use super::hls::publish;
+use auction::{Action, Id};
+use futures_util::future::join_all;
+use marketplace::account::{AccountOp, DEFAULT_RIGHTS};
+use reqwest::Method;
+use router::{ExternalUrls, Options};
+use router_testkit::{
+    fake::accounts::sign_in,
+    harness::{TestEdge, TestUser, options, send_json},
+};
+use serde_json::{Value, json};
+
+const ENCODER: &str = "203.0.113.7";
+
+/// An edge with a gateway, and a registered seller with the live auctions `tea` and `cup`.
+async fn with_gateway() -> (TestEdge, TestUser) {
+    let kit = TestEdge::with(Options {
+        urls: ExternalUrls {
+            rtmp_gateway: "rtmp://ingest.example:1935/".into(),
+            srt_gateway: "srt://ingest.example:8890".into(),
+            ..ExternalUrls::default()
+        },
+        ..options()
+    })
+    .await;
+    let mut seller = kit.member("sue");
+    let id = Id::parse(&seller.id).unwrap();
+    seller.token = kit.edge.tokens().mint(&id, "sue", DEFAULT_RIGHTS).unwrap().0;
+    kit.live(&seller, "tea").await;
+    kit.live(&seller, "cup").await;
+    (kit, seller)
+}
+
+async fn stream_key(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
+    let path = format!("/api/v1/auctions/{auction}/stream-key");
+    let (status, body) = kit.call(Method::POST, &path, Some(seller), json!({})).await;
+    assert_eq!(status, 200, "{body}");
+    body
+}
+
+fn gateway_key(stream_key: &Value) -> &str {
+    stream_key["rtmp_key"].as_str().unwrap().split_once("?key=").unwrap().1
+}
+
+/// Sends a request with all the fields that MediaMTX sends.
+async fn authorize(kit: &TestEdge, action: &str, path: &str, key: &str, ip: &str) -> (u16, Value) {
+    let body = json!({"user": "", "password": "", "token": "", "ip": ip, "action": action, "path": path,
+        "protocol": "rtmp", "id": null, "query": format!("app=x&key={key}")});
+    let (status, body) = kit.call(Method::POST, "/api/v1/gateway/authorize", None, body).await;
+    assert!(key.is_empty() || !body.to_string().contains(key), "{body}");
+    (status.as_u16(), body)
+}
+
+#[tokio::test]
+async fn a_stream_key_has_gateway_urls_only_if_there_is_a_gateway() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let key = gateway_key(&body);
+    assert_eq!(body["rtmp_url"], "rtmp://ingest.example:1935/live");
+    assert_eq!(body["rtmp_key"], format!("tea?key={key}"));
+    let srt_url = format!("srt://ingest.example:8890?streamid=publish:live/tea:key={key}");
+    assert_eq!(body["srt_url"], srt_url);
+
+    let plain = TestEdge::over(kit.fake.clone(), options(), |ports| ports).await;
+    let body = stream_key(&plain, &seller, "tea").await;
+    for field in ["rtmp_url", "rtmp_key", "srt_url"] {
+        assert_eq!(body.get(field), None, "{field}");
+    }
+}
+
+#[tokio::test]
+async fn the_gateway_admits_only_an_auctions_own_key() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let (key, jwt) = (gateway_key(&body), body["token"].as_str().unwrap());
+    // action | path | key | address | status
+    let table = [
+        ("publish", "live/tea", key, ENCODER, 200),
+        ("read", "live/tea", key, "127.0.0.1", 200),
+        ("read", "live/tea", key, "::1", 200),
+        ("read", "live/tea", key, ENCODER, 403),
+        ("api", "live/tea", key, "127.0.0.1", 403),
+        ("read", "live/tea", "", "127.0.0.1", 401),
+        ("publish", "live/tea", "guessed", ENCODER, 401),
+        ("publish", "live/tea", jwt, ENCODER, 401),
+        ("publish", "live/tea", seller.token.as_str(), ENCODER, 401),
+        ("publish", "live/cup", key, ENCODER, 401),
+        ("publish", "tea", key, ENCODER, 401),
+        ("publish", "live/tea/more", key, ENCODER, 401),
+    ];
+    for (row, (action, path, key, ip, status)) in table.into_iter().enumerate() {
+        let (got, body) = authorize(&kit, action, path, key, ip).await;
+        assert_eq!(got, status, "row {row}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn the_gateway_learns_of_a_publisher_a_close_and_a_ban() {
+    let (kit, seller) = with_gateway().await;
+    let (tea, cup) = (
+        stream_key(&kit, &seller, "tea").await,
+        stream_key(&kit, &seller, "cup").await,
+    );
+    let poll_tea = || authorize(&kit, "publish", "live/tea", gateway_key(&tea), ENCODER);
+    assert_eq!(poll_tea().await, (200, json!({"live": false})));
+    publish(&kit, "tea", 2);
+    assert_eq!(poll_tea().await, (200, json!({"live": true})));
+
+    let reason = "broken".into();
+    kit.fake.act("tea", "op", Action::Cancel { reason });
+    let (status, body) = poll_tea().await;
+    assert_eq!((status, &body["code"]), (403, &json!("closed")));
+
+    let reason = Some("shill bids".to_owned());
+    let id = Id::parse(&seller.id).unwrap();
+    kit.fake.accounts.apply(&id, AccountOp::Ban { reason }).unwrap();
+    let (status, body) = authorize(&kit, "publish", "live/cup", gateway_key(&cup), ENCODER).await;
+    assert_eq!((status, &body["code"]), (403, &json!("blocked")));
+}
+
+#[tokio::test]
+async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let (key, id) = (gateway_key(&body), Id::parse(&seller.id).unwrap());
+    let after_issue_ms = body["expires_ms"].as_u64().unwrap() - 12 * 3_600_000 + 1;
+    assert_eq!(authorize(&kit, "publish", "live/tea", key, ENCODER).await.0, 200);
+    for command in [AccountOp::SignOut { session: None }, sign_in("sue")] {
+        kit.fake.accounts.apply_at(&id, command, after_issue_ms).unwrap();
+        assert_eq!(authorize(&kit, "publish", "live/tea", key, ENCODER).await.0, 401);
+        let offer = kit.http.post(kit.url("/whip/tea")).bearer_auth(key);
+        let (status, reply) = send_json(offer.header("content-type", "application/sdp").body("v=0")).await;
+        assert_eq!(status, 401, "{reply}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_is_checked_too_often_is_limited_but_its_seller_is_not() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let commands_before = kit.fake.accounts.command_count();
+    let check = |_| authorize(&kit, "publish", "live/tea", gateway_key(&body), ENCODER);
+    let replies = join_all((0..200).map(check)).await;
+    let count = |status: u16| replies.iter().filter(|reply| reply.0 == status).count();
+    assert!(count(200) >= 20 && count(429) > 0, "{replies:?}");
+    assert_eq!(kit.fake.accounts.command_count() - commands_before, count(200));
+    stream_key(&kit, &seller, "tea").await;
+}
+
+#[tokio::test]
+async fn a_gateway_key_publishes_by_whip_and_does_nothing_else() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let table = [
+        ("/whip/tea", 201),
+        ("/whip/cup", 401),
+        ("/whep/tea", 401),
+        ("/api/v1/auctions/tea/stream-key", 401),
+    ];
+    for (path, status) in table {
+        let request = kit.http.post(kit.url(path)).bearer_auth(gateway_key(&body));
+        let (got, reply) = send_json(request.header("content-type", "application/sdp").body("v=0")).await;
+        assert_eq!(got, status, "{path}: {reply}");
+    }
+}

@@ -1,0 +1,93 @@
+//! The quota of uploaded bytes per seller.
+
+use futures_util::future::join_all;
+use media_store::{MediaStore, VIDEO_BYTES_MAX};
+use object_store::{memory::InMemory, path::Path};
+use router::{Options, Ports};
+use router_testkit::{
+    fake::Fake,
+    harness::{TestEdge, TestUser, options, send_json},
+};
+use serde_json::Value;
+use std::sync::Arc;
+
+fn quota_of(bytes: u64) -> Options {
+    let mut options = options();
+    options.orders.upload_quota_bytes = bytes;
+    options
+}
+
+/// An edge, and a seller with the draft `tea`.
+async fn start(fake: Fake, options: Options) -> (TestEdge, TestUser) {
+    let media_store = Some(MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true));
+    let edge = TestEdge::over(fake, options, |ports| Ports { media_store, ..ports }).await;
+    let seller = edge.guest("seller").await;
+    edge.draft(&seller, "tea").await;
+    (edge, seller)
+}
+
+/// Returns the upload's path, or the problem.
+async fn create(edge: &TestEdge, seller: &TestUser, lot: &str, bytes: u64) -> Result<String, Value> {
+    let request = edge.http.post(edge.url(&format!("/api/v1/auctions/{lot}/media")));
+    let request = request.bearer_auth(&seller.token).header("upload-length", bytes);
+    let response = request.send().await.unwrap();
+    if response.status() != 201 {
+        return Err(response.json().await.unwrap());
+    }
+    Ok(response.headers()["location"].to_str().unwrap().to_owned())
+}
+
+#[tokio::test]
+async fn concurrent_uploads_cannot_exceed_one_sellers_quota() {
+    let (edge, seller) = start(Fake::new(), quota_of(1_000)).await;
+    let results = join_all((0..5).map(|_| create(&edge, &seller, "tea", 300))).await;
+    let refusals: Vec<Value> = results.into_iter().filter_map(Result::err).collect();
+    assert_eq!(refusals.len(), 2);
+    for problem in refusals {
+        assert_eq!(problem["code"], "upload_quota");
+        assert!(
+            problem["detail"].as_str().unwrap().contains("100 are left"),
+            "{problem}"
+        );
+    }
+    let other = edge.guest("seller").await;
+    edge.draft(&other, "jar").await;
+    create(&edge, &other, "jar", 1_000).await.unwrap();
+    edge.fake.skip_wall_time(30 * 86_400_000);
+    create(&edge, &seller, "tea", 1_000).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_cancelled_or_unsupported_upload_is_refunded() {
+    let (edge, seller) = start(Fake::new(), quota_of(1_000)).await;
+    let upload = create(&edge, &seller, "tea", 1_000).await.unwrap();
+    let cancel = edge.http.delete(edge.url(&upload)).bearer_auth(&seller.token);
+    assert_eq!(send_json(cancel).await.0, 204);
+
+    let upload = create(&edge, &seller, "tea", 1_000).await.unwrap();
+    let text = edge.http.patch(edge.url(&upload)).bearer_auth(&seller.token);
+    let text = text.header("content-type", "application/offset+octet-stream");
+    let text = text.header("upload-offset", "0").body("a".repeat(1_000));
+    assert_eq!(send_json(text).await.0, 415);
+
+    create(&edge, &seller, "tea", 1_000).await.unwrap();
+    create(&edge, &seller, "tea", 1).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn the_default_quota_is_one_tebibyte() {
+    let (edge, seller) = start(Fake::new(), options()).await;
+    for _ in 0..(1_u64 << 40) / VIDEO_BYTES_MAX {
+        create(&edge, &seller, "tea", VIDEO_BYTES_MAX).await.unwrap();
+    }
+    let problem = create(&edge, &seller, "tea", 1).await.unwrap_err();
+    assert_eq!(problem["code"], "upload_quota");
+}
+
+#[tokio::test]
+async fn there_is_no_quota_if_it_is_zero_or_below_cluster_version_6() {
+    for (fake, bytes) in [(Fake::new(), 0), (Fake::at_version_5(), 1_000)] {
+        let (edge, seller) = start(fake, quota_of(bytes)).await;
+        create(&edge, &seller, "tea", 2_000).await.unwrap();
+    }
+}

@@ -1,0 +1,79 @@
+//! The HTTP API of what follows a sale: messages, problems and ratings. The rules are in `commerce::orders::aftersale`.
+//!
+//! ```text
+//!   messages   an order's thread, and problem reports     disputes   the staff's queue
+//!   ratings    ratings, and sellers' public reputation    summary    what an order's page polls
+//!   dto        the bodies that several of them share
+//! ```
+
+pub(crate) mod disputes;
+pub mod dto;
+pub(crate) mod messages;
+pub mod ratings;
+pub(crate) mod summary;
+
+use auction::{AuctionId, Rights};
+use axum::extract::{Query, rejection::QueryRejection};
+use commerce::{
+    Commerce,
+    orders::{Caller, OrderRef},
+};
+use marketplace::outbox::OUTBOX_VERSION;
+use router_auth::{User, rate_limits::RateLimits};
+use router_core::http::{problem::Problem, query};
+use router_services::{
+    account_store::AccountStore,
+    audit::{AuditLog, PendingEntry, order_label},
+};
+use serde::Deserialize;
+use std::sync::Arc;
+use utoipa::IntoParams;
+
+/// State of the after-sale endpoints.
+pub struct AfterSaleState {
+    pub limits: Arc<RateLimits>,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub commerce: Arc<Commerce>,
+    pub reputations: ratings::ReputationCache,
+}
+
+/// Selects one offer of a lot.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct OfferQuery {
+    /// The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all.
+    offer: Option<u32>,
+}
+
+type OfferParams = Result<Query<OfferQuery>, QueryRejection>;
+
+impl AfterSaleState {
+    fn check_upgraded(&self) -> Result<(), Problem> {
+        if !self.commerce.has_outbox() {
+            return Err(commerce::Error::NeedsVersion(OUTBOX_VERSION).into());
+        }
+        Ok(())
+    }
+
+    /// The checks that every request about an order shares. Returns the order and the caller.
+    fn admit(&self, auction: AuctionId, params: OfferParams, user: &User) -> Result<(OrderRef, Caller), Problem> {
+        self.limits.check_command(user)?;
+        self.check_upgraded()?;
+        let offer = query(params)?.offer;
+        let caller = Caller {
+            id: user.id.clone(),
+            is_operator: user.rights.has(Rights::OPERATOR),
+        };
+        Ok((OrderRef { auction, offer }, caller))
+    }
+
+    fn audit_order(&self, user: &User, target: &OrderRef, what: &str) -> PendingEntry {
+        let what = format!("order {}: {what}", audit_label(target));
+        self.audit.record(user, &what, None)
+    }
+}
+
+fn audit_label(target: &OrderRef) -> String {
+    order_label(target.auction.as_str(), target.offer.unwrap_or(1))
+}

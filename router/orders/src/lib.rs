@@ -1,0 +1,10 @@
+//! The HTTP API of orders: checkout, payment, shipping, what follows a sale, and exports.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
+
+pub mod aftersale;
+pub mod orders;
+pub mod payments_api;
+mod routes;
+
+pub use routes::OrderRoutes;

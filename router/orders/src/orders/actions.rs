@@ -1,0 +1,256 @@
+//! The actions after checkout: payment, shipping, delivery, cancellation, refunds and disputes.
+
+use super::{
+    OrdersState, caller,
+    checkout::validated_address,
+    dto::{OfferQuery, OrderPage, parse_lots},
+};
+use auction::{Id, Reason, Rights};
+use axum::extract::{Query, State, rejection::QueryRejection};
+use commerce::orders::{
+    OrderRef, OrderView, actions,
+    model::{Action, Role},
+};
+use router_auth::{AuthUser, User};
+use router_core::{
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+        query,
+        text::{invalid, text_line},
+    },
+    ports::Freshness,
+    routing::RouteError,
+};
+use router_services::fulfillment::address::ShippingAddress;
+use serde::Deserialize;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// An action on an order. A payment, a shipment and a delivery also apply to the lots of the same parcel.
+#[derive(Deserialize, ToSchema)]
+#[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum FulfillmentAction {
+    /// The buyer pays through the payment provider.
+    Pay {
+        /// With a card processor, `saved_card` charges the saved card, and any other value opens a payment page, whose
+        /// address is the response's `charge.url`. With another provider, its id of the payment method.
+        #[serde(default)]
+        method: String,
+        /// The `amount_due` that the buyer saw. The request fails with `stale` if it has changed.
+        amount: Option<u64>,
+    },
+    /// The buyer reports a direct payment.
+    ReportPayment {
+        /// Helps the seller to find the payment, such as the name on the bank transfer.
+        #[serde(default)]
+        note: String,
+        /// The `amount_due` that the buyer saw. The request fails with `stale` if it has changed.
+        amount: Option<u64>,
+    },
+    /// The seller has received a direct payment.
+    ConfirmPayment {
+        /// The `amount_due` that the seller saw. The request fails with `stale` if it has changed. Required for ten
+        /// minutes after the buyer has raised it by adding lots.
+        amount: Option<u64>,
+    },
+    /// The seller has not received the reported payment.
+    RejectPayment {},
+    /// The seller has shipped the order. Repeat it to correct the tracking number.
+    Ship {
+        carrier: String,
+        #[serde(default)]
+        tracking_number: String,
+        /// The other lots in the box. The default is all paid lots of the parcel.
+        #[schema(max_items = 100)]
+        lots: Option<Vec<String>>,
+    },
+    /// The order has arrived. A held payment is paid out: at once if the buyer or an operator confirms, and otherwise
+    /// after a waiting period.
+    ConfirmDelivery {},
+    /// Cancels this lot. If it is paid, a refund is due, which the payment provider makes by itself.
+    Cancel {},
+    /// The buyer or an operator corrects the address of a paid parcel that has not shipped.
+    CorrectAddress { address: Box<ShippingAddress> },
+    /// The seller or an operator refunds this lot in full, even after its delivery.
+    Refund {},
+    /// The seller or an operator returns part of this lot's total. It requires an `Idempotency-Key`. With a direct
+    /// payment, it records a refund that the seller has made.
+    RefundPart {
+        /// In minor units. It must be below what earlier refunds have left.
+        amount: u64,
+    },
+    /// The seller has returned a direct payment.
+    ConfirmRefund {},
+    /// Asks an operator to decide.
+    OpenDispute {},
+    /// An operator decides a dispute, or the buyer withdraws it.
+    ResolveDispute {
+        /// Whether the buyer is refunded.
+        refund: bool,
+    },
+}
+
+impl FulfillmentAction {
+    async fn validated(self) -> Result<Action, Problem> {
+        Ok(match self {
+            Self::Pay { method, amount } => Action::Pay {
+                method: text_line("method", &method, 200, false)?,
+                amount,
+            },
+            Self::ReportPayment { note, amount } => Action::ReportPayment {
+                note: text_line("note", &note, 200, false)?,
+                amount,
+            },
+            Self::ConfirmPayment { amount } => Action::ConfirmPayment { amount },
+            Self::RejectPayment {} => Action::RejectPayment,
+            Self::Ship {
+                carrier,
+                tracking_number,
+                lots,
+            } => Action::Ship {
+                carrier: text_line("carrier", &carrier, 60, true)?,
+                tracking_number: text_line("tracking_number", &tracking_number, 60, false)?,
+                lots: lots.as_deref().map(parse_lots).transpose()?,
+            },
+            Self::ConfirmDelivery {} => Action::ConfirmDelivery,
+            Self::Cancel {} => Action::Cancel,
+            Self::CorrectAddress { address } => Action::CorrectAddress {
+                address: validated_address(*address).await?,
+            },
+            Self::Refund {} => Action::RefundInFull,
+            Self::RefundPart { amount } => Action::RefundPart { amount },
+            Self::ConfirmRefund {} => Action::ConfirmRefund,
+            Self::OpenDispute {} => Action::OpenDispute,
+            Self::ResolveDispute { refund } => Action::ResolveDispute { refund },
+        })
+    }
+}
+
+impl OrdersState {
+    /// Applies an action for either order API, and audits it if an operator takes it.
+    pub(super) async fn apply(
+        &self,
+        target: &OrderRef,
+        user: &User,
+        action: Action,
+        key: &IdempotencyKey,
+    ) -> Result<OrderView, Problem> {
+        let (caller, name) = (caller(user), action.name());
+        let reference = match &action {
+            Action::MarkPaid { reference, .. } if !reference.is_empty() => Some(reference.clone()),
+            _ => None,
+        };
+        let key = key.0.as_ref().map(Id::as_str);
+        let result = Box::pin(actions::act(&self.commerce, target, &caller, action, key)).await;
+        let outcome = match &result {
+            Ok(view) => (view.actor.role == Role::Operator).then_some(""),
+            Err(error) => (error.is_transient() && caller.is_operator).then_some(" (outcome unknown)"),
+        };
+        if let Some(outcome) = outcome {
+            let what = format!("order {}: {name:?}{outcome}", target.auction);
+            let entry = self.audit.record(user, &what, reference.as_deref());
+            if result.is_ok() {
+                entry.await?;
+            }
+        }
+        Ok(result?)
+    }
+}
+
+/// Advance an order: pay, report or confirm a payment, ship, confirm delivery, cancel, refund or dispute. It is atomic
+/// over all lots that it concerns. With an `Idempotency-Key`, a repeat changes nothing even after other actions.
+#[utoipa::path(post, path = "/api/v1/orders/{id}/actions", tag = "orders", request_body = FulfillmentAction,
+    params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 200, body = OrderPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 402, body = Problem),
+        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn act(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    params: Result<Query<OfferQuery>, QueryRejection>,
+    key: IdempotencyKey,
+    Json(action): Json<FulfillmentAction>,
+) -> Result<axum::Json<OrderPage>, Problem> {
+    state.limits.check_command(&user)?;
+    let (target, action) = (query(params)?.target(&auction), action.validated().await?);
+    if matches!(action, Action::RefundPart { .. }) && key.0.is_none() {
+        return Err(invalid(
+            "Idempotency-Key",
+            "is required, so that a retry cannot refund twice",
+        ));
+    }
+    let page = if state.is_legacy() {
+        Box::pin(state.legacy_act(&target, &user, &action)).await?
+    } else {
+        state.page(&state.apply(&target, &user, action, &key).await?).await
+    };
+    Ok(state.action_response(&user, page).await)
+}
+
+/// A payment that the operator's own payment system has received.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExternalPayment {
+    /// The payment's id in that system. A second payment with another id is refused.
+    #[serde(default)]
+    #[schema(max_length = 200)]
+    reference: String,
+    /// The amount received. The request fails unless it equals the order's `amount_due`.
+    amount: Option<u64>,
+    /// The offer that was paid. Required once the item has been offered to another bidder.
+    offer: Option<u32>,
+}
+
+/// Mark an order and its combined lots as paid. For operators. Idempotent, and recorded in the audit log.
+#[utoipa::path(post, path = "/api/v1/admin/orders/{id}/mark-paid", tag = "orders", params(("id" = String, Path)), request_body = ExternalPayment,
+    responses((status = 200, body = OrderPage), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn mark_paid(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(payment): Json<ExternalPayment>,
+) -> Result<axum::Json<OrderPage>, Problem> {
+    state.limits.check_command(&user)?;
+    if !user.rights.has(Rights::OPERATOR) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
+    }
+    let ExternalPayment {
+        reference,
+        amount,
+        offer,
+    } = payment;
+    let (target, reference) = (
+        OrderRef { auction, offer },
+        text_line("reference", &reference, 200, false)?,
+    );
+    let pay = async {
+        if state.is_legacy() {
+            return Box::pin(state.legacy_mark_paid(&target, &user, &reference, amount)).await;
+        }
+        let action = Action::MarkPaid { reference, amount };
+        let mut view = state.apply(&target, &user, action, &IdempotencyKey(None)).await?;
+        view.order.guest_name.clear();
+        Ok::<_, Problem>(state.page(&view).await)
+    };
+    let mut page = match Box::pin(pay).await {
+        Ok(page) => page,
+        Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),
+    };
+    // An API token with this scope must not read the buyer's personal data.
+    page.details.remove_personal_data();
+    Ok(axum::Json(page))
+}
+
+/// Replaces `not_sold` with `not_found` if the auction does not exist. This cannot be checked before the action,
+/// because an order outlives an auction that a recovery has lost.
+async fn distinguish_unknown_auction(state: &OrdersState, auction: &Id, problem: Problem) -> Problem {
+    if problem.code != Problem::edge(EdgeCode::NotSold).code {
+        return problem;
+    }
+    match state.routes.read(auction, Freshness::Linearizable).await {
+        Err(RouteError::NotFound) => Problem::reason(Reason::NotFound),
+        _ => problem,
+    }
+}

@@ -1,0 +1,123 @@
+//! Checkout: quotes the shipping fee, and stores the address for one lot or several lots of one show.
+
+use super::{
+    OrdersState, caller,
+    dto::{OrderLot, OrderPage, Quote, parse_lots},
+    render,
+};
+use auction::Reason;
+use axum::extract::{Query, State, rejection::QueryRejection};
+use commerce::orders::{
+    OrderRef, actions,
+    model::{Action, Address, Role},
+};
+use router_auth::AuthUser;
+use router_core::{
+    http::{AuctionPath, IdempotencyKey, Json, problem::Problem, query, text::invalid},
+    util::ids::is_guest,
+};
+use router_services::fulfillment::address::ShippingAddress;
+use serde::Deserialize;
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+/// Which lots to quote.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct QuoteQuery {
+    /// Whether to include the caller's other unshipped lots from the same show. The default is `true`.
+    combine: Option<bool>,
+}
+
+/// Quote an order's checkout, including shipping. For its buyer.
+#[utoipa::path(get, path = "/api/v1/orders/{id}/quote", tag = "orders", params(("id" = String, Path), QuoteQuery),
+    responses((status = 200, body = Quote), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn quote(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    params: Result<Query<QuoteQuery>, QueryRejection>,
+) -> Result<axum::Json<Quote>, Problem> {
+    state.limits.check_command(&user)?;
+    let combine = query(params)?.combine.unwrap_or(true);
+    if state.is_legacy() {
+        return Box::pin(state.legacy_quote(&auction, &user, combine))
+            .await
+            .map(axum::Json);
+    }
+    let view = actions::read(&state.commerce, &OrderRef { auction, offer: None }, &caller(&user)).await?;
+    if view.actor.role != Role::Buyer {
+        return Err(Problem::reason(Reason::Auth).with_detail("only the buyer can check out"));
+    }
+    let quote = view.order.quote(view.line, combine)?;
+    let quoted_lot = |(at, shipping_fee): (usize, u64)| OrderLot {
+        shipping_fee,
+        ..render::lot(&view.order.lines[at])
+    };
+    Ok(axum::Json(Quote {
+        currency: view.order.currency.as_str().into(),
+        lots: quote.lines.into_iter().map(quoted_lot).collect(),
+        subtotal: quote.subtotal,
+        shipping_fee: quote.shipping_fee,
+        total: quote.subtotal + quote.shipping_fee,
+        address: quote.address.map(Into::into),
+        address_locked: quote.is_address_locked,
+        payment_mode: state.payment_mode(),
+    }))
+}
+
+/// A checkout.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Checkout {
+    address: ShippingAddress,
+    /// The auctions to ship together, from the quote. The default is this order alone.
+    #[serde(default)]
+    #[schema(max_items = 100)]
+    lots: Vec<String>,
+    /// The quoted total. The request fails with `stale` if it has changed.
+    total: Option<u64>,
+}
+
+pub(super) async fn validated_address(address: ShippingAddress) -> Result<Address, Problem> {
+    match tokio::task::spawn_blocking(move || address.validated()).await {
+        Ok(Ok(validated)) => Ok(validated.into()),
+        Ok(Err(error)) => Err(invalid(&format!("address.{}", error.field), &error.cause)),
+        Err(_) => Err(invalid("address", "cannot be parsed")),
+    }
+}
+
+/// Check out an order: set its address and shipping fee. For its buyer, who may repeat it until payment.
+#[utoipa::path(put, path = "/api/v1/orders/{id}/checkout", tag = "orders", request_body = Checkout,
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 200, body = OrderPage), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn check_out(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(request): Json<Checkout>,
+) -> Result<axum::Json<OrderPage>, Problem> {
+    state.limits.check_command(&user)?;
+    let (address, lots) = (validated_address(request.address).await?, parse_lots(&request.lots)?);
+    if state.is_legacy() {
+        let checkout = state.legacy_check_out(&auction, &user, address, request.lots, request.total);
+        return Box::pin(checkout).await.map(axum::Json);
+    }
+    let action = Action::Checkout {
+        address,
+        lots,
+        total: request.total,
+        guest_name: if is_guest(&user.id) {
+            user.name.clone()
+        } else {
+            String::new()
+        },
+    };
+    let view = state
+        .apply(&OrderRef { auction, offer: None }, &user, action, &key)
+        .await?;
+    Ok(axum::Json(state.page(&view).await))
+}

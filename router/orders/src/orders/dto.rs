@@ -1,0 +1,353 @@
+//! The bodies of the order API. They are separate from the stored types, so that either can change alone.
+
+use auction::{AuctionId, Id};
+use commerce::{
+    orders::{
+        OrderRef,
+        model::{ActionName, CancelReason, LineState, Role},
+    },
+    ports::cards::{Chargeback, DeclineReason},
+};
+use router_core::http::problem::Problem;
+use router_services::fulfillment::address::ShippingAddress;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+/// An order's progress, in the values of release 0.2.0. A refund counts as `canceled`, and a dispute changes nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OrderStatus {
+    AwaitingCheckout,
+    AwaitingPayment,
+    PaymentReported,
+    Paid,
+    Shipped,
+    Delivered,
+    Canceled,
+}
+
+impl From<LineState> for OrderStatus {
+    fn from(state: LineState) -> OrderStatus {
+        match state {
+            LineState::AwaitingCheckout => Self::AwaitingCheckout,
+            LineState::AwaitingPayment => Self::AwaitingPayment,
+            LineState::PaymentReported => Self::PaymentReported,
+            LineState::Paid => Self::Paid,
+            LineState::Shipped => Self::Shipped,
+            LineState::Delivered => Self::Delivered,
+            LineState::Canceled | LineState::RefundDue | LineState::Refunded | LineState::Disputed => Self::Canceled,
+        }
+    }
+}
+
+/// Defines an enum of the API with the same variants as one of `commerce`.
+macro_rules! mirror_enum {
+    ($(#[$meta:meta])* $name:ident from $source:ident { $($variant:ident),* $(,)? }) => {
+        $(#[$meta])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+        #[serde(rename_all = "snake_case")]
+        pub(crate) enum $name { $($variant),* }
+
+        impl From<$source> for $name {
+            fn from(value: $source) -> $name {
+                match value { $($source::$variant => $name::$variant),* }
+            }
+        }
+    };
+}
+
+mirror_enum! {
+    /// An order's state.
+    OrderState from LineState {
+        AwaitingCheckout, AwaitingPayment, PaymentReported, Paid, Shipped, Delivered, Canceled, RefundDue, Refunded,
+        Disputed,
+    }
+}
+
+mirror_enum! {
+    /// Who or what ended a sale. `superseded`: the auction closed differently after a restore.
+    OrderCancelReason from CancelReason { Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded, Chargeback }
+}
+
+mirror_enum! {
+    /// Why a card payment failed. `abandoned`: its payment page was closed.
+    ChargeFailure from DeclineReason { Declined, AuthenticationRequired, Abandoned }
+}
+
+mirror_enum! {
+    /// The state of a dispute that the buyer has opened with their bank. `lost`: the bank has returned the money.
+    ChargebackStatus from Chargeback { Open, Won, Lost }
+}
+
+/// The progress of a card payment.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ChargeStatus {
+    Pending,
+    PageOpen,
+    Failed,
+}
+
+/// The current or last card payment for an unpaid order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderCharge {
+    pub(super) status: ChargeStatus,
+    /// The open payment page. Only for the buyer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) url: Option<String>,
+    /// Why the last attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reason: Option<ChargeFailure>,
+}
+
+/// The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: the order is disputed.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PayoutStatus {
+    AwaitingDelivery,
+    Scheduled,
+    NeedsAccount,
+    Held,
+    Processing,
+    Paid,
+}
+
+/// What the seller gets from the payment provider for a lot.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderPayout {
+    pub(super) status: PayoutStatus,
+    /// The total, less partial refunds and the commission.
+    pub(super) amount: u64,
+    /// When a scheduled payout is made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) due_ms: Option<u64>,
+}
+
+/// The caller's relation to an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OrderRole {
+    Buyer,
+    Seller,
+    Operator,
+}
+
+impl From<Role> for OrderRole {
+    fn from(role: Role) -> OrderRole {
+        match role {
+            Role::Buyer => Self::Buyer,
+            Role::Seller => Self::Seller,
+            Role::Operator | Role::System => Self::Operator,
+        }
+    }
+}
+
+/// `direct`: the buyer pays the seller, who confirms it. `provider`: a payment provider holds the money.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PaymentMode {
+    Direct,
+    Provider,
+}
+
+/// An action that release 0.2.0 had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OrderActionName {
+    Checkout,
+    Pay,
+    ReportPayment,
+    ConfirmPayment,
+    RejectPayment,
+    Ship,
+    ConfirmDelivery,
+    Cancel,
+}
+
+/// An action that the caller may take. `offer` is `POST /orders/{id}/offers`, and `checkout` has its own route too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum AvailableAction {
+    Checkout,
+    Pay,
+    ReportPayment,
+    ConfirmPayment,
+    RejectPayment,
+    Ship,
+    ConfirmDelivery,
+    Cancel,
+    CorrectAddress,
+    Refund,
+    RefundPart,
+    ConfirmRefund,
+    OpenDispute,
+    ResolveDispute,
+    Offer,
+}
+
+/// The actions of release 0.2.0, under their names in the model and in both lists.
+pub(super) const FIRST_ACTIONS: [(ActionName, OrderActionName, AvailableAction); 8] = {
+    use {ActionName as Model, AvailableAction as New, OrderActionName as Old};
+    [
+        (Model::Checkout, Old::Checkout, New::Checkout),
+        (Model::Pay, Old::Pay, New::Pay),
+        (Model::ReportPayment, Old::ReportPayment, New::ReportPayment),
+        (Model::ConfirmPayment, Old::ConfirmPayment, New::ConfirmPayment),
+        (Model::RejectPayment, Old::RejectPayment, New::RejectPayment),
+        (Model::Ship, Old::Ship, New::Ship),
+        (Model::ConfirmDelivery, Old::ConfirmDelivery, New::ConfirmDelivery),
+        (Model::Cancel, Old::Cancel, New::Cancel),
+    ]
+};
+
+/// The actions that need cluster version 6.
+pub(super) const LATER_ACTIONS: [(ActionName, AvailableAction); 6] = [
+    (ActionName::RefundInFull, AvailableAction::Refund),
+    (ActionName::RefundPart, AvailableAction::RefundPart),
+    (ActionName::CorrectAddress, AvailableAction::CorrectAddress),
+    (ActionName::ConfirmRefund, AvailableAction::ConfirmRefund),
+    (ActionName::OpenDispute, AvailableAction::OpenDispute),
+    (ActionName::ResolveDispute, AvailableAction::ResolveDispute),
+];
+
+/// Selects one offer of a lot.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct OfferQuery {
+    /// The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all.
+    pub(super) offer: Option<u32>,
+}
+
+impl OfferQuery {
+    pub(super) fn target(&self, auction: &AuctionId) -> OrderRef {
+        OrderRef {
+            auction: auction.clone(),
+            offer: self.offer,
+        }
+    }
+}
+
+pub(super) fn parse_lots(lots: &[String]) -> Result<Vec<AuctionId>, Problem> {
+    let limit = commerce::orders::model::MAX_LINES;
+    let ids: Option<Vec<Id>> = lots.iter().take(limit + 1).map(|lot| Id::parse(lot)).collect();
+    let invalid = || router_core::http::text::invalid("lots", &format!("must be at most {limit} auction ids"));
+    ids.filter(|ids| ids.len() <= limit).ok_or_else(invalid)
+}
+
+/// A buyer or seller.
+#[derive(Serialize, ToSchema)]
+pub struct OrderParty {
+    pub id: String,
+    /// Empty if the account was erased.
+    pub name: String,
+}
+
+/// An order. Amounts are in minor units, and times in Unix milliseconds.
+#[derive(Serialize, ToSchema)]
+pub struct OrderDetails {
+    pub auction: String,
+    /// The order number to quote. A second-chance offer has a new one.
+    pub number: String,
+    pub(super) title: String,
+    /// When the auction closed.
+    pub created_ms: u64,
+    pub status: OrderStatus,
+    pub(crate) state: OrderState,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) cancel_reason: Option<OrderCancelReason>,
+    pub role: OrderRole,
+    pub seller: OrderParty,
+    pub buyer: OrderParty,
+    pub(super) currency: String,
+    pub amount: u64,
+    /// This lot's share of the shipping fee. 0 before checkout.
+    pub(super) shipping_fee: u64,
+    pub(super) total: u64,
+    /// The operator's share of `amount`, which the seller pays.
+    pub(super) commission: u64,
+    /// The sum of the partial refunds.
+    pub(super) refunded: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) chargeback: Option<ChargebackStatus>,
+    /// For the seller and operators, if the payment provider has the money.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payout: Option<OrderPayout>,
+    /// 1 for the winner, and one more for each second-chance offer.
+    pub offer: u32,
+    /// The payment deadline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub due_ms: Option<u64>,
+    /// The auctions that were checked out together, including this one.
+    pub(super) combined: Vec<String>,
+    /// Absent before checkout, in a canceled order, after its retention period, and after account erasure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) address: Option<ShippingAddress>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payment_note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reported_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) paid_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) carrier: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) tracking_number: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) shipped_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) delivered_ms: Option<u64>,
+}
+
+impl OrderDetails {
+    pub(super) fn remove_personal_data(&mut self) {
+        (self.address, self.payment_note, self.tracking_number) = (None, None, None);
+    }
+}
+
+/// One lot of a shipment.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderLot {
+    pub(super) auction: String,
+    pub(super) title: String,
+    pub(super) amount: u64,
+    pub(super) shipping_fee: u64,
+    pub(super) status: OrderStatus,
+}
+
+/// An order with its combined lots and the caller's next steps.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderPage {
+    #[serde(flatten)]
+    pub(super) details: OrderDetails,
+    pub(super) payment_mode: PaymentMode,
+    /// How to pay the seller, while a direct payment is due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payment_instructions: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) charge: Option<OrderCharge>,
+    /// `false` if the seller is banned and must not be paid.
+    pub(super) seller_active: bool,
+    /// This lot and those that ship with it.
+    pub(super) lots: Vec<OrderLot>,
+    /// The amount that one payment for the combined lots covers, including shipping. 0 once paid.
+    pub(super) amount_due: u64,
+    /// Those of `available_actions` that release 0.2.0 offered in this state.
+    pub(super) actions: Vec<OrderActionName>,
+    pub(super) available_actions: Vec<AvailableAction>,
+}
+
+/// The cost of a checkout in minor units. The sums cover the lots that are still to be paid.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Quote {
+    pub(super) currency: String,
+    pub(super) lots: Vec<OrderLot>,
+    pub(super) subtotal: u64,
+    pub(super) shipping_fee: u64,
+    pub(super) total: u64,
+    /// The address that one of the lots already has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) address: Option<ShippingAddress>,
+    /// The lots join a paid shipment, so the checkout must use `address`.
+    pub(super) address_locked: bool,
+    pub(super) payment_mode: PaymentMode,
+}

@@ -1,0 +1,43 @@
+//! Moves a guest's orders into an account.
+
+use super::OrdersState;
+use auction::Reason;
+use axum::{extract::State, http::StatusCode};
+use router_auth::AuthUser;
+use router_core::{
+    http::{Json, problem::Problem, text::invalid},
+    util::ids::{is_guest, is_registered},
+};
+use serde::Deserialize;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// Proof that the caller is also this guest.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct GuestClaim {
+    /// The guest's access token.
+    token: String,
+}
+
+/// Move a guest's orders into the caller's account. Idempotent.
+#[utoipa::path(post, path = "/api/v1/me/guests", tag = "orders", request_body = GuestClaim,
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 409, body = Problem),
+        (status = 422, body = Problem)))]
+pub(crate) async fn claim(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<GuestClaim>,
+) -> Result<StatusCode, Problem> {
+    state.limits.check_command(&user)?;
+    if !is_registered(&user.id) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires an account"));
+    }
+    let verified = state.tokens.verify(&request.token);
+    let guest = verified.map_err(|why| invalid("token", &why.to_string()))?.id;
+    if !is_guest(&guest) {
+        return Err(invalid("token", "must be a guest's token"));
+    }
+    commerce::orders::guests::claim(&state.commerce, &user.id, &guest).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,78 @@
+//! The first order API, under `/auctions/{id}/order`. Its steps are actions of the same model.
+
+use super::{OrdersState, caller, render::first_api_order};
+use auction::AuctionId;
+use axum::extract::State;
+use commerce::orders::{OrderRef, actions, model::Action, offers::OfferConsent};
+use marketplace::order::PAYMENT_PERIOD_MS;
+use router_auth::{AuthUser, User};
+use router_core::http::{AuctionPath, IdempotencyKey, Json, problem::Problem, text::text_line};
+use std::sync::Arc;
+
+fn latest(auction: &AuctionId) -> OrderRef {
+    OrderRef {
+        auction: auction.clone(),
+        offer: None,
+    }
+}
+
+impl OrdersState {
+    /// An order, as `user` sees it.
+    pub async fn first_api_order(&self, auction: &AuctionId, user: &User) -> Result<api::Order, Problem> {
+        if self.is_legacy() {
+            return self.legacy.read_for(auction, user).await;
+        }
+        let view = Box::pin(actions::read(&self.commerce, &latest(auction), &caller(user))).await?;
+        Ok(first_api_order(&view))
+    }
+}
+
+/// Get an auction's order. For its buyer, its seller and operators.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/order", tag = "orders", params(("id" = String, Path)),
+    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn order(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<api::Order>, Problem> {
+    state.first_api_order(&auction, &user).await.map(axum::Json)
+}
+
+/// Advance an order: pay, decline, offer, settle or refund.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", tag = "orders",
+    params(("id" = String, Path)), request_body = api::OrderAction,
+    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 402, body = Problem),
+        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn advance(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(request): Json<api::OrderAction>,
+) -> Result<axum::Json<api::Order>, Problem> {
+    state.limits.check_command(&user)?;
+    if state.is_legacy() {
+        return Box::pin(state.legacy.advance(&auction, &user, request))
+            .await
+            .map(axum::Json);
+    }
+    let action = match request {
+        api::OrderAction::Offer => {
+            let view = state.offer_to_next(&auction, &user, OfferConsent::default()).await?;
+            return Ok(axum::Json(first_api_order(&view)));
+        }
+        api::OrderAction::Pay { method } => Action::PayWithoutCheckout {
+            method: text_line("method", &method, 200, false)?,
+        },
+        api::OrderAction::Due { hours } => Action::SetDeadline {
+            for_ms: u64::from(hours) * PAYMENT_PERIOD_MS.start(),
+        },
+        api::OrderAction::Decline => Action::Decline,
+        api::OrderAction::End => Action::EndOverdue,
+        api::OrderAction::Settle => Action::Settle,
+        api::OrderAction::Release => Action::Refund,
+    };
+    let view = state
+        .apply(&latest(&auction), &user, action, &IdempotencyKey(None))
+        .await?;
+    Ok(axum::Json(first_api_order(&view)))
+}

@@ -1,0 +1,123 @@
+//! A seller's ledger and sales totals.
+
+use super::OrdersState;
+use auction::{Id, Reason};
+use axum::extract::{Query, State, rejection::QueryRejection};
+use commerce::orders::{
+    lists::ReadLedger,
+    model::{
+        EventKind,
+        ledger::{Account, Balances},
+    },
+};
+use router_auth::AuthUser;
+use router_core::http::{
+    problem::{EdgeCode, Problem},
+    query,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+const PAGE_MAX: usize = 100;
+
+/// Filter and pagination.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct LedgerQuery {
+    /// A seller's id, for operators and auditors. The default is the caller.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    seller: Option<String>,
+    /// At most 100.
+    limit: Option<u32>,
+    /// The previous page's `next`.
+    cursor: Option<String>,
+}
+
+/// An amount in one account, in minor units. Debits are positive and credits negative.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct LedgerPosting {
+    /// `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds` or
+    /// `refunds_owed`. Later releases may add values.
+    #[schema(value_type = String)]
+    account: Account,
+    #[schema(value_type = i64)]
+    amount: i128,
+}
+
+fn postings(balances: &Balances) -> Vec<LedgerPosting> {
+    let posting = |(account, amount)| LedgerPosting { account, amount };
+    balances.iter().map(posting).collect()
+}
+
+/// A seller's balances in one currency.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct LedgerBalance {
+    currency: String,
+    /// The accounts that are not at zero. They sum to zero.
+    accounts: Vec<LedgerPosting>,
+}
+
+/// The change that one action made.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct LedgerEntry {
+    /// The event of the order's history that caused it.
+    #[schema(value_type = Option<String>)]
+    event: Option<EventKind>,
+    /// The auctions that the event concerned.
+    lots: Vec<String>,
+    currency: String,
+    /// Unix milliseconds.
+    at_ms: u64,
+    /// They sum to zero.
+    postings: Vec<LedgerPosting>,
+}
+
+/// The current balances and a page of entries, as of one moment.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct LedgerPage {
+    balances: Vec<LedgerBalance>,
+    /// Newest first.
+    items: Vec<LedgerEntry>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+}
+
+/// Get a seller's double-entry ledger.
+#[utoipa::path(get, path = "/api/v1/ledger", tag = "orders", params(LedgerQuery),
+    responses((status = 200, body = LedgerPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 503, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<LedgerQuery>, QueryRejection>,
+) -> Result<axum::Json<LedgerPage>, Problem> {
+    state.limits.check_command(&user)?;
+    state.check_upgraded()?;
+    let LedgerQuery { seller, limit, cursor } = query(params)?;
+    let seller = seller.map_or_else(|| Some(user.id.clone()), |seller| Id::parse(&seller));
+    let seller = seller.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("seller: must be a user id"))?;
+    if seller != user.id && !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("other ledgers require the operator or auditor role"));
+    }
+    let limit = limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
+    let before = cursor.filter(|cursor| !cursor.is_empty());
+    let page = state.commerce.call(&ReadLedger { seller, before, limit }).await?;
+    let next = page.entries.get(limit - 1).map(|(cursor, _)| cursor.clone());
+    let balances = page.balances.into_iter().map(|(currency, balances)| LedgerBalance {
+        currency,
+        accounts: postings(&balances),
+    });
+    let items = page.entries.into_iter().map(|(_, entry)| LedgerEntry {
+        event: entry.cause,
+        lots: entry.lots.iter().map(String::from).collect(),
+        currency: entry.currency.as_str().into(),
+        at_ms: entry.at_ms,
+        postings: postings(&entry.postings),
+    });
+    Ok(axum::Json(LedgerPage {
+        balances: balances.collect(),
+        items: items.collect(),
+        next,
+    }))
+}

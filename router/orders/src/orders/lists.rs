@@ -1,0 +1,258 @@
+//! Order lists: purchases, sales, all orders for staff, and the first API's list.
+//!
+//! A user's lists are indexes that `commerce` maintains. The list of all orders starts from the archive's sold auctions.
+//! Either way, each row is the order's current state.
+
+use super::{
+    OrdersState,
+    dto::{OrderDetails, OrderRole},
+    legacy::lists::OrderFilter,
+    render::sale_record,
+};
+use auction::{Id, Reason};
+use axum::extract::{Query, State, rejection::QueryRejection};
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use commerce::orders::{
+    lists::{self, ListedLine},
+    order_number,
+};
+use futures_util::future::{join_all, try_join_all};
+use router_auth::{AuthUser, User};
+use router_core::{
+    http::{
+        pagination::{PageQuery, decode_cursor, encode_cursor},
+        problem::{EdgeCode, Problem},
+        query,
+    },
+    records::SaleRecord,
+};
+use router_services::history;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+pub(super) const PAGE_MAX: usize = 50;
+const FIRST_API_PAGE_MAX: usize = 100;
+/// More offers than a lot gets: it has at most ten runners-up.
+const OFFERS_MAX: u32 = 16;
+
+/// Whose orders to list.
+#[derive(Clone)]
+pub enum ListScope {
+    Purchases(Id),
+    Sales(Id),
+    /// A user's purchases and sales.
+    Both(Id),
+    All,
+}
+
+/// A page of rows, and the cursor of the next.
+pub(crate) type Rows<T> = (Vec<T>, Option<String>);
+
+/// The position in an index of `commerce`. A cursor from before the upgrade names a time and an auction.
+fn index_position(cursor: Option<&str>) -> Result<Option<String>, Problem> {
+    let Some(text) = cursor.filter(|cursor| !cursor.is_empty()) else {
+        return Ok(None);
+    };
+    let decoded = URL_SAFE_NO_PAD.decode(text).ok();
+    let name = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
+    match name.filter(|name| name.split('.').count() == 3) {
+        Some(name) => Ok(Some(name)),
+        None => Ok(decode_cursor(cursor)?.map(|(at_ms, auction)| format!("{at_ms:016}.{auction}."))),
+    }
+}
+
+impl OrdersState {
+    pub async fn lines(
+        &self,
+        scope: &ListScope,
+        cursor: Option<&str>,
+        limit: usize,
+    ) -> Result<Rows<ListedLine>, Problem> {
+        let (user, has_purchases, has_sales) = match scope {
+            ListScope::Purchases(user) => (user, true, false),
+            ListScope::Sales(user) => (user, false, true),
+            ListScope::Both(user) => (user, true, true),
+            ListScope::All => return self.all_lines(cursor, limit, None).await,
+        };
+        let (before, mut lines) = (index_position(cursor)?, Vec::new());
+        // One more than the page shows whether another follows.
+        if has_purchases {
+            lines.extend(lists::purchases(&self.commerce, user, before.as_deref(), limit + 1).await?);
+        }
+        if has_sales {
+            lines.extend(lists::sales(&self.commerce, user, before.as_deref(), limit + 1).await?);
+        }
+        lines.sort_by(|a, b| b.cursor.cmp(&a.cursor));
+        lines.dedup_by(|a, b| a.cursor == b.cursor);
+        let next = (lines.len() > limit).then(|| URL_SAFE_NO_PAD.encode(&lines[limit - 1].cursor));
+        lines.truncate(limit);
+        Ok((lines, next))
+    }
+
+    /// Every offer of `limit` auctions, or only of the one among them that has the order number `number`.
+    pub(super) async fn all_lines(
+        &self,
+        cursor: Option<&str>,
+        limit: usize,
+        number: Option<&str>,
+    ) -> Result<Rows<ListedLine>, Problem> {
+        let after = decode_cursor(cursor)?;
+        let mut rows = history::handlers::read_records(&self.history, "orders", after, limit + 1, false).await?;
+        let next = (rows.len() > limit).then(|| encode_cursor(rows[limit - 1].at_ms, &rows[limit - 1].id));
+        rows.truncate(limit);
+        let ids = |sale: SaleRecord| Id::parse(&sale.seller).zip(Id::parse(&sale.auction));
+        let sales = rows.iter().filter_map(|row| serde_json::from_str(&row.body).ok());
+        let mut sold: Vec<(Id, Id)> = sales.filter_map(ids).collect();
+        if let Some(number) = number {
+            sold.retain(|(_, auction)| (1..=OFFERS_MAX).any(|offer| order_number(auction, offer) == number));
+        }
+        let reads: Vec<_> = sold
+            .iter()
+            .map(|(seller, auction)| lists::offers_of(&self.commerce, seller, auction))
+            .collect();
+        Ok((try_join_all(reads).await?.into_iter().flatten().collect(), next))
+    }
+
+    /// With `require_all`, a cluster below version 6 fails if a node's archive is unreachable.
+    pub async fn rows(
+        &self,
+        scope: &ListScope,
+        cursor: Option<&str>,
+        limit: usize,
+        require_all: bool,
+    ) -> Result<Rows<OrderDetails>, Problem> {
+        let (role, user) = match scope {
+            ListScope::Purchases(user) | ListScope::Both(user) => (OrderRole::Buyer, Some(user)),
+            ListScope::Sales(user) => (OrderRole::Seller, Some(user)),
+            ListScope::All => (OrderRole::Operator, None),
+        };
+        if self.is_legacy() {
+            let filter = OrderFilter::new(&self.commerce, role, user, require_all).await?;
+            return Box::pin(self.legacy_rows(&filter, cursor, limit)).await;
+        }
+        let (lines, next) = Box::pin(self.lines(scope, cursor, limit)).await?;
+        let rows: Vec<_> = lines
+            .iter()
+            .map(|row| self.details(&row.order, row.line, role))
+            .collect();
+        Ok((join_all(rows).await, next))
+    }
+
+    /// The first API's list of a user's purchases and sales, or of all orders.
+    pub async fn sale_records(
+        &self,
+        user: Option<&Id>,
+        cursor: Option<&str>,
+        limit: Option<u32>,
+        require_all: bool,
+    ) -> Result<Rows<SaleRecord>, Problem> {
+        if self.is_legacy() {
+            let list = user.map_or_else(|| "orders".into(), |user| format!("orders/{user}"));
+            let (mut rows, next) =
+                history::handlers::page::<SaleRecord>(&self.history, &list, limit, cursor, require_all).await?;
+            rows.retain(|sale| user.is_none_or(|user| sale.belongs_to(user)));
+            return Ok((rows, next));
+        }
+        let scope = user.cloned().map_or(ListScope::All, ListScope::Both);
+        let limit = limit.map_or(50, |limit| limit as usize).clamp(1, FIRST_API_PAGE_MAX);
+        let (lines, next) = Box::pin(self.lines(&scope, cursor, limit)).await?;
+        // This list has one row for each auction: its current offer.
+        let current = lines.iter().filter(|row| !row.order.lines[row.line].is_replaced);
+        Ok((current.map(|row| sale_record(&row.order, row.line)).collect(), next))
+    }
+
+    async fn list(&self, user: &User, scope: ListScope, params: PageQuery) -> Result<axum::Json<OrderList>, Problem> {
+        self.limits.check_command(user)?;
+        let limit = params.limit.map_or(20, |limit| limit as usize).clamp(1, PAGE_MAX);
+        let (items, next) = self.rows(&scope, params.cursor.as_deref(), limit, false).await?;
+        Ok(axum::Json(OrderList { items, next }))
+    }
+}
+
+/// A page of orders.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderList {
+    /// Newest first. Each offer of a lot is a row. A page can be short even if more follow.
+    pub(super) items: Vec<OrderDetails>,
+    /// Cursor of the next page, or `null` on the last page.
+    pub(super) next: Option<String>,
+}
+
+/// List the caller's purchases, at most 50 a page.
+#[utoipa::path(get, path = "/api/v1/me/purchases", tag = "orders", params(PageQuery),
+    responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn purchases(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
+) -> Result<axum::Json<OrderList>, Problem> {
+    state
+        .list(&user, ListScope::Purchases(user.id.clone()), query(params)?)
+        .await
+}
+
+/// List the caller's sales, at most 50 a page. Reads of addresses are recorded in the audit log.
+#[utoipa::path(get, path = "/api/v1/me/sales", tag = "orders", params(PageQuery),
+    responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn sales(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
+) -> Result<axum::Json<OrderList>, Problem> {
+    let page = state
+        .list(&user, ListScope::Sales(user.id.clone()), query(params)?)
+        .await?;
+    state.audit_addresses(&user, &page.items).await?;
+    Ok(page)
+}
+
+/// Filter and pagination.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct SalesQuery {
+    /// A user id or `all`, for operators and auditors. The default is the caller's own sales and purchases.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    who: Option<String>,
+    /// At most 100.
+    limit: Option<u32>,
+    /// The previous page's `next`.
+    cursor: Option<String>,
+}
+
+/// A page of sales.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SalePage {
+    /// Newest first.
+    items: Vec<SaleRecord>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+}
+
+/// List sales and the state of their orders.
+#[utoipa::path(get, path = "/api/v1/orders", tag = "orders", params(SalesQuery),
+    responses((status = 200, body = SalePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 503, body = Problem)))]
+pub(crate) async fn first_api_list(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<SalesQuery>, QueryRejection>,
+) -> Result<axum::Json<SalePage>, Problem> {
+    let params = query(params)?;
+    state.limits.check_command(&user)?;
+    let who = match params.who.as_deref().map(Id::parse) {
+        None => user.id.clone(),
+        Some(Some(who)) => who,
+        Some(None) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("who: must be a user id or all")),
+    };
+    if who != user.id && !user.can_audit() {
+        return Err(
+            Problem::reason(Reason::Auth).with_detail("other users' orders require the operator or auditor role")
+        );
+    }
+    let who = Some(&who).filter(|who| who.as_str() != "all");
+    let (items, next) = state
+        .sale_records(who, params.cursor.as_deref(), params.limit, false)
+        .await?;
+    Ok(axum::Json(SalePage { items, next }))
+}

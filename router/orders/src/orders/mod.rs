@@ -1,0 +1,83 @@
+//! The HTTP API of orders. The rules are in the `commerce` crate: a handler validates a request, makes one call and
+//! renders the result. Below cluster version 6 it calls [`legacy`] instead.
+//!
+//! ```text
+//!   details, checkout, actions, offers   /orders/{id}          lists, export, ledger   a user's purchases and sales
+//!   handlers                             /auctions/{id}/order  settings, guests        a user's own records
+//!   dto, render                          the responses         privacy                 the account's export
+//!   address_reads                        their audit entries   staff                   all sellers' orders
+//!   parcels                              what a seller ships
+//! ```
+
+pub(crate) mod actions;
+mod address_reads;
+pub(crate) mod checkout;
+pub(crate) mod details;
+mod dto;
+pub(crate) mod export;
+pub(crate) mod guests;
+pub(crate) mod handlers;
+pub(crate) mod ledger;
+pub mod legacy;
+pub(crate) mod lists;
+pub(crate) mod offers;
+pub(crate) mod parcels;
+pub mod privacy;
+mod render;
+pub mod settings;
+mod spreadsheet;
+pub(crate) mod staff;
+
+use auction::{AuctionId, Rights};
+use commerce::{
+    Commerce,
+    orders::{Caller, model::SaleTerms},
+};
+use legacy::service::OrderService;
+use marketplace::outbox::OUTBOX_VERSION;
+use quick_cache::sync::Cache;
+use router_auth::{Tokens, User, rate_limits::RateLimits};
+use router_core::{http::problem::Problem, record_store::RecordStore, routing::ShardRouter};
+use router_services::{account_store::AccountStore, audit::AuditLog, history::HistoryState};
+use std::sync::Arc;
+
+/// State of the order endpoints.
+pub struct OrdersState {
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub tokens: Arc<Tokens>,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub records: Arc<RecordStore>,
+    pub history: Arc<HistoryState>,
+    pub commerce: Arc<Commerce>,
+    pub legacy: Arc<OrderService>,
+    /// The terms of lots that have started, which never change.
+    pub frozen_terms: Cache<AuctionId, SaleTerms>,
+}
+
+impl OrdersState {
+    /// Whether the cluster still keeps its orders as release 0.2.0 did.
+    fn is_legacy(&self) -> bool {
+        !self.commerce.has_outbox()
+    }
+
+    /// Refuses a request that `legacy` does not support.
+    fn check_upgraded(&self) -> Result<(), Problem> {
+        if self.is_legacy() {
+            return Err(needs_upgrade());
+        }
+        Ok(())
+    }
+}
+
+fn needs_upgrade() -> Problem {
+    commerce::Error::NeedsVersion(OUTBOX_VERSION).into()
+}
+
+fn caller(user: &User) -> Caller {
+    Caller {
+        id: user.id.clone(),
+        is_operator: user.rights.has(Rights::OPERATOR),
+    }
+}

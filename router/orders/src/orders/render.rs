@@ -1,0 +1,259 @@
+//! Renders the orders of `commerce` as the bodies of both order APIs.
+
+use super::{
+    OrdersState,
+    dto::{
+        AvailableAction, ChargeStatus, FIRST_ACTIONS, LATER_ACTIONS, OrderActionName, OrderCharge, OrderDetails,
+        OrderLot, OrderPage, OrderParty, OrderPayout, OrderRole, PaymentMode, PayoutStatus,
+    },
+};
+use auction::Id;
+use commerce::orders::{
+    OrderView, first_api_status,
+    model::{self, ActionName, Line, LineState, Order, Payment, PaymentMethod, PaymentStatus, Role},
+    order_number,
+};
+use marketplace::order::OrderStatus as Stage;
+use router_core::{
+    records::SaleRecord,
+    util::ids::{is_guest, is_registered},
+};
+
+pub(super) fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+pub(super) fn lot(line: &Line) -> OrderLot {
+    OrderLot {
+        auction: String::from(&line.auction),
+        title: line.title.clone(),
+        amount: line.price,
+        shipping_fee: line.shipping_fee,
+        status: first_api_status(line).into(),
+    }
+}
+
+/// A line's own payment, or else the buyer's last failed attempt, whose note the seller may still be looking for.
+pub(super) fn last_payment(order: &Order, at: usize) -> Option<&Payment> {
+    let failed = order
+        .payments
+        .last()
+        .filter(|payment| payment.status == PaymentStatus::Failed);
+    order
+        .payment_of(at)
+        .or(failed.filter(|_| order.lines[at].parcel.is_some()))
+}
+
+fn charge(view: &OrderView) -> Option<OrderCharge> {
+    let line = Some(&view.order.lines[view.line]).filter(|line| line.state.is_unpaid())?;
+    let pending = view
+        .order
+        .payment_of(view.line)
+        .and_then(|payment| payment.charge.as_ref());
+    let url = pending.and_then(|charge| charge.prepared.as_ref()?.url.clone());
+    let status = match (pending, &url) {
+        (Some(_), Some(_)) => ChargeStatus::PageOpen,
+        (Some(_), None) => ChargeStatus::Pending,
+        (None, _) => line.decline_reason.map(|_| ChargeStatus::Failed)?,
+    };
+    Some(OrderCharge {
+        status,
+        url: url.filter(|_| view.actor.role == Role::Buyer),
+        reason: line.decline_reason.map(Into::into),
+    })
+}
+
+fn payout(order: &Order, at: usize, now_ms: u64) -> Option<OrderPayout> {
+    let line = Some(&order.lines[at]).filter(|line| line.undisputed_state().is_paid())?;
+    order
+        .payment_of(at)
+        .filter(|payment| payment.method == PaymentMethod::Provider)?;
+    let status = match line.payout_due_ms {
+        _ if line.is_paid_out => PayoutStatus::Paid,
+        _ if order.is_payout_held(at) => PayoutStatus::Held,
+        _ if line.state != LineState::Delivered => PayoutStatus::AwaitingDelivery,
+        Some(due_ms) if due_ms > now_ms => PayoutStatus::Scheduled,
+        // Only a missing account leaves a due payout unrequested, except in the moment before its job runs.
+        Some(_) => PayoutStatus::NeedsAccount,
+        None => PayoutStatus::Processing,
+    };
+    let held = line
+        .funding
+        .iter()
+        .filter(|part| order.payments[part.payment].method == PaymentMethod::Provider);
+    Some(OrderPayout {
+        status,
+        amount: held.map(model::Funding::remainder).sum::<u64>() - line.commission(),
+        due_ms: line.payout_due_ms.filter(|due_ms| *due_ms > now_ms),
+    })
+}
+
+/// Whether the buyer reported the line's pending payment through the first order API.
+fn is_pay_step(order: &Order, at: usize) -> bool {
+    order.lines[at].state == LineState::PaymentReported
+        && order.payment_of(at).is_some_and(|payment| payment.is_pay_step)
+}
+
+fn stage(order: &Order, at: usize) -> Stage {
+    match first_api_status(&order.lines[at]) {
+        LineState::Delivered => Stage::Settled,
+        LineState::Canceled => Stage::Lapsed,
+        state if state.is_paid() || is_pay_step(order, at) => Stage::Paid,
+        _ => Stage::AwaitingPayment,
+    }
+}
+
+/// An order in the first order API.
+pub(super) fn first_api_order(view: &OrderView) -> api::Order {
+    let (order, line, stage) = (&view.order, &view.order.lines[view.line], stage(&view.order, view.line));
+    let runners_up = if stage == Stage::Settled {
+        0
+    } else {
+        view.sale.runners_up.len()
+    };
+    api::Order {
+        auction: (&line.auction).into(),
+        seller: (&order.seller).into(),
+        to: (&line.buyer).into(),
+        amount: line.price,
+        currency: order.currency.as_str().into(),
+        stage: stage.as_str().into(),
+        offer: line.offer,
+        due_ms: line.due_ms.filter(|_| stage == Stage::AwaitingPayment),
+        next: (view.actor.role != Role::Buyer).then_some(runners_up as u64),
+    }
+}
+
+/// An order in the first API's list.
+pub(super) fn sale_record(order: &Order, at: usize) -> SaleRecord {
+    let line = &order.lines[at];
+    SaleRecord {
+        auction: (&line.auction).into(),
+        title: line.title.clone(),
+        seller: (&order.seller).into(),
+        to: (&line.buyer).into(),
+        amount: line.price,
+        currency: order.currency.as_str().into(),
+        stage: stage(order, at).as_str().into(),
+        offer: line.offer,
+        changed_ms: line.changed_ms,
+    }
+}
+
+impl OrdersState {
+    pub(super) fn payment_mode(&self) -> PaymentMode {
+        if self.commerce.ports.payments.is_direct() {
+            PaymentMode::Direct
+        } else {
+            PaymentMode::Provider
+        }
+    }
+
+    pub(super) async fn party(&self, id: &Id, guest_name: &str) -> OrderParty {
+        let name = if is_registered(id) {
+            self.accounts.name_of(id).await.ok().flatten().unwrap_or_default()
+        } else if is_guest(id) && !guest_name.is_empty() {
+            guest_name.to_owned()
+        } else {
+            String::from(id)
+        };
+        OrderParty {
+            id: String::from(id),
+            name,
+        }
+    }
+
+    pub(super) async fn details(&self, order: &Order, at: usize, role: OrderRole) -> OrderDetails {
+        let (line, parcel, payment) = (&order.lines[at], order.parcel_of(at), order.payment_of(at));
+        let status = first_api_status(line);
+        let (seller, buyer) = tokio::join!(
+            self.party(&order.seller, ""),
+            self.party(&line.buyer, &order.guest_name)
+        );
+        let address = parcel.and_then(|parcel| parcel.address.clone());
+        let is_due = status.is_unpaid() || status == LineState::PaymentReported;
+        OrderDetails {
+            auction: String::from(&line.auction),
+            number: order_number(&line.auction, line.offer),
+            title: line.title.clone(),
+            created_ms: line.created_ms,
+            status: status.into(),
+            state: line.state.into(),
+            cancel_reason: line.cancel_reason.map(Into::into),
+            role,
+            seller,
+            buyer,
+            currency: order.currency.as_str().into(),
+            amount: line.price,
+            shipping_fee: line.shipping_fee,
+            total: line.total(),
+            commission: line.commission(),
+            refunded: line.refunded(),
+            chargeback: payment.and_then(|payment| payment.chargeback).map(Into::into),
+            payout: payout(order, at, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
+            offer: line.offer,
+            due_ms: line.due_ms.filter(|_| is_due),
+            combined: order.combined_with(at).into_iter().map(String::from).collect(),
+            address: address.filter(|_| status != LineState::Canceled).map(Into::into),
+            payment_note: last_payment(order, at).and_then(|payment| non_empty(&payment.note)),
+            reported_ms: payment.and_then(|payment| payment.reported_ms),
+            paid_ms: payment.and_then(|payment| payment.received_ms),
+            carrier: parcel.and_then(|parcel| non_empty(&parcel.carrier)),
+            tracking_number: parcel.and_then(|parcel| non_empty(&parcel.tracking_number)),
+            shipped_ms: parcel.and_then(|parcel| parcel.shipped_ms),
+            delivered_ms: line.delivered_ms,
+        }
+    }
+
+    pub(super) async fn page(&self, view: &OrderView) -> OrderPage {
+        let (order, at, line) = (&view.order, view.line, &view.order.lines[view.line]);
+        let is_due = matches!(line.state, LineState::AwaitingPayment | LineState::PaymentReported);
+        let payment_mode = self.payment_mode();
+        let mut others = order.parcel_lines(at, |other| !other.undisputed_state().is_ended());
+        others.retain(|other| *other != at);
+        others.sort_by_key(|other| &order.lines[*other].auction);
+        let (actions, available_actions) = actions(view, self.commerce.now_ms());
+        OrderPage {
+            details: self.details(order, at, view.actor.role.into()).await,
+            payment_mode,
+            payment_instructions: non_empty(&view.payment_instructions)
+                .filter(|_| is_due && payment_mode == PaymentMode::Direct),
+            charge: charge(view),
+            seller_active: view.is_seller_active,
+            lots: [at].into_iter().chain(others).map(|at| lot(&order.lines[at])).collect(),
+            amount_due: order.amount_due(at),
+            actions,
+            available_actions,
+        }
+    }
+}
+
+fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<AvailableAction>) {
+    let (line, is_buyer) = (&view.order.lines[view.line], view.actor.role == Role::Buyer);
+    let mut names = model::available_actions(&view.order, view.line, &view.actor, view.mode, now_ms);
+    if !view.is_seller_active {
+        names.retain(|name| !matches!(name, ActionName::Checkout | ActionName::Pay | ActionName::ReportPayment));
+    }
+    // Before the delivery, `cancel` does the same.
+    names.retain(|name| *name != ActionName::RefundInFull || line.state == LineState::Delivered);
+    let is_overdue = line.is_overdue(now_ms);
+    // A program may take every listed action, so the old list must not gain one that ends a sale early.
+    let is_new_here = |name: ActionName| match name {
+        ActionName::Cancel => !is_buyer && line.state.is_unpaid() && !is_overdue,
+        ActionName::ConfirmDelivery => line.state == LineState::Delivered,
+        ActionName::RejectPayment => is_pay_step(&view.order, view.line),
+        _ => false,
+    };
+    let first = FIRST_ACTIONS.iter().filter(|(name, ..)| names.contains(name));
+    let later = LATER_ACTIONS.iter().filter(|(name, _)| names.contains(name));
+    let mut available: Vec<_> = first.clone().map(|row| row.2).chain(later.map(|row| row.1)).collect();
+    let is_latest = view.sale.offers.last().is_some_and(|offer| offer.number == line.offer);
+    let can_offer = is_latest && view.is_seller_active && !view.sale.runners_up.is_empty();
+    if !is_buyer && can_offer && (line.state.is_ended() || is_overdue) {
+        available.push(AvailableAction::Offer);
+    }
+    (
+        first.filter(|row| !is_new_here(row.0)).map(|row| row.1).collect(),
+        available,
+    )
+}

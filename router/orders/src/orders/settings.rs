@@ -1,0 +1,165 @@
+//! Seller settings: shipping rates and payment instructions.
+
+use super::OrdersState;
+use auction::{Currency, Id, Money, Reason, Rights};
+use axum::extract::{Path, State};
+use commerce::{
+    Context,
+    orders::terms::{self, ReplaceSettings},
+    processor::listing::check_shipping_rate,
+};
+use router_auth::{AuthUser, Caller};
+use router_core::{
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem},
+        text::invalid,
+    },
+    util::currency::is_iso_4217,
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, sync::Arc};
+use utoipa::ToSchema;
+
+const MAX_RATES: usize = 20;
+const MAX_FEE: Money = 1_000_000_000;
+const MAX_INSTRUCTION_CHARS: usize = 1_000;
+
+/// A seller's shipping fees in one currency, in minor units.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ShippingRate {
+    /// ISO 4217 currency code.
+    #[schema(pattern = "^[A-Z]{3}$")]
+    pub(crate) currency: String,
+    /// The fee for a shipment's first lot.
+    #[schema(maximum = 1_000_000_000)]
+    pub(crate) fee: u64,
+    /// The fee for each further lot.
+    #[schema(maximum = 1_000_000_000)]
+    pub(crate) additional_fee: u64,
+}
+
+/// A seller's settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SellerSettings {
+    /// At most one rate per currency. Shipping is free in other currencies.
+    pub(crate) shipping: Vec<ShippingRate>,
+    /// How to pay the seller directly, such as a bank account. Buyers see it after checkout.
+    #[schema(max_length = 1000)]
+    pub(crate) payment_instructions: String,
+}
+
+impl SellerSettings {
+    pub async fn of(cx: &Context, seller: &Id) -> Result<SellerSettings, Problem> {
+        let stored = terms::SellerSettings::of(cx, seller).await?;
+        let rate = |rate: &terms::ShippingRate| ShippingRate {
+            currency: rate.currency.as_str().into(),
+            fee: rate.fee,
+            additional_fee: rate.additional_fee,
+        };
+        Ok(SellerSettings {
+            shipping: stored.shipping.iter().map(rate).collect(),
+            payment_instructions: stored.payment_instructions,
+        })
+    }
+
+    /// Rejects a currency that ISO 4217 does not list, unless the seller already has a rate in it.
+    async fn check_currencies(&self, cx: &Context, seller: &Id) -> Result<(), Problem> {
+        for rate in self.shipping.iter().filter(|rate| !is_iso_4217(&rate.currency)) {
+            let stored = SellerSettings::of(cx, seller).await?;
+            if stored.shipping.iter().all(|stored| stored.currency != rate.currency) {
+                let cause = format!("{} is not a current ISO 4217 code", rate.currency);
+                return Err(invalid("shipping.currency", &cause));
+            }
+        }
+        Ok(())
+    }
+
+    fn validate(&self) -> Result<(), Problem> {
+        if self.shipping.len() > MAX_RATES {
+            return Err(invalid("shipping", &format!("at most {MAX_RATES} currencies")));
+        }
+        let mut currencies = BTreeSet::new();
+        for rate in &self.shipping {
+            if Currency::parse(&rate.currency).is_none() || !currencies.insert(&rate.currency) {
+                return Err(invalid("shipping.currency", "must be an ISO 4217 code, listed once"));
+            }
+            if rate.fee.max(rate.additional_fee) > MAX_FEE {
+                return Err(invalid("shipping.fee", &format!("at most {MAX_FEE} minor units")));
+            }
+        }
+        let text = &self.payment_instructions;
+        if text.chars().count() > MAX_INSTRUCTION_CHARS || text.chars().any(|c| c.is_control() && !c.is_whitespace()) {
+            let cause = format!("at most {MAX_INSTRUCTION_CHARS} characters, without control characters");
+            return Err(invalid("payment_instructions", &cause));
+        }
+        Ok(())
+    }
+}
+
+/// Get the caller's seller settings.
+#[utoipa::path(get, path = "/api/v1/me/seller-settings", tag = "orders",
+    responses((status = 200, body = SellerSettings), (status = 401, body = Problem)))]
+pub(crate) async fn get_settings(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<SellerSettings>, Problem> {
+    Ok(axum::Json(SellerSettings::of(&state.commerce, &user.id).await?))
+}
+
+/// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid.
+#[utoipa::path(put, path = "/api/v1/me/seller-settings", tag = "orders", request_body = SellerSettings,
+    responses((status = 200, body = SellerSettings), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 422, body = Problem)))]
+pub(crate) async fn put_settings(
+    State(state): State<Arc<OrdersState>>,
+    AuthUser(user): AuthUser,
+    Json(settings): Json<SellerSettings>,
+) -> Result<axum::Json<SellerSettings>, Problem> {
+    state.limits.check_command(&user)?;
+    if !user.rights.has(Rights::SELLER) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the seller role"));
+    }
+    settings.validate()?;
+    settings.check_currencies(&state.commerce, &user.id).await?;
+    let rate = |rate: &ShippingRate| {
+        Some(terms::ShippingRate {
+            currency: Currency::parse(&rate.currency)?,
+            fee: rate.fee,
+            additional_fee: rate.additional_fee,
+        })
+    };
+    let replace = ReplaceSettings {
+        seller: user.id.clone(),
+        shipping: settings.shipping.iter().filter_map(rate).collect(),
+        payment_instructions: settings.payment_instructions.clone(),
+    };
+    for rate in &replace.shipping {
+        check_shipping_rate(&state.commerce, rate.currency, rate.fee, rate.additional_fee)?;
+    }
+    state.commerce.call(&replace).await?;
+    Ok(axum::Json(settings))
+}
+
+/// A seller's shipping rates.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ShippingRates {
+    shipping: Vec<ShippingRate>,
+}
+
+/// Get a seller's shipping rates.
+#[utoipa::path(get, path = "/api/v1/users/{id}/shipping", tag = "orders", params(("id" = String, Path)),
+    responses((status = 200, body = ShippingRates), (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn shipping_rates(
+    State(state): State<Arc<OrdersState>>,
+    Path(id): Path<String>,
+    Peer(peer): Peer,
+    Caller(user): Caller,
+) -> Result<axum::Json<ShippingRates>, Problem> {
+    state.limits.check_read(peer, user.as_ref())?;
+    let seller = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    let shipping = SellerSettings::of(&state.commerce, &seller).await?.shipping;
+    Ok(axum::Json(ShippingRates { shipping }))
+}

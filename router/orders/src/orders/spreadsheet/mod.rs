@@ -1,0 +1,85 @@
+//! Writes tables as CSV or XLSX, a few rows at a time, so that memory use does not grow with the table.
+
+pub(super) mod csv;
+pub(super) mod sales;
+pub(super) mod site_orders;
+pub(super) mod xlsx;
+
+use std::{fmt, io};
+
+/// The currencies whose ISO 4217 exponent is not 2.
+const EXPONENTS: [(u32, &str); 3] = [
+    (0, "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF"),
+    (3, "BHD IQD JOD KWD LYD OMR TND"),
+    (4, "CLF UYW"),
+];
+
+/// A typed value in a table.
+pub(super) enum Cell {
+    Text(String),
+    Time { unix_ms: u64 },
+    Amount(Amount),
+}
+
+/// An amount of money, displayed as a decimal number in major units.
+pub(super) struct Amount {
+    minor_units: u64,
+    exponent: u32,
+}
+
+impl Amount {
+    fn new(minor_units: u64, currency: &str) -> Amount {
+        let mut exponents = EXPONENTS.into_iter();
+        let listed = exponents.find(|(_, codes)| codes.split(' ').any(|code| code == currency));
+        let exponent = listed.map_or(2, |(exponent, _)| exponent);
+        Amount { minor_units, exponent }
+    }
+}
+
+impl fmt::Display for Amount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (unit, width) = (10_u64.pow(self.exponent), self.exponent as usize);
+        match width {
+            0 => write!(f, "{}", self.minor_units),
+            _ => write!(f, "{}.{:0width$}", self.minor_units / unit, self.minor_units % unit),
+        }
+    }
+}
+
+/// Encodes a table in one file format. It does no I/O: the caller takes the bytes.
+pub(super) trait SheetWriter: Sized + Send + 'static {
+    const MEDIA_TYPE: &'static str;
+    const EXTENSION: &'static str;
+
+    /// Starts a file whose first row has these column names.
+    fn new(header: &[&str]) -> io::Result<Self>;
+
+    fn write_row(&mut self, cells: &[Cell]) -> io::Result<()>;
+
+    /// The bytes produced since the last call.
+    fn take_output(&mut self) -> Vec<u8>;
+
+    /// Ends the file and returns its remaining bytes.
+    fn finish(self) -> io::Result<Vec<u8>>;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_web_app_has_the_same_exponents() {
+        let rows = EXPONENTS.map(|(exponent, codes)| format!("  {exponent}: '{codes}',\n"));
+        let table = format!("const MINOR_DIGITS = {{\n{}}};", rows.concat());
+        assert!(
+            include_str!("../../../../web/src/core/money.ts").contains(&table),
+            "{table}"
+        );
+    }
+
+    #[test]
+    fn amounts_are_in_major_units() {
+        let amounts = ["KRW", "USD", "KWD"].map(|currency| Amount::new(12_005, currency).to_string());
+        assert_eq!(amounts, ["12005", "120.05", "12.005"]);
+    }
+}

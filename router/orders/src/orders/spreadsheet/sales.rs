@@ -1,0 +1,83 @@
+//! The columns of the sales export, in every format.
+
+use super::{Amount, Cell};
+use crate::orders::dto::OrderDetails;
+use router_core::util::ids::name_in_guest_id;
+use router_services::fulfillment::address::ShippingAddress;
+
+/// A column's name, and how to get its cell from an order.
+pub(super) type Column = (&'static str, fn(&OrderDetails) -> Cell);
+
+/// Sellers' scripts may depend on the positions, so add new columns at the end.
+const COLUMNS: [Column; 25] = [
+    ("order_number", |order| text(&order.number)),
+    ("date", |order| Cell::Time {
+        unix_ms: order.created_ms,
+    }),
+    ("status", |order| name(order.status)),
+    ("title", |order| text(&order.title)),
+    ("buyer", buyer),
+    ("currency", |order| text(&order.currency)),
+    ("price", |order| amount(order, order.amount)),
+    ("shipping_fee", |order| amount(order, order.shipping_fee)),
+    ("total", |order| amount(order, order.total)),
+    ("recipient", |order| address(order, |to| &to.name)),
+    ("phone", |order| address(order, |to| &to.phone)),
+    ("country", |order| address(order, |to| &to.country)),
+    ("postal_code", |order| address(order, |to| &to.postal_code)),
+    ("region", |order| address(order, |to| &to.region)),
+    ("city", |order| address(order, |to| &to.city)),
+    ("address_line1", |order| address(order, |to| &to.line1)),
+    ("address_line2", |order| address(order, |to| &to.line2)),
+    ("delivery_note", |order| address(order, |to| &to.note)),
+    ("payment_note", |order| optional(order.payment_note.as_deref())),
+    ("carrier", |order| optional(order.carrier.as_deref())),
+    ("tracking_number", |order| optional(order.tracking_number.as_deref())),
+    ("auction", |order| text(&order.auction)),
+    ("combined_with", combined_with),
+    ("state", |order| name(order.state)),
+    ("commission", |order| amount(order, order.commission)),
+];
+
+pub(in crate::orders) fn header() -> Vec<&'static str> {
+    COLUMNS.iter().map(|(name, _)| *name).collect()
+}
+
+pub(in crate::orders) fn row(order: &OrderDetails) -> Vec<Cell> {
+    COLUMNS.iter().map(|(_, cell)| cell(order)).collect()
+}
+
+pub(super) fn text(value: &str) -> Cell {
+    Cell::Text(value.to_owned())
+}
+
+fn optional(value: Option<&str>) -> Cell {
+    text(value.unwrap_or_default())
+}
+
+pub(super) fn amount(order: &OrderDetails, minor_units: u64) -> Cell {
+    Cell::Amount(Amount::new(minor_units, &order.currency))
+}
+
+fn address(order: &OrderDetails, field: fn(&ShippingAddress) -> &str) -> Cell {
+    optional(order.address.as_ref().map(field))
+}
+
+/// The name that an enum value has in the API.
+pub(super) fn name(value: impl serde::Serialize) -> Cell {
+    optional(serde_json::to_value(value).unwrap_or_default().as_str())
+}
+
+/// An order learns a guest's name at checkout. Until then the API gives the id, which contains the name.
+pub(super) fn buyer(order: &OrderDetails) -> Cell {
+    let party = &order.buyer;
+    match name_in_guest_id(&party.id) {
+        Some(name) if party.name == party.id => Cell::Text(name),
+        _ => text(&party.name),
+    }
+}
+
+fn combined_with(order: &OrderDetails) -> Cell {
+    let others = order.combined.iter().filter(|other| **other != order.auction);
+    Cell::Text(others.map(String::as_str).collect::<Vec<_>>().join(" "))
+}

@@ -1,0 +1,96 @@
+//! The routes of orders, what follows a sale, and payments.
+
+use crate::{aftersale::AfterSaleState, orders::OrdersState, payments_api::PaymentsState};
+use router_core::http::route_table::{RouteTable, mount};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+router_auth::feature_routes! {
+    /// The state of this crate's handlers.
+    pub struct OrderRoutes {
+        after_sale: AfterSaleState,
+        orders: OrdersState,
+        payments: PaymentsState,
+    }
+    routes = table;
+}
+
+type Routes = OpenApiRouter<RouteState>;
+
+fn table() -> RouteTable<RouteState> {
+    RouteTable {
+        sharded: order_routes().merge(after_sale_routes()).merge(payment_routes()),
+        ..RouteTable::default()
+    }
+}
+
+/// Routes for checkout, payment and shipping.
+fn order_routes() -> Routes {
+    use crate::orders::{
+        actions, checkout, details, export, guests, handlers, ledger, lists, offers, parcels, settings, staff,
+    };
+    mount(vec![
+        routes!(handlers::order),
+        routes!(handlers::advance),
+        routes!(details::get_order),
+        routes!(details::history),
+        routes!(lists::first_api_list),
+        routes!(lists::purchases),
+        routes!(lists::sales),
+        routes!(offers::sale_terms),
+        routes!(offers::create),
+        routes!(offers::next),
+        routes!(checkout::quote),
+        routes!(checkout::check_out),
+        routes!(actions::act),
+        routes!(actions::mark_paid),
+        routes!(ledger::get),
+        routes!(export::sales_csv),
+        routes!(export::sales_xlsx),
+        routes!(parcels::list::list_parcels),
+        routes!(parcels::sheet::shipping_list),
+        routes!(parcels::recap::show_recap),
+        routes!(settings::get_settings),
+        routes!(settings::put_settings),
+        routes!(settings::shipping_rates),
+        routes!(guests::claim),
+        routes!(staff::report::get),
+        routes!(staff::search::all_orders),
+        routes!(staff::export::orders_csv),
+        routes!(staff::export::orders_xlsx),
+    ])
+}
+
+/// Routes for an order's messages, problems and rating.
+fn after_sale_routes() -> Routes {
+    use crate::aftersale::{disputes, messages, ratings, summary};
+    mount(vec![
+        routes!(summary::get),
+        routes!(messages::list),
+        routes!(messages::send),
+        routes!(messages::mark_read),
+        routes!(messages::report_problem),
+        routes!(messages::list_unread),
+        routes!(ratings::rate),
+        routes!(ratings::reputation),
+        routes!(ratings::recent),
+        routes!(ratings::remove),
+        routes!(disputes::list),
+    ])
+}
+
+/// Routes for saved cards, payout accounts and the card processor.
+fn payment_routes() -> Routes {
+    use crate::payments_api::{payout_account, reconciliation, site, wallet, webhook};
+    mount(vec![
+        routes!(site::get),
+        routes!(webhook::receive),
+        routes!(reconciliation::get),
+        routes!(wallet::get),
+        routes!(wallet::put_address),
+        routes!(wallet::delete_address),
+        routes!(wallet::delete_card),
+        routes!(wallet::start_card_setup),
+        routes!(payout_account::get),
+        routes!(payout_account::start_onboarding),
+    ])
+}

@@ -1,0 +1,145 @@
+//! Who can rate, the seller's totals, and what their public read costs.
+
+use super::{column, deliver, pay, registered_seller, resolve, skip_days};
+use auction::{Id, Rights};
+use futures_util::future::join_all;
+use reqwest::Method;
+use router_testkit::{
+    harness::{TestEdge, TestUser, options},
+    shop::Shop,
+};
+use serde_json::{Value, json};
+
+async fn rate(shop: &Shop, lot: &str, who: &TestUser, stars: u32) -> u16 {
+    let rating = json!({"stars": stars, "comment": format!("{stars} for {lot}")});
+    shop.send(Method::PUT, &format!("orders/{lot}/rating"), who, rating)
+        .await
+        .0
+}
+
+/// Reads the totals through a new edge, which has nothing cached.
+async fn totals(shop: &Shop) -> Value {
+    let edge = TestEdge::over(shop.edge.fake.clone(), options(), |ports| ports).await;
+    edge.get(&format!("/api/v1/sellers/{}/reputation", shop.seller.id))
+        .await
+        .1
+}
+
+#[tokio::test]
+async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_time() {
+    let shop = Shop::at_version(6).await;
+    let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+    shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
+    pay(&shop, "a", ann).await;
+    shop.act("a", seller, "ship", "shipped").await;
+    assert_eq!(rate(&shop, "a", ann, 1).await, 409);
+    shop.act("a", seller, "confirm_delivery", "delivered").await;
+    let operator = &shop.staff(Rights::OPERATOR);
+    for (who, stars, status) in [
+        (seller, 5, 403),
+        (operator, 5, 403),
+        (bob, 1, 404),
+        (ann, 0, 422),
+        (ann, 6, 422),
+    ] {
+        assert_eq!(rate(&shop, "a", who, stars).await, status);
+    }
+    // Neither a dispute nor a refund lets the seller avoid a rating.
+    shop.act("a", seller, "open_dispute", "delivered").await;
+    resolve(&shop, "a", operator, true).await;
+    for lot in ["a", "a", "b"] {
+        assert_eq!(rate(&shop, lot, ann, 1).await, 200);
+    }
+    skip_days(&shop, 29).await;
+    assert_eq!(rate(&shop, "a", ann, 4).await, 200);
+    skip_days(&shop, 1).await;
+    assert_eq!(rate(&shop, "a", ann, 1).await, 409);
+    assert_eq!(shop.get("orders/a/after-sale", ann).await["can_rate"], false);
+    let expected = json!({"sold_count": 0, "rating_count": 1, "average_rating": 4.0});
+    assert_eq!(totals(&shop).await, expected);
+}
+
+#[tokio::test]
+async fn a_seller_cannot_rate_a_sale_to_their_own_guest() {
+    let mut shop = Shop::at_version(6).await;
+    shop.seller = registered_seller(&shop);
+    let guest = &shop.edge.guest("bidder").await;
+    deliver(&shop, "jar", guest).await;
+    shop.ok(Method::POST, "me/guests", &shop.seller, json!({"token": guest.token}))
+        .await;
+    assert_eq!(rate(&shop, "jar", &shop.seller, 5).await, 403);
+}
+
+#[tokio::test]
+async fn staff_remove_a_rating_for_good_but_not_on_their_own_sale() {
+    let shop = Shop::at_version(6).await;
+    let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
+    for (lot, stars) in [("a", 5), ("b", 1), ("c", 2)] {
+        deliver(&shop, lot, ann).await;
+        rate(&shop, lot, ann, stars).await;
+    }
+    assert_eq!(totals(&shop).await["average_rating"], 2.67);
+    let path = format!("sellers/{}/ratings", shop.seller.id);
+    assert_eq!(column(&shop.get(&path, ann).await, "stars"), json!([2, 1, 5]));
+
+    let id = shop.seller.id.clone();
+    let minted = shop
+        .edge
+        .edge
+        .tokens()
+        .mint(&Id::parse(&id).unwrap(), "sue", Rights::OPERATOR);
+    let token = minted.unwrap().0;
+    for (who, status) in [(&TestUser { token, id }, 403), (operator, 204), (operator, 204)] {
+        assert_eq!(
+            shop.send(Method::DELETE, "admin/orders/b/rating", who, json!({}))
+                .await
+                .0,
+            status
+        );
+    }
+    assert_eq!(rate(&shop, "b", ann, 1).await, 409);
+    let ratings = shop.get(&path, ann).await;
+    assert_eq!(column(&ratings, "comment"), json!(["2 for c", "5 for a"]));
+    assert!(!ratings.to_string().contains(&ann.id));
+    let expected = json!({"sold_count": 3, "rating_count": 2, "average_rating": 3.5});
+    assert_eq!(totals(&shop).await, expected);
+}
+
+#[tokio::test]
+async fn the_sold_count_includes_migrated_lots_and_loses_refunded_ones() {
+    let shop = Shop::at_version(5).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    for lot in ["old", "unpaid"] {
+        shop.sell(lot, ann).await;
+    }
+    pay(&shop, "old", ann).await;
+    shop.edge.fake.upgrade();
+    shop.edge.fake.finish_jobs().await;
+    skip_days(&shop, 1).await;
+    assert_eq!(totals(&shop).await, json!({"sold_count": 1, "rating_count": 0}));
+    shop.sell("new", ann).await;
+    pay(&shop, "new", ann).await;
+    shop.act("new", ann, "open_dispute", "paid").await;
+    assert_eq!(totals(&shop).await["sold_count"], 2);
+    for _ in 0..2 {
+        shop.act("old", seller, "cancel", "canceled").await;
+    }
+    assert_eq!(totals(&shop).await["sold_count"], 1);
+}
+
+#[tokio::test]
+async fn an_audience_costs_the_shard_as_much_as_one_viewer() {
+    let edge = TestEdge::new().await;
+    let reads_for = async |seller: &str, viewers: usize, status: u16| {
+        let (before, path) = (edge.fake.record_reads(), format!("/api/v1/sellers/{seller}/reputation"));
+        let responses = join_all((0..viewers).map(|_| edge.get(&path))).await;
+        assert!(responses.iter().all(|response| response.0 == status));
+        edge.fake.record_reads() - before
+    };
+    let one = reads_for("guest-a", 1, 200).await;
+    assert!(one > 0);
+    assert_eq!(reads_for("guest-b", 40, 200).await, one);
+    let before = edge.fake.accounts.command_count();
+    reads_for("m-nobody", 40, 404).await;
+    assert_eq!(edge.fake.accounts.command_count() - before, 1);
+}

@@ -1,0 +1,12 @@
+//! Checkout, payments, shipping, and what follows a sale.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+mod aftersale;
+mod checkout;
+mod legacy_payments;
+mod order_rules;
+mod order_table;
+mod payments;
+mod staff;
+mod webhooks;

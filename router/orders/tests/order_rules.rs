@@ -1,0 +1,287 @@
+//! What happens when a sale goes wrong: changed terms, stale confirmations, defaults, bans, erasure and an upgrade.
+
+use auction::Rights;
+use reqwest::Method;
+use router::{Options, WebhookConfig};
+use router_testkit::{
+    harness::{item, options, send_json},
+    shop::{STREET, Shop, address},
+};
+use serde_json::{Value, json};
+
+const DAY_MS: u64 = 86_400_000;
+
+#[tokio::test]
+async fn shipping_and_commission_are_frozen_when_a_lot_starts() {
+    let options = Options {
+        orders: router::OrderOptions {
+            commission_bps: 1_000,
+            ..Default::default()
+        },
+        ..options()
+    };
+    let shop = Shop::with(6, options, WebhookConfig::default()).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    shop.edge.live(seller, "jar").await;
+    shop.skip(1).await;
+    let rate = json!({"currency": "KRW", "fee": 300_000, "additional_fee": 0});
+    let settings = json!({"shipping": [rate], "payment_instructions": ""});
+    shop.ok(Method::PUT, "me/seller-settings", seller, settings).await;
+    let terms = shop.edge.get("/api/v1/auctions/jar/sale-terms").await.1;
+    let shown = json!([terms["shipping_fee"], terms["commission_bps"], terms["frozen"]]);
+    assert_eq!(shown, json!([3_000, 1_000, true]));
+    shop.win("jar", ann).await;
+    assert_eq!(shop.check_out("jar", ann).await["amount_due"], 4_000);
+    shop.act("jar", seller, "confirm_payment", "paid").await;
+    let expected =
+        json!({"seller_cash": 4_000, "sales": -1_000, "shipping": -3_000, "commission": 100, "commission_owed": -100});
+    assert_eq!(shop.balances().await, expected);
+}
+
+#[tokio::test]
+async fn a_confirmation_fails_if_the_buyer_has_added_a_lot() {
+    let shop = Shop::at_version(6).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
+    shop.check_out("a", ann).await;
+    let both = json!({"address": address(), "lots": ["b"]});
+    shop.ok(Method::PUT, "orders/a/checkout", ann, both).await;
+    let confirm = async |amount: Option<u64>| {
+        let request = json!({"action": "confirm_payment", "amount": amount});
+        shop.post("orders/a/actions", seller, request).await
+    };
+    assert_eq!(confirm(Some(4_000)).await["code"], "stale");
+    assert_eq!(confirm(None).await["code"], "stale");
+    assert_eq!(confirm(Some(5_500)).await["status"], "paid");
+    assert_eq!(shop.get("orders/b", ann).await["status"], "paid");
+}
+
+#[tokio::test]
+async fn settling_one_lot_confirms_no_other() {
+    let shop = Shop::at_version(6).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
+    let both = json!({"address": address(), "lots": ["b"]});
+    shop.ok(Method::PUT, "orders/a/checkout", ann, both).await;
+    shop.ok(Method::POST, "auctions/a/order", ann, json!({"step": "pay"}))
+        .await;
+    shop.ok(Method::POST, "auctions/a/order", seller, json!({"step": "settle"}))
+        .await;
+    let other = shop.get("orders/b", seller).await;
+    assert_eq!(
+        json!([other["state"], other["amount_due"]]),
+        json!(["payment_reported", 1_500])
+    );
+}
+
+#[tokio::test]
+async fn a_delayed_repeat_does_not_reach_the_next_offer() {
+    let shop = Shop::at_version(6).await;
+    let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+    shop.sell_over("jar", ann, bob).await;
+    let cancel = async || {
+        let request = shop.edge.http.post(shop.edge.url("/api/v1/orders/jar/actions"));
+        let request = request.bearer_auth(&seller.token).header("idempotency-key", "k");
+        send_json(request.json(&json!({"action": "cancel"}))).await.1["offer"].clone()
+    };
+    assert_eq!(cancel().await, 1);
+    shop.ok(Method::POST, "orders/jar/offers", seller, json!({"offer": 2}))
+        .await;
+    assert_eq!(cancel().await, 1);
+    assert_eq!(shop.get("orders/jar", bob).await["state"], "awaiting_checkout");
+}
+
+#[tokio::test]
+async fn of_two_conflicting_actions_one_fails() {
+    let shop = Shop::at_version(6).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    for round in 0..10 {
+        let lot = format!("lot{round}");
+        shop.sell(&lot, ann).await;
+        shop.check_out(&lot, ann).await;
+        let path = format!("orders/{lot}/actions");
+        let send = |who, action| shop.send(Method::POST, &path, who, json!({"action": action}));
+        let (cancel, report) = tokio::join!(send(seller, "cancel"), send(ann, "report_payment"));
+        assert_eq!(cancel.0 + report.0, 200 + 409, "{cancel:?} {report:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_second_chance_offer_keeps_the_paid_order() {
+    let shop = Shop::at_version(6).await;
+    let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+    shop.sell_over("jar", ann, bob).await;
+    shop.check_out("jar", ann).await;
+    shop.act("jar", seller, "confirm_payment", "paid").await;
+    shop.act("jar", seller, "cancel", "canceled").await;
+    assert_eq!(shop.get("orders/jar/offers/next", seller).await["amount"], 1_000);
+    for _ in 0..2 {
+        let offer = shop.post("orders/jar/offers", seller, json!({"offer": 2})).await;
+        assert_eq!(
+            json!([offer["offer"], offer["buyer"]["name"]]),
+            json!([2, "bob"]),
+            "{offer}"
+        );
+    }
+    shop.edge.fake.finish_jobs().await;
+    let first = &shop.get("me/purchases", ann).await["items"][0];
+    assert!(first["state"] == "refund_due" && first["paid_ms"].is_u64(), "{first}");
+    assert_eq!(shop.get("me/sales", seller).await["items"].as_array().unwrap().len(), 2);
+    assert_eq!(
+        shop.send(Method::GET, "orders/jar?offer=1", bob, json!({})).await.0,
+        404
+    );
+    assert_eq!(shop.balances().await["refunds_owed"], -4_100);
+
+    let late = json!({"reference": "from the first buyer"});
+    let operator = shop.staff(Rights::OPERATOR);
+    assert_eq!(
+        shop.post("admin/orders/jar/mark-paid", &operator, late).await["code"],
+        "stale"
+    );
+    let refunded = shop.post(
+        "orders/jar/actions?offer=1",
+        seller,
+        json!({"action": "confirm_refund"}),
+    );
+    assert_eq!(refunded.await["state"], "refunded");
+    let history = shop.get("orders/jar/history", ann).await;
+    let events: Vec<_> = history["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| &item["event"])
+        .collect();
+    assert_eq!(
+        json!(events),
+        json!(["created", "checked_out", "paid", "canceled", "refunded"])
+    );
+}
+
+#[tokio::test]
+async fn an_unpaid_order_expires_and_an_old_address_is_erased() {
+    let shop = Shop::at_version(6).await;
+    let (seller, guest) = (&shop.seller, &shop.edge.guest("bidder").await);
+    for lot in ["unpaid", "paid"] {
+        shop.sell(lot, guest).await;
+        shop.check_out(lot, guest).await;
+    }
+    shop.act("paid", seller, "confirm_payment", "paid").await;
+    shop.skip(DAY_MS).await;
+    assert_eq!(shop.get("orders/unpaid", seller).await["state"], "awaiting_payment");
+    shop.skip(DAY_MS).await;
+    assert_eq!(shop.get("orders/unpaid", seller).await["cancel_reason"], "expired");
+    shop.skip(179 * DAY_MS).await;
+    assert!(!shop.stores(STREET));
+
+    // A tracking number that is entered afterwards has its own retention period.
+    shop.act("paid", seller, "ship", "shipped").await;
+    assert!(shop.stores("6889-1234"));
+    shop.skip(181 * DAY_MS).await;
+    assert!(!shop.stores("6889-1234"));
+}
+
+#[tokio::test]
+async fn a_seller_cannot_erase_an_account_with_open_sales() {
+    let shop = Shop::at_version(6).await.with_registered_seller();
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    let erase = async || shop.send(Method::DELETE, "me", seller, json!({})).await.0;
+    shop.edge.live(seller, "jar").await;
+    assert_eq!(erase().await, 409);
+    shop.win("jar", ann).await;
+    shop.check_out("jar", ann).await;
+    shop.act("jar", seller, "confirm_payment", "paid").await;
+    shop.act("jar", seller, "cancel", "canceled").await;
+    assert_eq!(erase().await, 409, "a refund is due");
+    shop.act("jar", seller, "confirm_refund", "canceled").await;
+    let show = shop.post("shows", seller, json!({"title": "Pottery"})).await;
+    assert_eq!(erase().await, 204);
+    let show = shop.get(&format!("shows/{}", show["id"].as_str().unwrap()), ann).await;
+    assert_eq!(show["phase"], "ended");
+}
+
+#[tokio::test]
+async fn a_banned_seller_stops_selling() {
+    let shop = Shop::at_version(6).await.with_registered_seller();
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    let settings = json!({"shipping": [], "payment_instructions": "Bank 123-456"});
+    shop.ok(Method::PUT, "me/seller-settings", seller, settings).await;
+    for lot in ["unpaid", "reported"] {
+        shop.sell(lot, ann).await;
+        shop.check_out(lot, ann).await;
+    }
+    shop.act("reported", ann, "report_payment", "payment_reported").await;
+    shop.ok(Method::POST, "auctions", seller, item("running")).await;
+    shop.ok(Method::POST, "auctions/running/start", seller, json!({})).await;
+    let (path, operator) = (format!("admin/users/{}", seller.id), shop.staff(Rights::OPERATOR));
+    shop.ok(Method::PUT, &path, &operator, json!({"blocked": "fraud"}))
+        .await;
+    shop.edge.fake.finish_jobs().await;
+    assert_eq!(shop.get("auctions/running", ann).await["outcome"], "cancelled");
+    assert_eq!(
+        shop.get("orders/unpaid", ann).await["cancel_reason"],
+        "seller_unavailable"
+    );
+    let order = shop.get("orders/reported", ann).await;
+    assert_eq!(
+        json!([order["seller_active"], order["payment_instructions"]]),
+        json!([false, null])
+    );
+}
+
+#[tokio::test]
+async fn the_first_api_refuses_a_claimed_guest() {
+    let shop = Shop::at_version(6).await;
+    let (guest, ann) = (&shop.edge.guest("bidder").await, &shop.edge.member("ann"));
+    shop.sell("jar", guest).await;
+    shop.ok(Method::POST, "me/guests", ann, json!({"token": guest.token}))
+        .await;
+    let decline = |who| shop.post("auctions/jar/order", who, json!({"step": "decline"}));
+    assert_eq!(decline(guest).await["code"], "not_sold");
+    assert_eq!(decline(ann).await["stage"], "free");
+}
+
+#[tokio::test]
+async fn orders_keep_their_state_across_the_upgrade() {
+    let shop = Shop::at_version(5).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
+    shop.sell("untouched", ann).await;
+    let both = json!({"address": address(), "lots": ["b"]});
+    shop.ok(Method::PUT, "orders/a/checkout", ann, both).await;
+    shop.act("a", ann, "report_payment", "payment_reported").await;
+    let refused = shop
+        .post("orders/a/actions", ann, json!({"action": "open_dispute"}))
+        .await;
+    assert!(
+        refused["detail"].as_str().unwrap().contains("cluster version 6"),
+        "{refused}"
+    );
+    let mut before = shop.get("orders/b", seller).await;
+
+    shop.edge.fake.upgrade();
+    let mut after = shop.get("orders/b", seller).await;
+    (before["available_actions"], after["available_actions"]) = (Value::Null, Value::Null);
+    assert_eq!(after, before);
+    shop.act("b", seller, "confirm_payment", "paid").await;
+    assert_eq!(shop.get("orders/a", ann).await["status"], "paid");
+
+    // The scan finds the sale that no request has named, and gives it no deadline.
+    shop.edge.fake.finish_jobs().await;
+    shop.skip(30 * DAY_MS).await;
+    assert_eq!(
+        shop.get("me/purchases", ann).await["items"].as_array().unwrap().len(),
+        3
+    );
+    let expected = json!({"receivable": 1_000, "seller_cash": 5_500, "sales": -3_000, "shipping": -3_500});
+    assert_eq!(shop.balances().await, expected);
+    assert_eq!(
+        shop.get("me/export", ann).await["checkouts"].as_array().unwrap().len(),
+        2
+    );
+
+    shop.act("a", seller, "ship", "shipped").await;
+    shop.ok(Method::DELETE, "me", ann, json!({})).await;
+    shop.edge.fake.finish_jobs().await;
+    assert!(!shop.stores(STREET));
+}

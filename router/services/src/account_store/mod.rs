@@ -1,0 +1,61 @@
+//! Access to user accounts for all features: commands at the account's shard, cached display names, and each user's
+//! index of auctions.
+
+mod auction_index;
+pub mod handles;
+mod name_cache;
+
+use auction::{Id, Reason, Rights};
+pub use auction_index::IndexQueue;
+use marketplace::account::{self, Account, AccountOp};
+use name_cache::NameCache;
+use router_auth::{User, rate_limits::RateLimits};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    ports::Accounts,
+    routing::ShardRouter,
+};
+use std::sync::Arc;
+
+/// The edge's client of the accounts in the shards.
+pub struct AccountStore {
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub port: Arc<dyn Accounts>,
+    pub names: NameCache,
+    /// Pending and recent updates to users' auction indexes.
+    pub index_queue: IndexQueue,
+}
+
+impl AccountStore {
+    /// Runs an account command or query at the leader of the account's shard.
+    pub async fn command(&self, account: &Id, command: account::AccountOp) -> Result<Arc<account::Account>, Problem> {
+        let shard = self.routes.shard_of(account);
+        let response = self.routes.at_leader(shard, |node| {
+            let command = command.clone();
+            async move { self.port.account_command(node, shard, account, command).await }
+        });
+        response.await?.map_err(|refusal| match refusal {
+            account::AccountError::NotFound => Problem::edge(EdgeCode::NoAccount),
+            account::AccountError::SessionEnded | account::AccountError::TokenReused => {
+                Problem::edge(EdgeCode::SessionEnded)
+            }
+            account::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
+            account::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
+            account::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
+            account::AccountError::TooMany => {
+                let most = format!("at most {} linked identities", account::LINKS_MAX);
+                Problem::reason(Reason::Invalid).with_detail(most)
+            }
+        })
+    }
+
+    /// Runs a rate-limited command on the caller's own account.
+    pub async fn own_command(&self, user: &User, command: AccountOp) -> Result<Arc<Account>, Problem> {
+        self.limits.check_command(user)?;
+        if !user.rights.has(Rights::MEMBER) {
+            return Err(Problem::reason(Reason::Auth).with_detail("guests have no account"));
+        }
+        self.command(&user.id, command).await
+    }
+}

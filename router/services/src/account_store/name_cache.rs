@@ -1,0 +1,60 @@
+//! A TTL cache of registered users' display names, filled from the accounts' shards.
+
+use super::AccountStore;
+use auction::Id;
+use futures_util::{StreamExt, stream};
+use marketplace::account::AccountOp;
+use quick_cache::sync::Cache;
+use router_core::{http::problem::Problem, util::ids::is_registered};
+use std::{
+    collections::BTreeMap,
+    future,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+const TTL: Duration = Duration::from_secs(300);
+const MAX_CONCURRENT_LOOKUPS: usize = 8;
+
+#[derive(Clone)]
+pub struct CachedName {
+    /// `None` if the account does not exist.
+    name: Option<String>,
+    at: Instant,
+}
+
+pub(crate) type NameCache = Cache<Id, CachedName>;
+
+impl AccountStore {
+    /// A registered user's display name, or `None` if there is no such account.
+    pub async fn name_of(&self, id: &Id) -> Result<Option<String>, Problem> {
+        if let Some(cached) = self.names.get(id).filter(|cached| cached.at.elapsed() < TTL) {
+            return Ok(cached.name);
+        }
+        let name = match self.command(id, AccountOp::Read).await {
+            Ok(account) => Some(account.name.clone()),
+            Err(Problem { code: "no_account", .. }) => None,
+            Err(problem) => return Err(problem),
+        };
+        self.cache_name(id, name.clone());
+        Ok(name)
+    }
+
+    /// Display names by id. Omits guests and failed lookups.
+    pub async fn names_of(self: &Arc<AccountStore>, ids: impl IntoIterator<Item = Id>) -> BTreeMap<String, String> {
+        let lookups = ids.into_iter().filter(is_registered).map(|id| {
+            let store = self.clone();
+            async move { Some((String::from(&id), store.name_of(&id).await.ok()??)) }
+        });
+        let found = stream::iter(lookups)
+            .buffer_unordered(MAX_CONCURRENT_LOOKUPS)
+            .filter_map(future::ready);
+        found.collect().await
+    }
+
+    /// Caches a new name, or `None` for a deleted account. Other edges see the change when their entry expires.
+    pub fn cache_name(&self, id: &Id, name: Option<String>) {
+        let at = Instant::now();
+        self.names.insert(id.clone(), CachedName { name, at });
+    }
+}

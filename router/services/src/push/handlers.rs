@@ -1,0 +1,88 @@
+//! Endpoints that manage a browser's Web Push subscription.
+
+use super::PushService;
+use auction::Reason;
+use axum::{extract::State, http::StatusCode};
+use marketplace::account::{AccountOp, PushSubscription};
+use router_auth::{AuthUser, refresh_token::RefreshToken};
+use router_core::http::{
+    Json,
+    problem::{EdgeCode, Problem},
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// The cluster's VAPID public key.
+#[derive(Serialize, ToSchema)]
+#[schema(as = PushKey)]
+pub(crate) struct KeyBody {
+    /// An `applicationServerKey`: an uncompressed point in base64url.
+    key: String,
+}
+
+/// Get the key for push subscriptions. Returns 404 if push is disabled.
+#[utoipa::path(get, path = "/api/v1/push", tag = "push",
+    responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
+pub(crate) async fn key(State(state): State<Arc<PushService>>) -> Result<axum::Json<KeyBody>, Problem> {
+    let key = state.sender.key().ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
+    Ok(axum::Json(KeyBody { key }))
+}
+
+/// A browser's `PushSubscription`.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = PushSubscription)]
+pub(crate) struct Subscription {
+    /// The push service URL.
+    endpoint: String,
+    /// The browser's public key, in base64url.
+    p256dh: String,
+    /// The authentication secret, in base64url.
+    auth: String,
+    /// The key from `GET /api/v1/push` that the subscription was created with.
+    server_key: String,
+}
+
+/// The push subscription of one session.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = PushRequest)]
+pub(crate) struct SubscribeRequest {
+    /// The session's refresh token, which identifies the browser. It is not consumed.
+    #[serde(alias = "key")]
+    refresh_token: String,
+    /// `null` unsubscribes.
+    to: Option<Subscription>,
+}
+
+/// Subscribe this session to push notifications about the caller's auctions, until it logs out.
+#[utoipa::path(put, path = "/api/v1/me/push", tag = "push", request_body = SubscribeRequest,
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn subscribe(
+    State(state): State<Arc<PushService>>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<SubscribeRequest>,
+) -> Result<StatusCode, Problem> {
+    let refresh_token = RefreshToken::parse(&state.signer, &request.refresh_token)?;
+    if refresh_token.account != user.id {
+        return Err(Problem::edge(EdgeCode::SessionEnded));
+    }
+    let to = request.to.map(|to| PushSubscription {
+        endpoint: to.endpoint,
+        key: to.p256dh,
+        auth: to.auth,
+        vapid_key: to.server_key,
+    });
+    if to.as_ref().is_some_and(|to| !state.sender.accepts(to)) {
+        let why = "to: must be a subscription with this cluster's key at an allowed push service";
+        return Err(Problem::reason(Reason::Invalid).with_detail(why));
+    }
+    let session = refresh_token.session;
+    state
+        .accounts
+        .own_command(&user, AccountOp::SetPush { session, to })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}

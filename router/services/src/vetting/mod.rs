@@ -1,0 +1,10 @@
+//! The edge's part in deciding who may bid. The shard enforces it (`auction::Vetting`), see `docs/api/bidders.md`.
+//!
+//! - `levels` turns a seller's choice and the operator's policy into a lot's terms.
+//! - `standing` summarizes a bidder's wallet and history for their access token.
+//! - `names` keeps guests from posing as the seller.
+
+pub mod gate;
+pub mod levels;
+pub mod names;
+pub mod standing;

@@ -1,0 +1,72 @@
+//! The routes of shows, search and the public pages.
+
+use crate::{public_pages::PublicPagesState, search::SearchState, shows::ShowsState};
+use router_core::http::route_table::{RouteTable, mount};
+use router_live::{auctions::AuctionsState, chat::service::ChatService};
+use router_media::video::VideoState;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+router_auth::feature_routes! {
+    /// The state of this crate's handlers.
+    pub struct ShowRoutes {
+        auctions: AuctionsState,
+        chat: ChatService,
+        public_pages: PublicPagesState,
+        search: SearchState,
+        shows: ShowsState,
+        video: VideoState,
+    }
+    routes = table;
+}
+
+type Routes = OpenApiRouter<RouteState>;
+
+fn table() -> RouteTable<RouteState> {
+    RouteTable {
+        sharded: show_routes().merge(discovery_routes()),
+        ..RouteTable::default()
+    }
+}
+
+/// Routes for shows and their lots.
+fn show_routes() -> Routes {
+    use crate::shows::{batches, handlers, lot_details, lots, stage};
+    mount(vec![
+        routes!(handlers::list),
+        routes!(handlers::create),
+        routes!(handlers::get),
+        routes!(handlers::edit),
+        routes!(handlers::end),
+        routes!(handlers::of_auction),
+        routes!(batches::add),
+        routes!(lot_details::get),
+        routes!(lots::add),
+        routes!(lots::reorder),
+        routes!(lots::remove),
+        routes!(lots::next),
+        routes!(lots::skip),
+        routes!(lots::requeue),
+        routes!(lots::relist),
+        routes!(stage::create_stream_key),
+        routes!(stage::encoder_status),
+        routes!(stage::chat),
+        routes!(stage::chat_settings),
+        routes!(stage::moderate),
+        routes!(stage::set_bidder_status),
+    ])
+}
+
+/// Routes for search, and for the public pages whose responses a CDN may share.
+fn discovery_routes() -> Routes {
+    use crate::{
+        public_pages::{home, show_search, snapshot},
+        search,
+    };
+    mount(vec![
+        routes!(search::handlers::search),
+        routes!(search::handlers::history),
+        routes!(home::home),
+        routes!(show_search::search),
+        routes!(snapshot::snapshot),
+    ])
+}

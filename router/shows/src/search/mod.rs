@@ -1,0 +1,32 @@
+//! Auction listing and search across all shards and the archive.
+
+pub(crate) mod active_cache;
+pub(crate) mod handlers;
+pub mod scatter_gather;
+
+use active_cache::ActiveCache;
+use handlers::SearchCache;
+use quick_cache::sync::Cache;
+use router_auth::rate_limits::RateLimits;
+use router_core::{options::Options, ports::Chats, routing::ShardRouter};
+use router_live::auctions::lists::AuctionLists;
+use std::sync::Arc;
+
+/// State of the search endpoints.
+pub struct SearchState {
+    pub options: Arc<Options>,
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub auction_lists: Arc<AuctionLists>,
+    pub archive: Option<archive::Archive>,
+    /// Reads other nodes' archives.
+    pub chats: Arc<dyn Chats>,
+    /// Cached search results.
+    pub searches: SearchCache,
+    /// Live and scheduled auctions, in the form that search needs.
+    pub active_cache: ActiveCache,
+    /// Admits one long scan at a time.
+    pub scan_permits: tokio::sync::Semaphore,
+    /// Cached JSON of closed auctions that only other nodes store.
+    pub closed_bodies: Cache<String, String>,
+}

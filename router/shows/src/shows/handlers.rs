@@ -1,0 +1,219 @@
+//! Endpoints that create, read, edit and end a show.
+
+use super::{ShowPath, ShowsState};
+use auction::{Id, Reason, Rights, rules::terms::TITLE_MAX};
+use axum::{
+    extract::{Query, State, rejection::QueryRejection},
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use commerce::{
+    ids::ShowId,
+    shows::{self, Show, ShowDetails},
+};
+use router_auth::{AuthUser, Caller};
+use router_core::{
+    http::{
+        AuctionPath, IdempotencyKey, Json, Peer,
+        problem::{EdgeCode, Problem},
+        query,
+    },
+    util::time::wall_ms,
+};
+use router_live::auctions::{
+    commands::check_start_time,
+    new_id::{IdKind, ShardQuery, new_id},
+};
+use router_services::vetting::{gate, levels};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+/// Maximum length of a description, in characters.
+const DESCRIPTION_MAX: usize = 1_000;
+
+/// A show's details.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = NewShow)]
+pub(crate) struct ShowInput {
+    /// A single line.
+    #[schema(
+        min_length = 1,
+        max_length = 120,
+        pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$"
+    )]
+    title: String,
+    #[serde(default)]
+    #[schema(max_length = 1000, pattern = r"^[^\x00-\x08\x0b-\x1f\x7f-\x9f]*$")]
+    description: String,
+    /// The announced start in Unix milliseconds, which lists the show as upcoming. Nothing starts automatically.
+    #[schema(maximum = 253402300799999_u64)]
+    start_at_ms: Option<u64>,
+    /// The weakest bidder level of the lots that are added from now on. Not stored below cluster version 6.
+    bidder_level: Option<api::BidderLevel>,
+    /// The id of one of the `categories` in `GET /api/v1/site`, or empty for none. An edit that omits it keeps the
+    /// current one. Not stored below cluster version 6.
+    #[schema(pattern = "^[a-z0-9-]{0,32}$")]
+    category: Option<String>,
+}
+
+impl ShowInput {
+    fn details(self, state: &ShowsState) -> Result<ShowDetails, Problem> {
+        let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let (title, description) = (self.title, self.description);
+        if title.trim().is_empty() || title.chars().count() > TITLE_MAX || title.contains(char::is_control) {
+            return invalid("title: one line of 1 to 120 characters");
+        }
+        let is_forbidden = |c: char| c.is_control() && c != '\n' && c != '\t';
+        if description.chars().count() > DESCRIPTION_MAX || description.contains(is_forbidden) {
+            return invalid("description: at most 1,000 characters, without control characters");
+        }
+        self.start_at_ms.map(check_start_time).transpose()?;
+        if let Some(level) = self.bidder_level {
+            levels::check(&state.auctions.options, &state.commerce, level)?;
+        }
+        Ok(ShowDetails {
+            bidder_level: self.bidder_level.filter(|_| state.commerce.has_outbox()),
+            category: self.category.filter(|id| !id.is_empty() && state.commerce.has_outbox()),
+            title,
+            description,
+            start_at_ms: self.start_at_ms,
+        })
+    }
+}
+
+/// A show may keep its `current` category after the operator has removed it.
+async fn check_category(state: &ShowsState, details: &ShowDetails, current: Option<&str>) -> Result<(), Problem> {
+    if let Some(category) = details.category.as_deref().filter(|id| Some(*id) != current) {
+        commerce::site::check_category(&state.commerce, category).await?;
+    }
+    Ok(())
+}
+
+/// Create a show. Its lobby is open at once to anyone who has the link.
+#[utoipa::path(post, path = "/api/v1/shows", tag = "shows", request_body = ShowInput,
+    params(("Idempotency-Key" = Option<String>, Header), ShardQuery),
+    responses((status = 201, body = api::Show), (status = 400, body = Problem), (status = 401, body = Problem),
+        (status = 403, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn create(
+    State(state): State<Arc<ShowsState>>,
+    AuthUser(user): AuthUser,
+    IdempotencyKey(key): IdempotencyKey,
+    params: Result<Query<ShardQuery>, QueryRejection>,
+    Json(input): Json<ShowInput>,
+) -> Result<Response, Problem> {
+    if !user.rights.has(Rights::SELLER) {
+        return Err(Problem::reason(Reason::Auth).with_detail("only sellers create shows"));
+    }
+    state.auctions.limits.check_command(&user)?;
+    gate::require_may_list(&state.commerce, &user).await?;
+    let details = input.details(&state)?;
+    check_category(&state, &details, None).await?;
+    let (map, shard) = (state.auctions.routes.map(), query(params)?.shard);
+    let id = new_id(&map, IdKind::Show, &user.id, key.as_ref(), shard)?;
+    let id = ShowId::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let new = Show::new(id, user.id.clone(), details, wall_ms());
+    let show = Box::pin(shows::create(&state.commerce, new)).await?;
+    let location = format!("/api/v1/shows/{}", show.id);
+    let body = state.respond(show).await?;
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
+}
+
+/// Get a show with its lots.
+#[utoipa::path(get, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<ShowsState>>,
+    ShowPath(id): ShowPath,
+) -> Result<axum::Json<api::Show>, Problem> {
+    state.show_directory.get(&id).await.map(axum::Json)
+}
+
+/// Get the show of which an auction is a lot.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/show", tag = "shows", params(("id" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
+pub(crate) async fn of_auction(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(auction): AuctionPath,
+) -> Result<axum::Json<api::Show>, Problem> {
+    let show = shows::show_of(&state.commerce, &auction).await?;
+    let missing = || Problem::reason(Reason::NotFound).with_detail("the auction is not in a show");
+    state.respond(show.ok_or_else(missing)?).await
+}
+
+/// The seller whose shows to list.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct SellerQuery {
+    /// A user id. The default is the caller.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    seller: Option<String>,
+}
+
+/// A seller's shows.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ShowList {
+    items: Vec<api::Show>,
+}
+
+/// List a seller's latest 50 shows, newest first. Most lots lack their `cover` and `winner_name`.
+#[utoipa::path(get, path = "/api/v1/shows", tag = "shows", params(SellerQuery),
+    responses((status = 200, body = ShowList), (status = 400, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<ShowsState>>,
+    Peer(peer): Peer,
+    Caller(caller): Caller,
+    params: Result<Query<SellerQuery>, QueryRejection>,
+) -> Result<axum::Json<ShowList>, Problem> {
+    state.auctions.limits.check_read(peer, caller.as_ref())?;
+    let invalid = || Problem::edge(EdgeCode::BadRequest).with_detail("seller: must be a user id");
+    let seller = match (query(params)?.seller, caller) {
+        (Some(seller), _) => Id::parse(&seller).ok_or_else(invalid)?,
+        (None, Some(caller)) => caller.id,
+        (None, None) => return Err(Problem::unauthenticated("name a seller, or send a bearer token")),
+    };
+    let items = state.show_directory.of_seller(&seller).await?;
+    Ok(axum::Json(ShowList { items }))
+}
+
+/// Replace a show's title, description, announced start and bidder level, and its category if one is given.
+#[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn edit(
+    State(state): State<Arc<ShowsState>>,
+    ShowPath(id): ShowPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<ShowInput>,
+) -> Result<axum::Json<api::Show>, Problem> {
+    // Clients that predate categories must not clear one.
+    let keeps_category = input.category.is_none();
+    let details = input.details(&state)?;
+    let current = state.authorize(&id, &user, "edit").await?.value.details.category;
+    check_category(&state, &details, current.as_deref()).await?;
+    let edit = |show: &mut Show| {
+        let mut details = details.clone();
+        if keeps_category {
+            details.category.clone_from(&show.details.category);
+        }
+        show.edit(details, shows::limits(&state.commerce))
+    };
+    state.respond(shows::update(&state.commerce, &id, edit).await?).await
+}
+
+/// End a show. Its stream stops, and its waiting lots become ordinary drafts. The seller must wait for a running lot or
+/// cancel it first. An operator's request cancels it.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/end", tag = "shows", params(("id" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn end(
+    State(state): State<Arc<ShowsState>>,
+    ShowPath(id): ShowPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<api::Show>, Problem> {
+    let show = state.authorize(&id, &user, "end").await?.value;
+    let cancels_lot = show.seller != user.id;
+    state
+        .respond(Box::pin(shows::end(&state.commerce, show, cancels_lot)).await?)
+        .await
+}

@@ -1,0 +1,320 @@
+//! Endpoints that change a show's queue and start its next lot. All can be repeated safely.
+
+use super::{ShowPath, ShowsState};
+use api::LotStatus;
+use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Phase, Reason, Rights};
+use axum::{
+    extract::{FromRequestParts, Path, State},
+    http::request::Parts,
+};
+use commerce::{
+    ids::{RoomId, ShowId, stable_hash},
+    shows::{self, After, Lot, Show},
+};
+use futures_util::future::{join, try_join};
+use router_auth::AuthUser;
+use router_core::{
+    http::{IdempotencyKey, Json, problem::Problem},
+    ports::Freshness,
+    routing::RouteError,
+    util::time::wall_ms,
+};
+use router_live::auctions::{
+    commands::require_seller,
+    new_id::{IdKind, new_id},
+};
+use router_services::vetting::{gate, levels};
+use serde::{Deserialize, Deserializer};
+use std::sync::Arc;
+use utoipa::{
+    ToSchema,
+    openapi::{ArrayBuilder, ObjectBuilder, Type},
+};
+
+type ShowResponse = Result<axum::Json<api::Show>, Problem>;
+
+/// The show and the lot in the path. A malformed id is a 404.
+pub(crate) struct LotPath(ShowId, AuctionId);
+
+impl<S: Send + Sync> FromRequestParts<S> for LotPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<LotPath, Problem> {
+        let path = Path::<(String, String)>::from_request_parts(parts, state).await.ok();
+        let ids =
+            path.and_then(|Path((show, lot))| Some(LotPath(ShowId::parse(&Id::parse(&show)?)?, Id::parse(&lot)?)));
+        ids.ok_or_else(|| Problem::reason(Reason::NotFound))
+    }
+}
+
+pub(super) fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> {
+    let invalid = || Problem::reason(Reason::Invalid).with_detail(format!("{field}: must be an auction id"));
+    Id::parse(text)
+        .and_then(|id| RoomId::of(&id).auction())
+        .ok_or_else(invalid)
+}
+
+/// Checks that a draft belongs to the show's seller and, unless the show already has it, meets the show's bidder level.
+pub(super) fn check_draft(show: &Show, draft: &AuctionView) -> commerce::Result<()> {
+    if draft.definition.seller != show.seller {
+        return Err(commerce::Error::Forbidden(
+            "auction: must belong to the show's seller".into(),
+        ));
+    }
+    let is_new = show.lot(&draft.id).is_none();
+    if is_new && Some(levels::effective(&draft.definition.terms)) < show.details.bidder_level {
+        let why = "its bidder_level is below the show's; edit the draft first";
+        return Err(commerce::Error::invalid("auction", why));
+    }
+    Ok(())
+}
+
+/// A draft to add to a show.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct NewLot {
+    /// The id of one of the seller's drafts.
+    #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    auction: String,
+    /// The index in the queue, where 0 is next. The default is the end.
+    #[schema(maximum = 65_535)]
+    position: Option<u16>,
+}
+
+/// Add a draft to a show's queue. From then on only the show can start it.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = NewLot,
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn add(
+    State(state): State<Arc<ShowsState>>,
+    ShowPath(id): ShowPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<NewLot>,
+) -> ShowResponse {
+    let auction = auction_id("auction", &input.auction)?;
+    state.auctions.limits.check_command(&user)?;
+    let cx = &state.commerce;
+    let (stored, draft) = Box::pin(join(shows::get(cx, &id), shows::read_draft(cx, &auction))).await;
+    let stored = stored?;
+    state.check_access(&stored.value, &user, "add a lot to").await?;
+    let draft = draft?;
+    check_draft(&stored.value, &draft.view)?;
+    let (lot, before) = (draft.lot(), stored.value.clone());
+    let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from), shows::limits(cx));
+    // The running lot is read for the response meanwhile, which saves a sequential request.
+    let running = state.show_directory.read_running(&before);
+    let (added, running) = Box::pin(join(shows::add_lot(cx, stored, draft, add), running)).await;
+    let mut show = added?;
+    if let Some((lot, view)) = running {
+        show.observe(&lot, view.as_ref(), wall_ms());
+    }
+    Ok(axum::Json(state.show_directory.describe_observed(&show).await))
+}
+
+/// A new order of the queue.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct LotOrder {
+    #[schema(schema_with = order_schema)]
+    order: Vec<String>,
+}
+
+fn order_schema() -> ArrayBuilder {
+    let id = ObjectBuilder::new()
+        .schema_type(Type::String)
+        .pattern(Some("^[A-Za-z0-9_-]{1,64}$"));
+    let description = "These lots move to the front in this order, and the others follow. Started lots are ignored.";
+    ArrayBuilder::new().items(id).description(Some(description))
+}
+
+/// Reorder a show's queue.
+#[utoipa::path(put, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = LotOrder,
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn reorder(
+    State(state): State<Arc<ShowsState>>,
+    ShowPath(id): ShowPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<LotOrder>,
+) -> ShowResponse {
+    let order: Result<Vec<AuctionId>, Problem> = input.order.iter().map(|lot| auction_id("order", lot)).collect();
+    let order = order?;
+    let reorder = |show: &mut Show| show.reorder(&order);
+    state.change(&id, &user, "reorder", reorder).await
+}
+
+/// Remove a waiting lot from a show. It becomes an ordinary draft.
+#[utoipa::path(delete, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn remove(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    let remove = |show: &mut Show| show.remove(&lot);
+    state.change(&id, &user, "remove a lot from", remove).await
+}
+
+/// Skip a waiting lot. It stays in the queue, but is passed over.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/skip", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn skip(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    let skip = |show: &mut Show| show.set_waiting(&lot, LotStatus::Skipped);
+    state.change(&id, &user, "skip a lot of", skip).await
+}
+
+/// Return a skipped lot to the queue.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/requeue", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn requeue(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    let requeue = |show: &mut Show| show.set_waiting(&lot, LotStatus::Queued);
+    state.change(&id, &user, "requeue a lot of", requeue).await
+}
+
+/// Where to queue a relisted lot.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct Relist {
+    /// The index in the queue, where 0 is next. The default is the end.
+    #[schema(maximum = 65_535)]
+    position: Option<u16>,
+}
+
+/// Queue a closed lot's item again, as a new auction with the same terms. Each lot is relisted at most once.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/relist", tag = "shows", request_body = Relist,
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn relist(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<Relist>,
+) -> ShowResponse {
+    require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
+    let mut show = state.authorize(&id, &user, "relist a lot of").await?.value;
+    let media_of = show.lot_mut(&lot)?.media_of.clone();
+    let mut definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
+    // The show's level and the operator's policy may have changed since the lot was listed.
+    levels::raise(
+        &state.auctions.options,
+        &state.commerce,
+        show.details.bidder_level,
+        &mut definition.terms,
+    )?;
+    let map = state.auctions.routes.map();
+    let copy = new_id(&map, IdKind::Relisting, &show.seller, Some(&lot), None)?;
+    let add = |show: &mut Show| {
+        show.lot_mut(&lot)?.relisted_as = Some(String::from(&copy));
+        let queued = Lot {
+            media_of: Some(media_of.clone().unwrap_or_else(|| String::from(&lot))),
+            ..Lot::queued(copy.clone(), &definition)
+        };
+        show.add(queued, input.position.map(usize::from), shows::limits(&state.commerce))
+    };
+    if show.lot(&copy).is_none() {
+        commerce::processor::listing::check_terms(&state.commerce, &definition.terms)?;
+        // A dry run, so that a full or ended show leaves no draft behind.
+        add(&mut show)?;
+        Box::pin(create_draft(&state, &copy, definition.clone())).await?;
+    }
+    let cx = &state.commerce;
+    let (stored, draft) = Box::pin(try_join(shows::get(cx, &id), shows::read_draft(cx, &copy))).await?;
+    state
+        .respond(Box::pin(shows::add_lot(cx, stored, draft, add)).await?)
+        .await
+}
+
+/// The definition that relists a closed auction.
+fn relisted(view: AuctionView) -> Result<Definition, Problem> {
+    let refuse = |detail: &str| Err(Problem::reason(Reason::WrongPhase).with_detail(detail));
+    if !matches!(view.phase, Phase::Closed(_)) {
+        return refuse("only a closed lot can be relisted");
+    }
+    let mut definition = view.definition;
+    match &mut definition.terms.reserve {
+        Some(reserve) => reserve.salt = rand::random(),
+        None if view.reserve_met.is_some() => {
+            return refuse("a cancelled lot's reserve stays secret, so create a new draft and add that");
+        }
+        None => {}
+    }
+    definition.relist_of = Some(view.id);
+    Ok(definition)
+}
+
+/// Creates a draft, unless an earlier attempt already has.
+async fn create_draft(state: &ShowsState, id: &AuctionId, definition: Definition) -> Result<(), Problem> {
+    let (auctions, seller) = (&state.auctions, definition.seller.clone());
+    let command = Command {
+        auction: id.clone(),
+        actor: Actor {
+            id: seller.clone(),
+            rights: Rights::SELLER,
+        },
+        id: Some(id.clone()),
+        first_sent: None,
+        action: Action::Create(Box::new(definition)),
+    };
+    // A repeat has another salt and is rejected, so the outcome is read instead.
+    auctions.submitter.submit(command).await?;
+    match auctions.routes.read(id, Freshness::Linearizable).await {
+        Ok(view) if view.definition.seller == seller && view.phase == Phase::Draft => {}
+        Ok(_) | Err(RouteError::NotFound) => {
+            return Err(Problem::reason(Reason::Taken).with_detail("this lot has already been relisted"));
+        }
+        Err(why) => return Err(why.into()),
+    }
+    auctions.accounts.index_listing(&seller, id).await
+}
+
+/// The precondition for starting a lot.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct NextLot {
+    /// The show's `last`: the lot that started most recently, or `null` if none has. If a later lot has started, the
+    /// request succeeds and starts nothing.
+    #[serde(default, deserialize_with = "parse_after")]
+    #[schema(value_type = Option<String>, pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    after: After,
+}
+
+fn parse_after<'de, D: Deserializer<'de>>(from: D) -> Result<After, D::Error> {
+    let Some(text) = Option::<String>::deserialize(from)? else {
+        return Ok(After::Nothing);
+    };
+    let invalid = || <D::Error as serde::de::Error>::custom("after: must be an auction id or null");
+    Id::parse(&text).map(After::Lot).ok_or_else(invalid)
+}
+
+/// Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/next", tag = "shows", request_body = NextLot,
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
+        (status = 504, body = Problem)))]
+pub(crate) async fn next(
+    State(state): State<Arc<ShowsState>>,
+    ShowPath(id): ShowPath,
+    AuthUser(user): AuthUser,
+    IdempotencyKey(key): IdempotencyKey,
+    Json(input): Json<NextLot>,
+) -> ShowResponse {
+    require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
+    let stored = state.authorize(&id, &user, "start the next lot of").await?;
+    let key = key.map_or_else(rand::random, |key| stable_hash(key.as_str()));
+    let show = Box::pin(shows::start_next(&state.commerce, stored, &input.after, key)).await?;
+    Ok(axum::Json(state.show_directory.describe_observed(&show).await))
+}

@@ -1,0 +1,88 @@
+//! The endpoints of shows, and the feed that sends them to sockets. `commerce::shows` stores and runs them.
+//!
+//! The stream, chat, moderation, bans and viewer count belong to the show's stage, so they work as for any auction and
+//! outlast each lot.
+
+pub(crate) mod batches;
+mod delta;
+mod directory;
+pub mod feed;
+pub(crate) mod handlers;
+pub(crate) mod lot_details;
+pub(crate) mod lots;
+pub(crate) mod stage;
+
+use auction::{Reason, Rights};
+use axum::{extract::FromRequestParts, http::request::Parts};
+use commerce::{
+    Commerce,
+    ids::ShowId,
+    shows::{self, Show},
+};
+pub use directory::ShowDirectory;
+use router_auth::User;
+use router_core::{
+    http::{AuctionPath, problem::Problem},
+    record_store::Stored,
+};
+use router_live::auctions::AuctionsState;
+use std::sync::Arc;
+
+/// The show in the path. Any other id is a 404.
+pub(crate) struct ShowPath(ShowId);
+
+impl<S: Send + Sync> FromRequestParts<S> for ShowPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<ShowPath, Problem> {
+        let AuctionPath(id) = AuctionPath::from_request_parts(parts, state).await?;
+        Ok(ShowPath(ShowId::parse(&id).ok_or_else(shows::no_such_show)?))
+    }
+}
+
+/// State of the show endpoints.
+pub struct ShowsState {
+    pub auctions: Arc<AuctionsState>,
+    pub commerce: Arc<Commerce>,
+    pub show_directory: Arc<ShowDirectory>,
+}
+
+impl ShowsState {
+    /// Reads a show that the user may change.
+    async fn authorize(&self, id: &ShowId, user: &User, action: &str) -> Result<Stored<Show>, Problem> {
+        self.auctions.limits.check_command(user)?;
+        let stored = shows::get(&self.commerce, id).await?;
+        self.check_access(&stored.value, user, action).await?;
+        Ok(stored)
+    }
+
+    /// Admits the seller, and an operator, whose access to another seller's show is audited.
+    async fn check_access(&self, show: &Show, user: &User, action: &str) -> Result<(), Problem> {
+        if show.seller != user.id {
+            if !user.rights.has(Rights::OPERATOR) {
+                return Err(Problem::reason(Reason::Auth).with_detail("only the show's seller can change it"));
+            }
+            self.auctions
+                .audit
+                .record(user, &format!("{action} {}", show.id), None)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Applies a user's change, which must be idempotent, and responds with the show.
+    async fn change(
+        &self,
+        id: &ShowId,
+        user: &User,
+        action: &str,
+        change: impl Fn(&mut Show) -> commerce::Result<()> + Send,
+    ) -> Result<axum::Json<api::Show>, Problem> {
+        self.authorize(id, user, action).await?;
+        self.respond(shows::update(&self.commerce, id, change).await?).await
+    }
+
+    async fn respond(&self, show: Show) -> Result<axum::Json<api::Show>, Problem> {
+        Ok(axum::Json(self.show_directory.describe(show).await))
+    }
+}

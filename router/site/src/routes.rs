@@ -1,0 +1,70 @@
+//! The routes of the site's settings, and of profiles, follows and reports.
+
+use crate::{site::SiteState, social::Social};
+use router_core::http::route_table::{RouteTable, mount};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+router_auth::feature_routes! {
+    /// The state of this crate's handlers.
+    pub struct SiteRoutes {
+        site: SiteState,
+        social: Social,
+    }
+    routes = table;
+}
+
+type Routes = OpenApiRouter<RouteState>;
+
+fn table() -> RouteTable<RouteState> {
+    RouteTable {
+        sharded: site_routes().merge(social_routes()),
+        ..RouteTable::default()
+    }
+}
+
+/// Routes for the site's settings and documents, consent, and the approval of sellers.
+fn site_routes() -> Routes {
+    use crate::site::{applications, consents, documents, logo, settings, summary};
+    mount(vec![
+        routes!(summary::get),
+        routes!(settings::get),
+        routes!(settings::put),
+        routes!(logo::get),
+        routes!(logo::put),
+        routes!(logo::delete),
+        routes!(documents::get),
+        routes!(documents::publish),
+        routes!(documents::withdraw),
+        routes!(consents::own),
+        routes!(consents::accept),
+        routes!(consents::of_user),
+        routes!(applications::own),
+        routes!(applications::submit),
+        routes!(applications::list),
+        routes!(applications::decide),
+    ])
+}
+
+/// Routes for profiles, follows, reminders and reports.
+fn social_routes() -> Routes {
+    use crate::social::{follows, images, notifications, profiles, reminders, reports, user_directory};
+    mount(vec![
+        routes!(profiles::get),
+        routes!(profiles::set),
+        routes!(follows::list),
+        routes!(follows::follow),
+        routes!(follows::unfollow),
+        routes!(notifications::list),
+        routes!(reminders::list),
+        routes!(reminders::set),
+        routes!(reminders::delete),
+        routes!(images::get),
+        routes!(images::set),
+        routes!(images::delete),
+        routes!(images::take_down),
+        routes!(reports::create),
+        routes!(reports::list),
+        routes!(reports::resolve),
+        routes!(user_directory::search),
+    ])
+}

@@ -1,0 +1,89 @@
+//! The operator's site: its settings and branding, legal documents, consent, and the approval of sellers. The rules
+//! and records are in `commerce::site`.
+//!
+//! ```text
+//!   summary     what every client may know           settings       the operator's settings
+//!   logo        the logo's upload and download       documents      the terms and the privacy policy
+//!   consents    who has accepted them                applications   applications to sell
+//!   gate        what selling requires                palette        readable colours from the accent
+//!   shell       the branded page, manifest and theme
+//! ```
+
+pub mod applications;
+pub mod consents;
+pub(crate) mod documents;
+pub(crate) mod logo;
+mod palette;
+pub(crate) mod settings;
+pub mod shell;
+pub mod summary;
+
+use auction::{Id, Reason, Rights};
+use bytes::Bytes;
+use commerce::{
+    Commerce,
+    ports::Consistency,
+    site::{Document, Site, SiteEdit},
+};
+use router_auth::{User, rate_limits::RateLimits};
+use router_core::{
+    http::{problem::Problem, public_json::PublicJson, static_files::WebApp},
+    options::Options,
+    routing::ShardRouter,
+    util::shared_cache::SharedCache,
+};
+use router_services::{account_store::AccountStore, audit::AuditLog};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+/// State of the site's endpoints.
+pub struct SiteState {
+    pub web_app: WebApp,
+    pub options: Arc<Options>,
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub commerce: Arc<Commerce>,
+    pub logos: SharedCache<Id, Bytes, Problem>,
+    /// By version.
+    pub documents: SharedCache<(Document, u64), Arc<PublicJson>, Problem>,
+}
+
+impl SiteState {
+    fn require_operator(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        let refused = || Problem::reason(Reason::Auth).with_detail("requires the operator role");
+        user.rights.has(Rights::OPERATOR).then_some(()).ok_or_else(refused)
+    }
+
+    fn require_auditor(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        let refused = || Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role");
+        user.can_audit().then_some(()).ok_or_else(refused)
+    }
+
+    /// Applies an operator's edit, and records `what` in the audit log.
+    async fn edit(&self, operator: &User, edit: SiteEdit, what: &str) -> Result<Arc<Site>, Problem> {
+        let site = commerce::site::edit(&self.commerce, edit).await?;
+        self.audit.record(operator, what, None).await?;
+        Ok(site)
+    }
+}
+
+/// Refreshes this node's copy of the settings until the edge is dropped. After a failed read the copy stays in use.
+pub async fn poll(commerce: Weak<Commerce>, interval: Duration) {
+    // Without a copy, this node can start no lot while the settings' shard is down, so the first read comes early.
+    let mut delay = interval / 10;
+    loop {
+        tokio::time::sleep(delay).await;
+        let Some(commerce) = commerce.upgrade() else { return };
+        match commerce::site::refresh(&commerce, Consistency::Leader).await {
+            Ok(_) if commerce.has_outbox() => delay = interval,
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "cannot read the site's settings"),
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Endpoints that read and replace the site's settings.
+
+use super::{
+    SiteState,
+    palette::Rgb,
+    summary::{SellingMode, SiteCategory},
+};
+use auction::Currency;
+use axum::extract::State;
+use commerce::{
+    Context,
+    ports::Consistency,
+    processor::listing::check_shipping_rate,
+    site::{Category, Selling, Settings, Site, SiteEdit},
+};
+use router_auth::AuthUser;
+use router_core::{
+    http::{
+        Json,
+        problem::Problem,
+        text::{invalid, text_line},
+    },
+    util::currency::is_iso_4217,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+const MAX_NAME_CHARS: usize = 40;
+const MAX_CATEGORY_ID_CHARS: usize = 32;
+const MAX_CATEGORIES: usize = 30;
+const MAX_CURRENCIES: usize = 30;
+const MAX_COMMISSION_BPS: u32 = 5_000;
+
+/// The site's settings.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SiteSettings {
+    /// Send back the revision that you read, to get `stale` instead of overwriting another operator's change.
+    #[schema(maximum = 9_007_199_254_740_991_u64)]
+    revision: Option<u64>,
+    #[schema(min_length = 1, max_length = 40)]
+    name: String,
+    /// The accent colour. Pages adjust its lightness until text on and in it is readable. `null` is the built-in one.
+    #[schema(pattern = "^#[0-9A-Fa-f]{6}$")]
+    accent: Option<String>,
+    /// The ISO 4217 codes of new lots, with the studio's default first. Empty allows any.
+    #[schema(max_items = 30)]
+    currencies: Vec<String>,
+    /// The operator's share of each price, in hundredths of a percent. `null` leaves it to `orders.commission_bps`.
+    #[schema(maximum = 5_000)]
+    commission_bps: Option<u32>,
+    #[schema(max_items = 30)]
+    categories: Vec<SiteCategory>,
+    selling: SellingMode,
+}
+
+impl SiteSettings {
+    fn of(site: &Site) -> SiteSettings {
+        let settings = &site.settings;
+        SiteSettings {
+            revision: Some(site.revision),
+            name: settings.name.clone(),
+            accent: settings.accent.clone(),
+            currencies: settings.currencies.iter().map(|code| code.as_str().into()).collect(),
+            commission_bps: settings.commission_bps,
+            categories: settings.categories.iter().map(SiteCategory::from).collect(),
+            selling: settings.selling.into(),
+        }
+    }
+
+    fn validate(&self, cx: &Context) -> Result<Settings, Problem> {
+        if self.commission_bps.is_some_and(|bps| bps > MAX_COMMISSION_BPS) {
+            return Err(invalid("commission_bps", "at most 5000, which is 50%"));
+        }
+        let is_color = |accent: &str| accent.strip_prefix('#').and_then(Rgb::parse).is_some();
+        if !self.accent.as_deref().is_none_or(is_color) {
+            return Err(invalid("accent", "must be a colour such as #0a8048"));
+        }
+        Ok(Settings {
+            name: text_line("name", &self.name, MAX_NAME_CHARS, true)?,
+            accent: self.accent.as_deref().map(str::to_ascii_lowercase),
+            currencies: currencies(cx, &self.currencies)?,
+            commission_bps: self.commission_bps,
+            categories: categories(&self.categories)?,
+            selling: match self.selling {
+                SellingMode::Open => Selling::Open,
+                SellingMode::Approval => Selling::Approval,
+            },
+        })
+    }
+}
+
+fn currencies(cx: &Context, codes: &[String]) -> Result<Vec<Currency>, Problem> {
+    if codes.len() > MAX_CURRENCIES {
+        return Err(invalid("currencies", "at most 30"));
+    }
+    let mut currencies = Vec::new();
+    for (index, code) in codes.iter().enumerate() {
+        let refuse = |cause: &str| invalid(&format!("currencies[{index}]"), cause);
+        let currency = Currency::parse(code).filter(|_| is_iso_4217(code));
+        let currency = currency.ok_or_else(|| refuse("must be a current ISO 4217 code, such as USD"))?;
+        if currencies.contains(&currency) {
+            return Err(refuse(&format!("{code} is listed twice")));
+        }
+        // Free shipping fails only for its currency.
+        if check_shipping_rate(cx, currency, 0, 0).is_err() {
+            return Err(refuse(&format!("the card processor is not set up for {code}")));
+        }
+        currencies.push(currency);
+    }
+    Ok(currencies)
+}
+
+fn categories(inputs: &[SiteCategory]) -> Result<Vec<Category>, Problem> {
+    if inputs.len() > MAX_CATEGORIES {
+        return Err(invalid("categories", "at most 30"));
+    }
+    let mut categories: Vec<Category> = Vec::new();
+    for (index, input) in inputs.iter().enumerate() {
+        let field = |name: &str| format!("categories[{index}].{name}");
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        if !(1..=MAX_CATEGORY_ID_CHARS).contains(&input.id.len()) || !input.id.chars().all(is_allowed) {
+            return Err(invalid(&field("id"), "1 to 32 of a-z 0-9 -"));
+        }
+        if categories.iter().any(|earlier| earlier.id == input.id) {
+            return Err(invalid(&field("id"), &format!("{} is listed twice", input.id)));
+        }
+        categories.push(Category {
+            id: input.id.clone(),
+            name: text_line(&field("name"), &input.name, MAX_NAME_CHARS, true)?,
+            name_ko: text_line(&field("name_ko"), &input.name_ko, MAX_NAME_CHARS, false)?,
+        });
+    }
+    Ok(categories)
+}
+
+/// Get the site's settings. For operators and auditors.
+#[utoipa::path(get, path = "/api/v1/admin/site", tag = "site",
+    responses((status = 200, body = SiteSettings), (status = 401, body = Problem), (status = 403, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<SiteState>>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<SiteSettings>, Problem> {
+    state.require_auditor(&user)?;
+    let site = commerce::site::refresh(&state.commerce, Consistency::Linearizable).await?;
+    Ok(axum::Json(SiteSettings::of(&site)))
+}
+
+/// Replace the site's settings. Lots that have opened keep their commission. For operators. Recorded in the audit log.
+#[utoipa::path(put, path = "/api/v1/admin/site", tag = "site", request_body = SiteSettings,
+    responses((status = 200, body = SiteSettings), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn put(
+    State(state): State<Arc<SiteState>>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<SiteSettings>,
+) -> Result<axum::Json<SiteSettings>, Problem> {
+    state.require_operator(&user)?;
+    let settings = request.validate(&state.commerce)?;
+    let commission = match settings.commission_bps {
+        Some(bps) => format!("{bps} bps"),
+        None => "as configured".into(),
+    };
+    let selling = match settings.selling {
+        Selling::Open => "open",
+        Selling::Approval => "by approval",
+    };
+    let what = format!("site settings: commission {commission}, selling {selling}");
+    let edit = SiteEdit::Settings {
+        settings,
+        if_revision: request.revision,
+    };
+    let site = state.edit(&user, edit, &what).await?;
+    Ok(axum::Json(SiteSettings::of(&site)))
+}

@@ -1,0 +1,118 @@
+//! Seller profiles, follows, reminders, notifications, reports and the staff's user directory.
+//!
+//! All of them are stored as records (see [`router_core::record_store`]).
+
+pub mod follows;
+pub mod images;
+pub mod notifications;
+pub mod profiles;
+pub mod reminders;
+mod report_quota;
+pub(crate) mod reports;
+pub mod user_directory;
+
+use auction::{Id, Reason, Rights};
+use commerce::{Commerce, orders::guests::party_ids, ports::Consistency};
+use router_auth::{User, rate_limits::RateLimits};
+use router_core::{http::problem::Problem, options::Options, record_store::RecordStore, routing::ShardRouter};
+use router_services::{account_store::AccountStore, audit::AuditLog};
+use std::sync::Arc;
+
+/// State of the social endpoints.
+pub struct Social {
+    pub options: Arc<Options>,
+    pub routes: Arc<ShardRouter>,
+    pub limits: Arc<RateLimits>,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub records: Arc<RecordStore>,
+    pub commerce: Arc<Commerce>,
+    pub images: images::SellerImages,
+}
+
+impl Social {
+    /// Deletes an account's follows and directory entry. Safe to repeat.
+    pub async fn erase(&self, account: &Id) -> Result<(), Problem> {
+        if !self.records.is_available() {
+            return Ok(());
+        }
+        follows::erase(&self.records, account).await?;
+        user_directory::remove(&self.records, account).await
+    }
+
+    /// Erases the report notes of an account and of its claimed guests, so it must run while those are still listed.
+    pub async fn erase_report_notes(&self, account: &Id) -> Result<(), Problem> {
+        reports::erase_notes(&self.records, &party_ids(&self.commerce, account).await?).await
+    }
+
+    /// Rate-limits a request that needs an account.
+    fn check_member(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        if user.rights.has(Rights::MEMBER) {
+            Ok(())
+        } else {
+            Err(Problem::reason(Reason::Auth).with_detail("guests have no account"))
+        }
+    }
+}
+
+pub fn register_kinds(registry: &mut commerce::registry::Registry) {
+    registry.kind::<profiles::Profile>().kind::<images::SellerImage>();
+    registry
+        .kind::<user_directory::DirectoryEntry>()
+        .kind::<reports::Case>()
+        .kind::<report_quota::ReportSlot>();
+    registry.on_repeated_erasure(|cx, user| Box::pin(erase_after_restore(cx, user)));
+}
+
+/// Erases the report notes, follows and directory entry of an account or a guest whose erasure a restore has undone.
+async fn erase_after_restore(cx: &commerce::Context, user: &Id) -> commerce::Result<()> {
+    let records = RecordStore {
+        store: cx.records.with_consistency(Consistency::Linearizable),
+    };
+    let erase = async {
+        reports::erase_notes(&records, std::slice::from_ref(user)).await?;
+        follows::erase(&records, user).await?;
+        user_directory::remove(&records, user).await
+    };
+    let failed = |problem: Problem| format!("the user's social records were not erased: {}", problem.code);
+    erase.await.map_err(failed).map_err(commerce::Error::Unavailable)
+}
+
+/// The partition of records that belong to the whole site.
+fn site_partition(name: &str) -> Result<Id, Problem> {
+    Id::parse(name).ok_or_else(|| Problem::reason(Reason::Invalid))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use commerce::{
+        announcements::LiveNotice,
+        follows::{Follower, Following},
+    };
+    use router_core::record_store::RecordKind;
+
+    #[track_caller]
+    fn assert_format<T: RecordKind>(kind: &str, json: &str) {
+        let again = serde_json::from_str::<T>(json).and_then(|value| serde_json::to_string(&value));
+        assert_eq!((T::KIND, again.ok().as_deref()), (kind, Some(json)));
+    }
+
+    #[test]
+    fn stored_formats_do_not_change() {
+        assert_format::<profiles::Profile>("profile", r#"{"bio":"b"}"#);
+        assert_format::<images::SellerImage>("seller_image", r#"{"webp":"UklG"}"#);
+        assert_format::<Following>("following", r#"{"since_ms":1}"#);
+        assert_format::<Follower>("follower", "{}");
+        assert_format::<LiveNotice>("live-notice", r#"{"show":"s","title":"t","at_ms":1}"#);
+        assert_format::<user_directory::DirectoryEntry>("user", r#"{"name":"n","email":"e","handle":"h"}"#);
+        assert_format::<report_quota::ReportSlot>("report-slot", r#"{"case":"c"}"#);
+        let case = concat!(
+            r#"{"id":"i","kind":"auction","subject":"s","title":"t","owner":"o","count":1,"first_ms":1,"last_ms":2,"#,
+            r#""reports":[{"by":"b","reason":"spam","note":"n","at_ms":2}],"#,
+            r#""resolution":{"outcome":"dismissed","by":"m","note":"","at_ms":3}}"#
+        );
+        assert_format::<reports::Case>("report-case", case);
+    }
+}

@@ -1,0 +1,89 @@
+//! Endpoints of the reminders for queued lots. `commerce::shows::reminders` stores and sends them.
+
+use super::Social;
+use auction::Id;
+use axum::{extract::State, http::StatusCode};
+use commerce::shows::reminders::{self, REMINDERS_MAX, Reminder};
+use router_auth::AuthUser;
+use router_core::{
+    http::{AuctionPath, problem::Problem},
+    record_store::{Page, RecordStore, Stored},
+};
+use serde::Serialize;
+use std::{cmp::Reverse, sync::Arc};
+use utoipa::ToSchema;
+
+/// A reminder for a lot of a show.
+#[derive(Serialize, ToSchema)]
+pub struct LotReminder {
+    /// The lot's auction id.
+    auction: String,
+    show: String,
+    /// The lot's title when the reminder was set or sent.
+    title: String,
+    /// Unix milliseconds. Absent until the lot is next.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) sent_at_ms: Option<u64>,
+}
+
+/// The caller's reminders, most recently set first.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct LotReminders {
+    items: Vec<LotReminder>,
+}
+
+/// A user's reminders, most recently set first.
+pub async fn of_user(records: &RecordStore, user: &Id) -> Result<Vec<LotReminder>, Problem> {
+    let mut stored = records.list::<Reminder>(user, Page::first(REMINDERS_MAX)).await?;
+    stored.sort_by_key(|reminder| Reverse(reminder.value.set_at_ms));
+    let row = |reminder: Stored<Reminder>| LotReminder {
+        auction: reminder.name,
+        show: reminder.value.show.to_string(),
+        title: reminder.value.title,
+        sent_at_ms: reminder.value.sent_at_ms,
+    };
+    Ok(stored.into_iter().map(row).collect())
+}
+
+/// List the caller's reminders for queued lots.
+#[utoipa::path(get, path = "/api/v1/me/reminders", tag = "shows",
+    responses((status = 200, body = LotReminders), (status = 401, body = Problem), (status = 403, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<Social>>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<LotReminders>, Problem> {
+    state.check_member(&user)?;
+    let items = of_user(&state.records, &user.id).await?;
+    Ok(axum::Json(LotReminders { items }))
+}
+
+/// Ask to be notified when a queued lot is next in its live show. A user has up to 200 reminders, and a further one
+/// replaces the oldest.
+#[utoipa::path(put, path = "/api/v1/me/reminders/{id}", tag = "shows",
+    params(("id" = String, Path)),
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn set(
+    State(state): State<Arc<Social>>,
+    AuthUser(user): AuthUser,
+    AuctionPath(lot): AuctionPath,
+) -> Result<StatusCode, Problem> {
+    state.check_member(&user)?;
+    Box::pin(reminders::set(&state.commerce, &user.id, &lot)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Delete the caller's reminder for a lot. Idempotent.
+#[utoipa::path(delete, path = "/api/v1/me/reminders/{id}", tag = "shows",
+    params(("id" = String, Path)),
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn delete(
+    State(state): State<Arc<Social>>,
+    AuthUser(user): AuthUser,
+    AuctionPath(lot): AuctionPath,
+) -> Result<StatusCode, Problem> {
+    state.check_member(&user)?;
+    Box::pin(reminders::delete(&state.commerce, &user.id, &lot)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,90 @@
+//! Sends `invalidate` to the open pages of a seller's followers when the seller announces a show.
+//!
+//! An announcement changes nothing in a follower's partition, so the account's own watch misses it. One task per edge
+//! watches the site's alerts instead, and looks up each seller's followers among the watched accounts.
+
+use super::{LiveUpdates, WatchTopic};
+use auction::Id;
+use commerce::{
+    announcements::{Alert, alert_partition, recent_alerts},
+    follows::follower_page,
+};
+use futures_util::StreamExt as _;
+use marketplace::topic::Topic;
+use router_core::{
+    frames::{ServerFrame, encode},
+    http::problem::Problem,
+};
+use std::{collections::HashSet, sync::Arc, time::Duration};
+use tokio::time;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// Minimum time between two reads of the alerts.
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// Starts the edge's task unless it is running. It ends when the last of the returned guards is dropped.
+pub(super) fn keep_running(updates: &Arc<LiveUpdates>) -> Arc<DropGuard> {
+    let mut task = updates.alert_task.lock();
+    task.upgrade().unwrap_or_else(|| {
+        let stop = CancellationToken::new();
+        let guard = Arc::new(stop.clone().drop_guard());
+        *task = Arc::downgrade(&guard);
+        let updates = updates.clone();
+        tokio::spawn(async move { stop.run_until_cancelled(run(&updates)).await });
+        guard
+    })
+}
+
+async fn run(updates: &LiveUpdates) {
+    let mut changes = updates.routes.changes(Topic::Records(alert_partition()));
+    let mut delivered = HashSet::new();
+    while changes.next().await.is_some() {
+        while let Err(problem) = deliver_new(updates, &mut delivered).await {
+            tracing::debug!(
+                code = problem.code,
+                "failed to deliver a show's announcement to open pages"
+            );
+            time::sleep(RETRY_DELAY).await;
+        }
+        time::sleep(MIN_INTERVAL).await;
+    }
+}
+
+/// Delivers the recent alerts that are not in `delivered`. One seller's unavailable shard does not stop the others.
+async fn deliver_new(updates: &LiveUpdates, delivered: &mut HashSet<Alert>) -> Result<(), Problem> {
+    let recent: HashSet<Alert> = recent_alerts(&updates.commerce).await?.into_iter().collect();
+    delivered.retain(|alert| recent.contains(alert));
+    let mut result = Ok(());
+    for alert in recent {
+        if !delivered.contains(&alert) {
+            match invalidate_followers(updates, &alert.seller).await {
+                Ok(()) => delivered.extend([alert]),
+                Err(problem) => result = Err(problem),
+            }
+        }
+    }
+    result
+}
+
+async fn invalidate_followers(updates: &LiveUpdates, seller: &Id) -> Result<(), Problem> {
+    let frame = encode(&ServerFrame::Invalidate { what: "me", a: None });
+    let mut next = Some(String::new());
+    while let Some(after) = next {
+        let page = follower_page(&updates.commerce.records, seller, &after).await?;
+        next = page.next;
+        let queues: Vec<_> = {
+            let topics = updates.topics.lock();
+            let watched = page
+                .followers
+                .into_iter()
+                .filter_map(|follower| topics.get(&WatchTopic::Account(follower)));
+            let watchers = watched.flat_map(|topic| topic.watchers.values());
+            watchers.map(|watcher| watcher.queue.clone()).collect()
+        };
+        for queue in queues {
+            queue.enqueue_frame(frame.clone());
+        }
+    }
+    Ok(())
+}

@@ -1,6 +1,0 @@
-//! Connects the `commerce` crate to the edge: its ports, and its errors as HTTP problems.
-
-mod cluster;
-mod problem;
-
-pub(crate) use cluster::RoutedCluster;

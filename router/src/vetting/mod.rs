@@ -1,9 +1,0 @@
-//! The edge's part in deciding who may bid. The shard enforces it (`auction::Vetting`), see `docs/api/bidders.md`.
-//!
-//! - `levels` turns a seller's choice and the operator's policy into a lot's terms.
-//! - `standing` summarizes a bidder's wallet and history for their access token.
-//! - `names` keeps guests from posing as the seller.
-
-pub(crate) mod levels;
-pub(crate) mod names;
-pub(crate) mod standing;

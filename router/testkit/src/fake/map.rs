@@ -1,0 +1,75 @@
+//! Cluster maps for the fake: three nodes that replicate every shard.
+
+use super::Fake;
+use placement::{ClusterMap, LeaderRegions, Node, NodeId, Placement, RegionPolicy, ReplicaId, ShardId, Survival};
+use std::sync::Arc;
+
+pub(crate) const NODES: [u64; 3] = [1, 2, 3];
+
+pub fn three_nodes() -> ClusterMap {
+    let node = |n: u64| Node {
+        id: NodeId(n),
+        zone: format!("z{n}"),
+        region: "seoul".into(),
+        weight: 1,
+        grpc: String::new(),
+        http: format!("http://10.0.0.{n}:8080"),
+        trunk: String::new(),
+    };
+    let replicas = NODES.map(|n| (NodeId(n), ReplicaId(n))).to_vec();
+    let mut map = ClusterMap {
+        epoch: 1,
+        shards: 2,
+        nodes: NODES.map(|n| (NodeId(n), node(n))).into(),
+        placement: (0..=2)
+            .map(|s| {
+                (
+                    ShardId(s),
+                    Placement {
+                        replicas: replicas.clone(),
+                    },
+                )
+            })
+            .collect(),
+        ..ClusterMap::default()
+    };
+    map.rebalance.cluster_version = marketplace::outbox::OUTBOX_VERSION;
+    map
+}
+
+/// The same nodes with `shards` shards, none of them on node 1.
+pub(crate) fn elsewhere(shards: u32) -> ClusterMap {
+    let replicas = [2, 3].map(|n| (NodeId(n), ReplicaId(n))).to_vec();
+    let placement = |shard| {
+        let replicas = replicas.clone();
+        (ShardId(shard), Placement { replicas })
+    };
+    ClusterMap {
+        shards,
+        placement: (0..=shards).map(placement).collect(),
+        ..three_nodes()
+    }
+}
+
+impl Fake {
+    /// Replaces the region policy. Without markets, it clears the policy.
+    pub fn set_markets(&self, markets: &[&str]) {
+        let policy = (!markets.is_empty()).then(|| RegionPolicy {
+            leaders: LeaderRegions::Markets(markets.iter().map(|&market| market.to_owned()).collect()),
+            survival: Survival::Region,
+        });
+        self.map.send_modify(|map| Arc::make_mut(map).set_region_policy(policy));
+    }
+
+    pub fn cluster_map(&self) -> Arc<ClusterMap> {
+        self.map.borrow().clone()
+    }
+
+    /// The same cluster, for an edge that receives no further maps.
+    pub fn with_frozen_map(&self) -> Fake {
+        Fake {
+            map: tokio::sync::watch::Sender::new(self.cluster_map()),
+            ..self.clone()
+        }
+    }
+}

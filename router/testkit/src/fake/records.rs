@@ -1,0 +1,120 @@
+//! Test controls for the fake cluster's version, records and jobs.
+
+use super::{Fake, id};
+use marketplace::{
+    outbox::{self, OUTBOX_VERSION},
+    record::{Change, RecordCommit, RecordTable, RecordWrite},
+};
+use serde_json::Value;
+use std::sync::Arc;
+
+fn put(kind: &str, partition: &str, name: &str, value: &Value) -> RecordCommit {
+    let write = RecordWrite {
+        kind: kind.into(),
+        name: name.into(),
+        if_version: None,
+        change: Change::Put(value.to_string().into_bytes().into()),
+    };
+    RecordCommit {
+        partition: id(partition),
+        writes: vec![write],
+    }
+}
+
+/// The auctions and records at one moment.
+pub struct Backup {
+    shard: auction::Shard,
+    records: RecordTable,
+    now: auction::ShardTime,
+}
+
+impl Fake {
+    pub fn back_up(&self) -> Backup {
+        let inner = self.inner.lock();
+        Backup {
+            shard: inner.shard.clone(),
+            records: inner.records.clone(),
+            now: inner.now,
+        }
+    }
+
+    /// Restores both shards from a backup. The wall clock keeps running.
+    pub fn rewind(&self, backup: &Backup) {
+        self.restore();
+        let mut inner = self.inner.lock();
+        let mut records = backup.records.clone();
+        for shard in 1..=2 {
+            outbox::after_recovery(&mut records, shard);
+            outbox::record_restore(&mut records, &backup.shard, shard, inner.wall_ms());
+        }
+        (inner.shard, inner.records, inner.now) = (backup.shard.clone(), records, backup.now);
+        inner.wake_job_runners();
+    }
+
+    /// Raises the cluster version to 6.
+    pub fn upgrade(&self) {
+        self.set_version(OUTBOX_VERSION);
+        let mut inner = self.inner.lock();
+        for marker in (1..=2).filter_map(outbox::marker_commit) {
+            assert!(outbox::apply_commit(&mut inner.records, &marker));
+        }
+        inner.wake_job_runners();
+    }
+
+    pub(super) fn set_version(&self, version: u32) {
+        self.map
+            .send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = version);
+    }
+
+    /// Lets the edges run the outbox's jobs, and gives events a wall time.
+    pub fn run_jobs(&self) {
+        let mut inner = self.inner.lock();
+        inner.runs_jobs = true;
+        inner.wake_job_runners();
+    }
+
+    /// Waits until no job is due.
+    pub async fn finish_jobs(&self) {
+        let mut changes = self.inner.lock().job_changes.subscribe();
+        let is_idle = || {
+            let inner = self.inner.lock();
+            inner.records.due_jobs(inner.wall_ms(), 1).jobs.is_empty()
+        };
+        while !is_idle() {
+            changes.changed().await.unwrap();
+        }
+    }
+
+    /// Advances the wall clock, which orders and jobs use.
+    pub fn skip_wall_time(&self, ms: u64) {
+        let mut inner = self.inner.lock();
+        inner.skipped_ms += ms;
+        inner.wake_job_runners();
+    }
+
+    pub fn record_reads(&self) -> usize {
+        self.inner.lock().record_reads
+    }
+
+    /// Gives the records' background work to the edge's node, or takes it away.
+    pub fn lead_records(&self, leads: bool) {
+        let mut inner = self.inner.lock();
+        inner.leads_records = leads;
+        inner.wake_job_runners();
+    }
+
+    /// Writes a record as an earlier release may have left it. It schedules no job.
+    pub fn put_record(&self, kind: &str, partition: &str, name: &str, value: &Value) {
+        self.inner.lock().records.apply(&put(kind, partition, name, value));
+    }
+
+    /// Writes a show, which schedules its jobs.
+    pub fn put_show(&self, show: &str, value: &Value) {
+        let mut inner = self.inner.lock();
+        assert!(outbox::apply_commit(
+            &mut inner.records,
+            &put("show", show, "show", value)
+        ));
+        inner.wake_job_runners();
+    }
+}

@@ -1,0 +1,50 @@
+//! Counts an edge's requests to the fake cluster, and the length of their longest sequential chain.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+
+#[derive(Default)]
+pub struct Traffic {
+    requests: AtomicUsize,
+    watches: AtomicUsize,
+    is_tracing: AtomicBool,
+    chain: AtomicUsize,
+}
+
+impl Traffic {
+    /// Reads of auctions and records, commits, commands and account requests so far.
+    pub fn requests(&self) -> usize {
+        self.requests.load(SeqCst)
+    }
+
+    /// Watches opened so far.
+    pub fn watches(&self) -> usize {
+        self.watches.load(SeqCst)
+    }
+
+    /// The longest chain of auction and record requests during `work` in which each began after the previous one ended.
+    pub async fn sequential_requests(&self, work: impl Future) -> usize {
+        self.chain.store(0, SeqCst);
+        self.is_tracing.store(true, SeqCst);
+        work.await;
+        self.is_tracing.store(false, SeqCst);
+        self.chain.load(SeqCst)
+    }
+
+    pub(super) fn count_watch(&self) {
+        self.watches.fetch_add(1, SeqCst);
+    }
+
+    pub fn count(&self) {
+        self.requests.fetch_add(1, SeqCst);
+    }
+
+    pub(super) async fn count_in_chain(&self) {
+        self.count();
+        if self.is_tracing.load(SeqCst) {
+            let position = self.chain.load(SeqCst) + 1;
+            // Lets concurrent requests begin before this one ends.
+            tokio::task::yield_now().await;
+            self.chain.fetch_max(position, SeqCst);
+        }
+    }
+}
