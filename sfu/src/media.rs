@@ -134,6 +134,7 @@ pub(crate) struct Inner {
 impl Media {
     /// Binds the sockets and starts the workers, the relay socket and the sweeper. `peers` follows the roster, and
     /// `control` reaches the peers' relay services (normally a `TonicControl`).
+    #[erased::boxed]
     pub async fn start(
         options: Options,
         peers: watch::Receiver<Vec<Peer>>,
@@ -204,6 +205,7 @@ impl Media {
     }
 
     /// Answers a WHIP offer. A second publisher for the same auction takes over with its first packet.
+    #[erased::boxed]
     pub async fn publish(&self, auction: &str, offer: &str) -> Result<Answer, MediaError> {
         let span = tracing::info_span!("sfu.publish", auction, outcome = Empty);
         let answer = self.inner.publish(auction, offer).instrument(span.clone()).await;
@@ -213,6 +215,7 @@ impl Media {
 
     /// Answers a WHEP offer. If the stream is not up yet, the viewer connects and waits for it. `origin` is the node
     /// that the auction names as the stream's origin.
+    #[erased::boxed]
     pub async fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {
         let span = tracing::info_span!("sfu.watch", auction, origin, outcome = Empty);
         let answer = span.in_scope(|| self.inner.watch(auction, origin, offer));
@@ -271,6 +274,7 @@ impl Media {
     }
 
     /// Applies trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`).
+    #[erased::boxed]
     pub async fn patch(&self, session: &str, fragment: &str) -> Result<Option<String>, MediaError> {
         let fragment = count_refusal(Fragment::parse(fragment, self.inner.options.sdp_max))?;
         if let Some(viewer) = self.inner.mux.find_session(session) {
@@ -297,6 +301,7 @@ impl Media {
     }
 
     /// Ends a publisher's or viewer's session.
+    #[erased::boxed]
     pub async fn end(&self, session: &str) -> Result<(), MediaError> {
         if let Some(viewer) = self.inner.mux.find_session(session) {
             self.inner.mux.send_to_viewer(viewer, Input::Close { viewer });
@@ -365,17 +370,20 @@ impl Media {
 
     /// Waits until all viewers and publishers have disconnected, at most `timeout`. Clients that were notified of the
     /// shutdown connect to another node before they leave.
+    #[erased::boxed]
     pub async fn wait_until_empty(&self, timeout: Duration) {
         let is_empty = || self.inner.mux.is_empty() && self.inner.publishers.lock().is_empty();
         poll_until(timeout, is_empty).await;
     }
 
     /// Waits until all publishers have disconnected, at most `timeout`.
+    #[erased::boxed]
     pub async fn wait_for_publishers(&self, timeout: Duration) {
         poll_until(timeout, || self.inner.publishers.lock().is_empty()).await;
     }
 
     /// Ends all sessions, tasks and threads, and waits for them.
+    #[erased::boxed]
     pub async fn shutdown(&self) {
         self.inner.stop.cancel();
         self.inner.tasks.close();

@@ -79,6 +79,7 @@ fn describe_plan(shard: ShardId, node: NodeId, plan: &RecoveryPlan, replicas: Su
 
 impl NodeAdmin {
     /// The cluster version and each node's build.
+    #[erased::boxed]
     pub async fn versions(&self) -> pb::VersionsReply {
         let nodes = self.host.node_versions().await.into_iter().map(|one| {
             let (build, max_cluster_version) = one.build.clone().unwrap_or_default();
@@ -96,6 +97,7 @@ impl NodeAdmin {
     }
 
     /// Begins a cluster backup, and returns its time once that has passed on every live node.
+    #[erased::boxed]
     pub async fn begin_backup(&self) -> Result<u64, Status> {
         // Older builds put no timestamps on their log entries.
         if self.map.borrow().cluster_version() < OUTBOX_VERSION {
@@ -140,6 +142,7 @@ impl NodeAdmin {
     }
 
     /// Arms, renews or releases the captures of this node's replicas.
+    #[erased::boxed]
     pub async fn update_captures(&self, at_ms: u64, action: Action) -> Result<(), String> {
         match action {
             Action::Arm => self.host.arm_captures(at_ms).map_err(|error| error.to_string())?,
@@ -151,6 +154,7 @@ impl NodeAdmin {
 
     /// Backs up a shard that this node leads, or has captured as of `at_ms`. A dry run returns only the header and
     /// writes no audit entry.
+    #[erased::boxed]
     pub async fn backup(
         &self,
         shard: ShardId,
@@ -253,7 +257,7 @@ impl NodeAdmin {
             RestoreSource::Survivor
         };
         let source = backup.map_or(local_source, RestoreSource::Backup);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             // Send errors are ignored, so that the restore continues if the client disconnects.
             let survivors = match source {
                 RestoreSource::Survivor | RestoreSource::PartialSurvivor => Some(replicas.await),

@@ -35,6 +35,7 @@ impl ReplicaReports {
 
 impl NodeAdmin {
     /// The current leader of one shard, if it has one.
+    #[erased::boxed]
     pub async fn leader(&self, shard: ShardId) -> Option<NodeId> {
         let map = self.map.borrow().clone();
         self.leader_from(&self.remote_reports(&map, [shard]).await, shard)

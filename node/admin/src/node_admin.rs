@@ -76,7 +76,7 @@ pub(super) fn stop_in_demo(demo: bool) -> Result<(), PortError> {
         return Err(PortError::Refused(Refusal::Other("allowed only in demo mode".into())));
     }
     tracing::warn!("killing this node, as requested from the demo's console");
-    tokio::spawn(async {
+    erased::spawn(async {
         tokio::time::sleep(KILL_DELAY).await;
         let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     });
@@ -119,6 +119,7 @@ fn change_request(change: placement::MapChange, who: &str, force: Option<String>
 impl NodeAdmin {
     /// This node's view of the cluster. Unless `local_only` is set, it fetches the latest map and the blocked moves
     /// from the meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
+    #[erased::boxed]
     pub async fn overview(&self, local_only: bool) -> ClusterOverview {
         let mut map = self.map.borrow().clone();
         let mut blocked = self.host.move_blockers();

@@ -7,6 +7,7 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
+use erased::JoinSetExt as _;
 use placement::roster::Roles;
 use router::Edge;
 use rushroom_config::Config;
@@ -51,7 +52,7 @@ impl HttpListeners {
     ) -> JoinHandle<io::Result<()>> {
         if let Some(listener) = self.private {
             let routes = health.clone();
-            tasks.spawn(async move {
+            tasks.spawn_boxed(async move {
                 if let Err(error) = axum::serve(listener, routes).await {
                     tracing::error!(%error, "the metrics listener failed");
                 }

@@ -12,7 +12,6 @@
 #![allow(missing_docs, reason = "items are public only for the other crates of the node")]
 
 mod cluster;
-mod commerce_server;
 mod departed;
 mod drain;
 mod grpc_server;
@@ -38,6 +37,7 @@ use self::reload::{ReloadTargets, Reloader};
 use self::signals::ShutdownSignal;
 use anyhow::{Context as _, Result};
 use archive::Outbox;
+use erased::JoinSetExt as _;
 use raft_store::Host;
 use router::{Edge, WebApp};
 use rushroom_config::{Config, secrets};
@@ -78,6 +78,7 @@ struct RunningNode {
 }
 
 /// Runs a node until SIGTERM, SIGINT or a fatal error. It reloads its secrets from `source`.
+#[erased::boxed]
 pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, web_app: WebApp) -> Result<()> {
     let (mut stop, hangup) = (ShutdownSignal::listen()?, signal(SignalKind::hangup())?);
     // A reload is compared with this copy, which lacks the temporary `node.dir`.
@@ -111,7 +112,8 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
         stripe: node.stripe.clone(),
         settings: node.settings.clone(),
     };
-    node.tasks.spawn(Reloader::new(configured, source, targets).run(hangup));
+    node.tasks
+        .spawn_boxed(Reloader::new(configured, source, targets).run(hangup));
     let membership = node.membership.clone();
     let health = start_health(&mut node, exporter, certificates, log);
     let mut serving = http.serve(node.edge.clone(), config.node_roles, health, &mut node.tasks);
@@ -152,9 +154,9 @@ fn start_health(
 ) -> axum::Router {
     let membership = node.membership.clone();
     node.tasks
-        .spawn(node.settings.clone().run(move || membership.is_connected()));
+        .spawn_boxed(node.settings.clone().run(move || membership.is_connected()));
     let upkeep = exporter.clone();
-    node.tasks.spawn(async move {
+    node.tasks.spawn_boxed(async move {
         // Histograms keep raw samples until they are rendered. Upkeep bounds their memory when nothing scrapes them.
         let mut every = tokio::time::interval(Duration::from_secs(5));
         loop {
@@ -163,7 +165,7 @@ fn start_health(
         }
     });
     let readiness = Readiness::new(node.membership.clone(), node.edge.clone(), node.settings.clone());
-    node.tasks.spawn(readiness.clone().sample());
+    node.tasks.spawn_boxed(readiness.clone().sample());
     let host = node.membership.host().cloned();
     let (measured, backup) = (certificates.clone(), node.backup.clone());
     let (media_backup, measured_backup) = (node.media_backup.clone(), node.media_backup.clone());

@@ -8,8 +8,8 @@ use super::cluster::open_membership;
 use super::grpc_server::{self, PeerServices};
 use super::options::{banned_words, edge_options, grpc_limits, media_options, webhooks};
 use super::services::{OptionalServices, scratch_dir};
-use crate::commerce_server::CommerceService;
 use anyhow::{Context as _, Result};
+use erased::JoinSetExt as _;
 use placement::{NodeId, ShardId};
 use raft_store::{Connector, Host};
 use router::chat::{ChatLimits, ChatRegistry};
@@ -22,11 +22,13 @@ use rushroom_rpc::adapters::{
     ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
     StreamAdapter, aac,
 };
+use rushroom_rpc::grpc::CommerceService;
 use rushroom_rpc::grpc::{
     AdminBackend, ClockEstimates, EstimateOptions, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool,
     SfuBackend, ShardBackend,
 };
 use rushroom_rpc::roster::{Attachment, LocalMember, Membership, RosterHub};
+use rushroom_rpc::server;
 use rushroom_storage::media_backup::Collection;
 use rushroom_tasks::archiver::Archiver;
 use rushroom_tasks::media_backup::MediaBackup;
@@ -116,14 +118,15 @@ pub(super) async fn build(
     grpc_server::add_media_files_service(&mut routes, media_backup.clone());
     grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
     if config.node_roles.shard {
-        tasks.spawn(edge.copy_audit_entries(membership.map()));
+        tasks.spawn_boxed(edge.copy_audit_entries(membership.map()));
         let (me, leaders, edge) = (parts.shards.me, Arc::new(parts.shards.clone()), edge.clone());
-        grpc_server::add_commerce_service(&mut routes, CommerceService { me, leaders, edge }, &parts.shards);
+        let run = Box::new(move |operation| edge.run_operation(operation));
+        server::add_commerce_service(&mut routes, CommerceService { me, leaders, run }, &parts.shards.peers);
     }
     grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
-    let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
-    tasks.spawn(parts.activity.clone().run(edge.clone()));
-    tasks.spawn(parts.report_load(&edge));
+    let grpc_stop = server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
+    tasks.spawn_boxed(parts.activity.clone().run(edge.clone()));
+    tasks.spawn_boxed(parts.report_load(&edge));
     Ok(RunningNode {
         membership,
         own: parts.own,
@@ -152,19 +155,19 @@ impl Parts<'_> {
         tasks: &mut JoinSet<()>,
     ) -> AdminPorts {
         let (config, shards, archive) = (self.config, &self.shards, &self.services.archive);
-        tasks.spawn(hub.clone().run(self.own.clone(), shards.peers.clone()));
-        tasks.spawn(shards.leaders.clone().run(host.clone(), self.on_leader_change()));
-        tasks.spawn(edge_distance::run(shards.me, host.clone(), hub.roster()));
-        tasks.spawn(local_clocks::run(
+        tasks.spawn_boxed(hub.clone().run(self.own.clone(), shards.peers.clone()));
+        tasks.spawn_boxed(shards.leaders.clone().run(host.clone(), self.on_leader_change()));
+        tasks.spawn_boxed(edge_distance::run(shards.me, host.clone(), hub.roster()));
+        tasks.spawn_boxed(local_clocks::run(
             shards.me,
             shards.local.clone(),
             shards.clocks.clone(),
         ));
-        tasks.spawn(self.chats.clone().evict_idle(config.chat_cache_bytes as usize));
-        tasks.spawn(stream_reaper::run(host.clone(), shards.clone(), self.media.clone()));
-        tasks.spawn(Archiver::new(shards.me, host.clone(), archive.clone()).run());
+        tasks.spawn_boxed(self.chats.clone().evict_idle(config.chat_cache_bytes as usize));
+        tasks.spawn_boxed(stream_reaper::run(host.clone(), shards.clone(), self.media.clone()));
+        tasks.spawn_boxed(Archiver::new(shards.me, host.clone(), archive.clone()).run());
         if let Some(own) = config.own_member() {
-            tasks.spawn(join::update_address(own, self.tls.clone(), host.map()));
+            tasks.spawn_boxed(join::update_address(own, self.tls.clone(), host.map()));
         }
         let backup = BackupMonitor {
             status: rushroom_tasks::backup::start(config, host, tasks),
@@ -195,9 +198,9 @@ impl Parts<'_> {
     }
 
     fn start_stateless(&self, attachment: &Arc<Attachment>, tasks: &mut JoinSet<()>) -> AdminPorts {
-        tasks.spawn(attachment.clone().run(self.shards.peers.clone()));
+        tasks.spawn_boxed(attachment.clone().run(self.shards.peers.clone()));
         let leaders = self.shards.leaders.clone();
-        tasks.spawn(leaders.follow(attachment.leaders(), self.on_leader_change()));
+        tasks.spawn_boxed(leaders.follow(attachment.leaders(), self.on_leader_change()));
         let admin = Arc::new(StatelessAdmin {
             demo: self.config.demo_enabled,
             forwarder: forwarder(attachment, &self.shards),
@@ -335,15 +338,15 @@ async fn start_media(
     let media = Media::start(options, relay_peers, events, Arc::new(control)).await;
     let media = media.context("starting the media plane")?;
     let streams = StreamSync::new(media.clone(), shards.clone(), map.clone());
-    tasks.spawn(relay_peers::run(
+    tasks.spawn_boxed(relay_peers::run(
         membership.roster(),
         shards.peers.clone(),
         relay_peers_tx,
     ));
-    tasks.spawn(streams.clone().submit_events(stream_events));
-    tasks.spawn(streams.follow_origins());
+    tasks.spawn_boxed(streams.clone().submit_events(stream_events));
+    tasks.spawn_boxed(streams.follow_origins());
     if let Some(store) = recordings.store.clone().filter(|_| config.media_record) {
-        tasks.spawn(recording_retention::run(
+        tasks.spawn_boxed(recording_retention::run(
             store,
             config.media_record_days,
             shards.clone(),

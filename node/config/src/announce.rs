@@ -63,6 +63,7 @@ impl AnnouncedHosts {
     }
 
     /// The addresses in order, without duplicates. A hostname contributes those in the IP families of `bound`.
+    #[erased::boxed]
     pub async fn resolve(&self, bound: &[IpAddr]) -> Result<Vec<IpAddr>> {
         let mut addresses = Vec::new();
         for host in &self.0 {

@@ -45,7 +45,7 @@ impl Crowd {
                 phrases: Vec::new(),
                 lines_max: u64::MAX,
             };
-            tokio::spawn(Chatter::new(socket, events, options).run(stop.clone()));
+            erased::spawn(Chatter::new(socket, events, options).run(stop.clone()));
         }
     }
 
@@ -65,7 +65,7 @@ impl Crowd {
                 budget: item.start_price * self.rng.between(2, 5),
                 bids_max: 200,
             };
-            tokio::spawn(Bidder::new(socket, events, options).run(stop.clone()));
+            erased::spawn(Bidder::new(socket, events, options).run(stop.clone()));
         }
     }
 }

@@ -110,6 +110,7 @@ enum Script {
 }
 
 /// Runs the demo until it finishes or receives SIGINT, SIGTERM or SIGHUP.
+#[erased::boxed]
 pub async fn run(demo: DemoArgs, parse_export: ExportParser) -> Result<ExitCode> {
     let temporary = match demo.dir {
         Some(_) => None,
@@ -235,7 +236,7 @@ async fn run_scenario(
 ) -> Result<ExitCode> {
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
-    tokio::spawn(scenario::run(clients, sellers, demo.seed, !demo.no_bots, stop.clone()));
+    erased::spawn(scenario::run(clients, sellers, demo.seed, !demo.no_bots, stop.clone()));
     let deadline = demo
         .seconds
         .map(|s| tokio::time::Instant::now() + Duration::from_secs(s));

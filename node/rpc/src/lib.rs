@@ -1,6 +1,7 @@
 //! Calls between nodes, and the adapters that implement the edge's ports over them.
 //!
 //! ```text
+//!   server     the gRPC server, and the services on hot paths
 //!   adapters   the edge's ports, over local components or another node
 //!   roster     the roles and load of all nodes; a stateless node's view of the cluster
 //!   grpc       node-to-node calls
@@ -11,3 +12,4 @@
 pub mod adapters;
 pub mod grpc;
 pub mod roster;
+pub mod server;

@@ -15,6 +15,7 @@ mod source;
 mod tests;
 
 use archive::Archive;
+use erased::JoinSetExt as _;
 use pass::{Pass, PassError};
 use placement::{NodeId, ShardId};
 use raft_store::Host;
@@ -42,10 +43,11 @@ impl Archiver {
     }
 
     /// Runs one task for each shard that this node must archive. Never returns.
+    #[erased::boxed]
     pub async fn run(self) {
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.archive.clone().probe_health());
-        tasks.spawn(sellers::index_sellers(self.host.clone(), self.archive.clone()));
+        tasks.spawn_boxed(self.archive.clone().probe_health());
+        tasks.spawn_boxed(sellers::index_sellers(self.host.clone(), self.archive.clone()));
         let mut running: BTreeMap<ShardId, AbortHandle> = BTreeMap::new();
         let mut changes = self.host.leadership_changes();
         loop {
@@ -62,7 +64,7 @@ impl Archiver {
                 let one = self.clone();
                 running
                     .entry(shard)
-                    .or_insert_with(|| tasks.spawn(async move { one.follow(shard).await }));
+                    .or_insert_with(|| tasks.spawn_boxed(async move { one.follow(shard).await }));
             }
             while tasks.try_join_next().is_some() {}
             // Also poll, because adding or removing a replica is not a leadership change.

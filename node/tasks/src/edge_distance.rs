@@ -11,6 +11,7 @@ fn farthest_edge_ms(roster: &Roster, node: NodeId) -> u32 {
     edges.map(|edge| edge.round_trip_ms(node)).max().unwrap_or(0)
 }
 
+#[erased::boxed]
 pub async fn run(me: NodeId, host: Host, mut roster: watch::Receiver<Arc<Roster>>) {
     loop {
         let round_trip_ms = farthest_edge_ms(&roster.borrow_and_update(), me);

@@ -26,6 +26,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member.
+#[erased::boxed]
 pub async fn ensure_joined(config: &Config, tls: Option<&Tls>) -> Result<Option<ReplicaId>> {
     if config.cluster_join.is_empty() {
         return Ok(None);
@@ -118,6 +119,7 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
 }
 
 /// Updates this node's addresses in the cluster map if they have changed. Retries until it succeeds.
+#[erased::boxed]
 pub async fn update_address(me: Node, tls: Option<Tls>, mut maps: watch::Receiver<Arc<ClusterMap>>) {
     let addresses = |node: &Node| [node.grpc.clone(), node.http.clone(), node.trunk.clone()];
     while maps.wait_for(|map| map.nodes.contains_key(&me.id)).await.is_ok() {

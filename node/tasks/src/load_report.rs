@@ -10,6 +10,7 @@ use std::time::Duration;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// `edge` and `media` are `None` on a node without that role.
+#[erased::boxed]
 pub async fn run(own: LocalMember, peers: Arc<PeerPool>, edge: Option<Edge>, media: Option<Media>) {
     let mut ticker = tokio::time::interval(SAMPLE_INTERVAL);
     loop {

@@ -5,6 +5,7 @@ use rushroom_rpc::grpc::{ClockEstimates, PING_INTERVAL, QUIESCED_PONG_DELAY, Sha
 use std::sync::Arc;
 
 /// Feeds the local readings into `clocks`, like a ping with zero RTT.
+#[erased::boxed]
 pub async fn run(me: NodeId, local: Arc<dyn ShardBackend>, clocks: Arc<ClockEstimates>) {
     loop {
         match local.quiesced() {

@@ -1,6 +1,7 @@
 //! This node's stores of item media and recordings, and their continuous backup (`storage::media_backup`).
 
 use anyhow::{Context as _, Result};
+use erased::JoinSetExt as _;
 use futures_util::FutureExt as _;
 use placement::{ClusterMap, NodeId, NodeState};
 use rushroom_config::Config;
@@ -69,7 +70,7 @@ impl MediaBackup {
                     let (url, recipients) = (url.clone(), recipients.clone());
                     async move { spawn_blocking(move || CopyStore::open(&url, collection, recipients)).await? }.boxed()
                 };
-                tasks.spawn(async move { mirror.run(open, retention, &*cluster).await });
+                tasks.spawn_boxed(async move { mirror.run(open, retention, &*cluster).await });
             }
             stores.push(store);
         }

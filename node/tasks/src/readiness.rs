@@ -45,6 +45,7 @@ impl Readiness {
     }
 
     /// Samples the contact lease, so that readiness does not depend on how often the node is probed.
+    #[erased::boxed]
     pub async fn sample(self: Arc<Self>) {
         loop {
             let (now, lease) = (Instant::now(), self.membership.contact_lease());

@@ -14,6 +14,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Sweeps at startup and then periodically. `days` is the retention period, and 0 keeps recordings forever.
+#[erased::boxed]
 pub async fn run(store: Arc<RecordingStorage>, days: u32, shards: ShardAdapter, map: watch::Receiver<Arc<ClusterMap>>) {
     let (node, started_ms) = (shards.me.0, wall_ms());
     let is_deleted = move |auction| is_deleted(shards.clone(), map.borrow().clone(), auction);

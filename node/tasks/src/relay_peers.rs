@@ -40,6 +40,7 @@ impl KnownSfus {
 }
 
 /// Publishes the list to `out` whenever it changes.
+#[erased::boxed]
 pub async fn run(roster: watch::Receiver<Arc<Roster>>, peers: Arc<PeerPool>, out: watch::Sender<Vec<sfu::Peer>>) {
     let (mut ticker, mut sfus) = (tokio::time::interval(POLL_INTERVAL), KnownSfus::default());
     while !out.is_closed() {

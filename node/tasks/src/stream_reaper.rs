@@ -139,6 +139,7 @@ async fn reap(host: &Host, reporter: &StreamReporter, orphan: &ReportedStream) {
 }
 
 /// Runs the stream reaper on a shard node. `media` is `None` if the node lacks the `sfu` role. Never returns.
+#[erased::boxed]
 pub async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
     let (started, mut down_since, mut probe) = (Instant::now(), DownSince::default(), OriginProbe::default());
     let reporter = StreamReporter {

@@ -139,6 +139,7 @@ impl StreamSync {
     }
 
     /// Submits stream events to their auctions, in order per auction, until the media plane stops.
+    #[erased::boxed]
     pub async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>) {
         let permits = Arc::new(Semaphore::new(MAX_EVENTS_IN_FLIGHT));
         let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
@@ -163,6 +164,7 @@ impl StreamSync {
     }
 
     /// Follows the origin of each auction whose video this node carries, until the media plane stops.
+    #[erased::boxed]
     pub async fn follow_origins(self) {
         let mut carried = self.media.streams_added();
         while carried.changed().await.is_ok() {
@@ -179,7 +181,7 @@ impl StreamSync {
             return;
         }
         let (sync, auction) = (self.clone(), auction.clone());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             loop {
                 let is_closed = sync.apply_origin_changes(&auction).await;
                 let mut following = sync.following.lock();

@@ -66,7 +66,7 @@ impl Incoming {
     /// Starts accepting connections. With `tls`, clients need a certificate from the cluster's CA.
     pub fn new(listener: TcpListener, tls: Option<Tls>) -> Incoming {
         let (out, ready) = mpsc::channel(READY_MAX);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let taken = out.clone();
             tokio::select! { () = taken.closed() => {}, () = accept(listener, tls, out) => {} }
         });
@@ -91,7 +91,7 @@ async fn accept(listener: TcpListener, tls: Option<Tls>, out: mpsc::Sender<Conn>
             Ok((stream, from)) => {
                 // Disable Nagle's algorithm, so that a small response does not wait for the previous ACK.
                 let _ = stream.set_nodelay(true);
-                tokio::spawn(establish(stream, from, tls.clone(), out.clone(), permit));
+                erased::spawn(establish(stream, from, tls.clone(), out.clone(), permit));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a gRPC connection");

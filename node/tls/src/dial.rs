@@ -78,6 +78,7 @@ async fn connect_tcp(to: &Uri, default_port: u16, timeout: Option<Duration>) -> 
 }
 
 /// Like `channel`, but connects now and accepts any node. For one-off callers that need the connection error.
+#[erased::boxed]
 pub async fn connect(tls: Option<&Tls>, endpoint: &Endpoint) -> Result<Channel, tonic::transport::Error> {
     match tls {
         None => endpoint.connect().await,

@@ -21,6 +21,7 @@ pub struct PresentedCertificate {
 }
 
 /// Fails unless the server at `address` has a valid certificate for `node`.
+#[erased::boxed]
 pub async fn presented_certificate(tls: &Tls, node: u64, address: &str) -> io::Result<PresentedCertificate> {
     let stream = TcpStream::connect(address).await?;
     let name = ServerName::try_from(identity::dns_name(Some(node))).map_err(io::Error::other)?;
@@ -38,6 +39,7 @@ pub async fn presented_certificate(tls: &Tls, node: u64, address: &str) -> io::R
 
 /// The node id that the server at `address` claims, even with an expired certificate. It is not authenticated, so use
 /// it only for diagnostics.
+#[erased::boxed]
 pub async fn claimed_node_id(address: SocketAddr) -> Option<u64> {
     let recorder = Arc::new(IdentityRecorder::default());
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))

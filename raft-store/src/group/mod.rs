@@ -251,8 +251,8 @@ impl Group {
         };
         let group = Arc::new(group);
         let time = context.cluster_time.clone();
-        tokio::spawn(forward_proposals(lease_keeper, time, id, waiting));
-        tokio::spawn(publish_leadership(
+        erased::spawn(forward_proposals(lease_keeper, time, id, waiting));
+        erased::spawn(publish_leadership(
             group.clone(),
             context.leadership_changes.clone(),
             context.job_changes.clone(),

@@ -104,6 +104,7 @@ impl Host {
     ///
     /// # Errors
     /// See `ChangeError`.
+    #[erased::boxed]
     pub async fn apply_change(&self, request: ChangeRequest) -> Result<Plan, ChangeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let mut maps = self.map();
@@ -151,6 +152,7 @@ impl Host {
     }
 
     /// Queries the build of every node that is neither lost nor decommissioned.
+    #[erased::boxed]
     pub async fn node_versions(&self) -> Vec<NodeVersion> {
         let map = self.map().borrow().clone();
         let gone = |node: &NodeId| matches!(map.node_state(*node), NodeState::Lost | NodeState::Decommissioned);
@@ -232,6 +234,7 @@ impl Host {
     ///
     /// # Errors
     /// If it would be, or the leader is unreachable.
+    #[erased::boxed]
     pub async fn check_leader_transfer(&self, shard: ShardId, leader: NodeId) -> Result<(), ChangeRejection> {
         let report = self
             .move_client()
@@ -251,6 +254,7 @@ impl Host {
     ///
     /// # Errors
     /// The reason why the transfer failed.
+    #[erased::boxed]
     pub async fn transfer_leadership(
         &self,
         shard: ShardId,

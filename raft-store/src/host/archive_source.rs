@@ -56,6 +56,7 @@ impl Host {
     ///
     /// # Errors
     /// If this node has no replica, or the auction is unreadable.
+    #[erased::boxed]
     pub async fn local_order(&self, shard: ShardId, auction: &AuctionId) -> Result<Option<Arc<Order>>, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         local.group.replica.order(auction).await

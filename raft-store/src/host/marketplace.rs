@@ -43,6 +43,7 @@ impl Host {
     ///
     /// # Errors
     /// If this node is not the leader, there is no quorum, or the cluster version is below 3 (no accounts).
+    #[erased::boxed]
     pub async fn execute_account_op(
         &self,
         shard: ShardId,
@@ -123,6 +124,7 @@ impl Host {
     ///
     /// # Errors
     /// As for `execute_account_op`.
+    #[erased::boxed]
     pub async fn moderate_chat(
         &self,
         shard: ShardId,
@@ -148,6 +150,7 @@ impl Host {
     ///
     /// # Errors
     /// As for `execute_account_op`. An inner `NotFound` means that the auction did not sell.
+    #[erased::boxed]
     pub async fn execute_order_command(
         &self,
         shard: ShardId,
@@ -191,6 +194,7 @@ impl Host {
     /// # Errors
     /// As for `execute_account_op`. An inner `NotFound` means that the item has no media, or
     /// that its list was dropped after the close.
+    #[erased::boxed]
     pub async fn execute_media_command(
         &self,
         shard: ShardId,
@@ -268,6 +272,7 @@ impl Host {
     ///
     /// # Errors
     /// As for `execute_account_op`.
+    #[erased::boxed]
     pub async fn execute_record_request(
         &self,
         shard: ShardId,
@@ -313,6 +318,7 @@ impl Host {
     ///
     /// # Errors
     /// If this node does not lead the shard, or cannot read its snapshot file.
+    #[erased::boxed]
     pub async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         leader_term(&local.group)?;
@@ -371,6 +377,7 @@ impl Host {
     ///
     /// # Errors
     /// If this node is not the leader, or there is no quorum.
+    #[erased::boxed]
     pub async fn standing(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> Result<Standing, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         read_barrier(&local.group).await?;

@@ -153,6 +153,7 @@ impl Host {
     ///
     /// # Errors
     /// If the data directory is locked, unreadable or corrupt.
+    #[erased::boxed]
     pub async fn open(options: Options) -> Result<Host, OpenError> {
         Host::open_in(options, IoEnv::real()).await
     }
@@ -297,6 +298,7 @@ impl Host {
     }
 
     /// The auction, if the local replica knows that it is final. A final auction never changes, so no quorum is needed.
+    #[erased::boxed]
     pub async fn read_final(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView> {
         self.inner.replica(shard)?.group.replica.final_view(auction).await
     }
@@ -305,6 +307,7 @@ impl Host {
     ///
     /// # Errors
     /// See `ReadError`.
+    #[erased::boxed]
     pub async fn read(
         &self,
         shard: ShardId,
@@ -372,6 +375,7 @@ impl Host {
     ///
     /// # Errors
     /// If the replica or the auction is not on this node, or the auction is unreadable.
+    #[erased::boxed]
     pub async fn events(
         &self,
         shard: ShardId,
@@ -388,6 +392,7 @@ impl Host {
     ///
     /// # Errors
     /// If the replica or the auction is not on this node, or the auction is unreadable.
+    #[erased::boxed]
     pub async fn subscribe(
         &self,
         shard: ShardId,
@@ -499,6 +504,7 @@ impl Host {
     }
 
     /// Resolves with the reason when the node must stop, because the disk failed or a replica stopped unexpectedly.
+    #[erased::boxed]
     pub async fn failed(&self) -> String {
         let mut groups = self.inner.context.failed.subscribe();
         let mut wal = self.inner.context.wal.failed();
@@ -519,6 +525,7 @@ impl Host {
     }
 
     /// Graceful shutdown: transfers leaderships, then stops all groups and the WAL.
+    #[erased::boxed]
     pub async fn shutdown(&self) {
         self.inner.liveness.announce_shutdown();
         let locals = self.inner.replicas();

@@ -46,6 +46,7 @@ use crate::{
     transport::peers::PeerConnections,
     types::ReplicaNode,
 };
+use erased::JoinSetExt as _;
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
 use std::{
@@ -319,7 +320,7 @@ async fn start_scrubber(inner: &Arc<HostInner>) -> Result<(), OpenError> {
         within: inner.options.raft.erase_within,
         groups: move || weak.upgrade().map_or_else(Vec::new, |inner| groups(&inner)),
     };
-    inner.tasks.lock().spawn(scrubber.run(recovered));
+    inner.tasks.lock().spawn_boxed(scrubber.run(recovered));
     Ok(())
 }
 
@@ -336,7 +337,7 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
         // Peers can only reply once the caller serves gRPC, so this must not block `open`.
         None => {
             let host = inner.clone();
-            inner.tasks.lock().spawn(async move {
+            inner.tasks.lock().spawn_boxed(async move {
                 if let Err(error) = admit_and_start_meta(&host).await {
                     host.context.failed.send_replace(Some(error.to_string()));
                 }
@@ -346,12 +347,12 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| groups(&inner));
     let mut tasks = inner.tasks.lock();
-    tasks.spawn(compaction::run(inner.context.wal.clone(), options.raft.clone(), groups));
+    tasks.spawn_boxed(compaction::run(inner.context.wal.clone(), options.raft.clone(), groups));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
-    tasks.spawn(pager::run(options.raft.cold_after, groups));
+    tasks.spawn_boxed(pager::run(options.raft.cold_after, groups));
     let weak = Arc::downgrade(inner);
-    tasks.spawn(liveness::run(inner.liveness.clone(), move |seen| {
+    tasks.spawn_boxed(liveness::run(inner.liveness.clone(), move |seen| {
         let inner = weak.upgrade()?;
         let version = inner.replicas_version.load(Ordering::Acquire);
         Some(liveness::HostView {
@@ -360,11 +361,11 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
             map: inner.map.borrow().clone(),
         })
     }));
-    tasks.spawn(health_monitor::run(Arc::downgrade(inner)));
+    tasks.spawn_boxed(health_monitor::run(Arc::downgrade(inner)));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     let (maps, leadership_changes) = (inner.map.subscribe(), inner.context.leadership_changes.subscribe());
-    tasks.spawn(shard_upgrade::run(groups, maps, leadership_changes));
+    tasks.spawn_boxed(shard_upgrade::run(groups, maps, leadership_changes));
     Ok(())
 }
 
@@ -432,7 +433,7 @@ pub(super) async fn open_meta(
     };
     let mut tasks = inner.meta_tasks.lock();
     if is_initial_member {
-        tasks.spawn(meta_shard::store_initial_map(
+        tasks.spawn_boxed(meta_shard::store_initial_map(
             meta.clone(),
             options.initial_members.clone(),
             options.shards,
@@ -440,7 +441,7 @@ pub(super) async fn open_meta(
         ));
     }
     let blockers = inner.move_blockers.clone();
-    tasks.spawn(reconciler::run(
+    tasks.spawn_boxed(reconciler::run(
         meta.clone(),
         client,
         options.moves,
@@ -448,7 +449,7 @@ pub(super) async fn open_meta(
         options.move_breakpoint.clone(),
         blockers,
     ));
-    tasks.spawn(follow_map(Arc::downgrade(inner), meta.replica.map.subscribe()));
+    tasks.spawn_boxed(follow_map(Arc::downgrade(inner), meta.replica.map.subscribe()));
     Ok(())
 }
 
@@ -544,7 +545,10 @@ pub(super) async fn open_replica(
         _ => initialization_order(inner, shard, &members),
     };
     let rank = order.iter().position(|member| *member == id).unwrap_or(order.len());
-    inner.tasks.lock().spawn(initialize_group(group.clone(), members, rank));
+    inner
+        .tasks
+        .lock()
+        .spawn_boxed(initialize_group(group.clone(), members, rank));
     Ok(group)
 }
 

@@ -368,7 +368,7 @@ impl NodeLiveness {
             group.quiescence.reject_votes_for(millis(group.lease()));
             let group = group.clone();
             // An error means that the group has stopped, which `group` reports to the host.
-            tokio::spawn(async move { drop(group.raft.trigger().heartbeat().await) });
+            erased::spawn(async move { drop(group.raft.trigger().heartbeat().await) });
         }
     }
 

@@ -243,7 +243,7 @@ impl Ticker {
                         campaign(&group, vote, liveness.raft.pre_vote).await;
                     } else {
                         // This can wait a lease for the log, and must not block the node's heartbeats.
-                        tokio::spawn(async move { force_campaign(&group, vote).await });
+                        erased::spawn(async move { force_campaign(&group, vote).await });
                     }
                 }
                 Some(TimerAction::Heartbeat) => {
@@ -406,7 +406,7 @@ impl Ticker {
                 "transferring leadership: the shard clock stalls too often on this node"
             );
             let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
-            tokio::spawn(async move {
+            erased::spawn(async move {
                 if local
                     .transfer_leadership(None, |node| liveness.can_lead(node))
                     .await
@@ -428,7 +428,7 @@ impl Ticker {
             "leadership transfer timed out; choosing another target"
         );
         let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let any_healthy = local.group.has_eligible_voter(|node| liveness.can_lead(node));
             let is_eligible = |node| {
                 if any_healthy {
@@ -470,7 +470,7 @@ impl Ticker {
         {
             metrics::preferred_leader_transfer();
             let local = tracked.local.clone();
-            tokio::spawn(async move { local.transfer_leadership(None, |node| node == preferred).await });
+            erased::spawn(async move { local.transfer_leadership(None, |node| node == preferred).await });
         }
     }
 

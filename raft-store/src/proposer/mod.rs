@@ -318,6 +318,7 @@ impl ProposerHandle {
     }
 
     /// Stops the task. Queued commands are not executed, and in-flight commands get `Unknown`.
+    #[erased::boxed]
     pub async fn shutdown(&self) {
         self.shared.stop.cancel();
         let task = self.task.lock().take();

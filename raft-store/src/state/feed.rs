@@ -199,6 +199,7 @@ impl EventFeed {
     ///
     /// # Errors
     /// If the auction is not on this replica, or is unreadable.
+    #[erased::boxed]
     pub async fn subscribe(
         &self,
         log: Arc<dyn ReplicatedLog>,

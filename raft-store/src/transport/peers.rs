@@ -248,7 +248,7 @@ impl PeerConnections {
         let mut heartbeats = self.heartbeats.lock();
         let link = heartbeats.entry(node).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
-            tokio::spawn(run_heartbeat_stream(std::sync::Arc::downgrade(self), node, rx));
+            erased::spawn(run_heartbeat_stream(std::sync::Arc::downgrade(self), node, rx));
             tx
         });
         let _ = link.try_send(heartbeat);
@@ -259,7 +259,7 @@ impl PeerConnections {
         let link = links.entry((node, class)).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(self.options.link_queue.max(1));
             // The task holds a weak reference, so it ends when the host drops `PeerConnections`.
-            tokio::spawn(run_link(std::sync::Arc::downgrade(self), node, class, rx));
+            erased::spawn(run_link(std::sync::Arc::downgrade(self), node, class, rx));
             tx
         });
         link.clone()

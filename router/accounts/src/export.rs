@@ -21,7 +21,7 @@ use futures_util::{StreamExt, stream};
 use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use router_auth::TokenUser;
 use router_core::{
-    http::problem::Problem,
+    http::problem::{Problem, Problems},
     options::Options,
     ports::Freshness,
     records::{OwnChatRecord, SaleRecord},
@@ -158,15 +158,14 @@ pub(crate) struct WaitingPreBid {
 
 /// Export all data of the caller's account.
 #[utoipa::path(get, path = "/api/v1/me/export", tag = "export",
-    responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = ExportBody), Problems<401, 403, 503>))]
 pub async fn export(
     State(state): State<Arc<ExportState>>,
     TokenUser(user): TokenUser,
 ) -> Result<impl IntoResponse, Problem> {
     let account = state.accounts.own_command(&user, AccountOp::Read).await?;
     let (out, mut chunks) = mpsc::channel(1);
-    tokio::spawn(write(state, account, out));
+    erased::spawn(write(state, account, out));
     // A failure before the first chunk can still be an ordinary error response.
     let first = chunks.recv().await.transpose()?;
     let rest = ReceiverStream::new(chunks).map(|chunk| chunk.map_err(|why| io::Error::other(why.code)));

@@ -8,7 +8,7 @@ use router_auth::{Caller, User};
 use router_core::{
     http::{
         Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     util::{
         home_shard::{first_in_market, guest_tails},
@@ -49,7 +49,7 @@ const NAMES: [&str; 16] = [
 
 /// Issue a guest token. A request with a valid guest token renews it for the same guest.
 #[utoipa::path(post, path = "/api/v1/auth/guest", tag = "signin", request_body = Guest,
-    responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = TokenBody), Problems<422, 429>))]
 pub(crate) async fn guest(
     State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,

@@ -16,7 +16,7 @@ use router_auth::AuthUser;
 use router_core::{
     http::{
         Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     util::time::wall_ms,
 };
@@ -62,8 +62,7 @@ pub(crate) struct HandleBody {
 
 /// Claim a handle and release the previous one. Returns 409 `handle_taken` if it is in use.
 #[utoipa::path(put, path = "/api/v1/me/handle", tag = "handles", request_body = HandleRequest,
-    responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn take(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
@@ -126,7 +125,7 @@ async fn try_point_to(state: &AccountsState, record: &Id, who: &Id, from: Option
 
 /// Look up the owner of a handle.
 #[utoipa::path(get, path = "/api/v1/handles/{id}", tag = "handles", params(("id" = String, Path)),
-    responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = HandleBody), Problems<404, 429>))]
 pub(crate) async fn find(
     State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,

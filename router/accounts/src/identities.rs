@@ -9,7 +9,7 @@ use router_auth::{AuthUser, login::link};
 use router_core::{
     http::{
         Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     util::time::wall_ms,
 };
@@ -54,8 +54,7 @@ pub(crate) struct Ticket {
 /// Start linking an identity. `/auth/{provider}?link={ticket}` then redirects the browser to the provider and back,
 /// with `#linked=PROOF`.
 #[utoipa::path(post, path = "/api/v1/me/identities/ticket", tag = "identities",
-    responses((status = 200, body = Ticket), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 200, body = Ticket), Problems<401, 403, 404>))]
 pub(crate) async fn create_ticket(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
@@ -77,8 +76,7 @@ pub(crate) struct Proof {
 /// Link an identity to the caller's account. Returns `identity_taken` if the identity has its own account with
 /// activity.
 #[utoipa::path(post, path = "/api/v1/me/identities", tag = "identities", request_body = Proof,
-    responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn add(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
@@ -107,8 +105,7 @@ pub(crate) async fn add(
 /// Unlink an identity, other than the one that created the account. Sessions stay valid. Returns `blocked` if an
 /// operator has banned the account or removed its bidder or seller role.
 #[utoipa::path(delete, path = "/api/v1/me/identities/{id}", tag = "identities", params(("id" = String, Path)),
-    responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404>))]
 pub(crate) async fn remove(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,

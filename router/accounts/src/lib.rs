@@ -46,6 +46,6 @@ impl AccountsState {
         let until_ms = wall_ms() + self.options.access_token_ttl_ms;
         self.tokens.revoke(account, until_ms);
         let (redis, account) = (self.redis.clone(), account.clone());
-        tokio::spawn(async move { redis.publish_revocations(&[(account, until_ms)]).await });
+        erased::spawn(async move { redis.publish_revocations(&[(account, until_ms)]).await });
     }
 }

@@ -24,7 +24,7 @@ use router_auth::{
 use router_core::{
     http::{
         Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
@@ -91,7 +91,7 @@ pub(crate) struct LoginQuery {
 #[utoipa::path(get, path = "/auth/{provider}", tag = "signin",
     params(("provider" = String, Path), ("back" = Option<String>, Query),
     ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
-    responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 303), Problems<400, 404, 422, 429>))]
 pub(crate) async fn begin(
     State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
@@ -158,7 +158,7 @@ pub(crate) struct CallbackQuery {
 #[utoipa::path(get, path = "/auth/{provider}/callback", tag = "signin",
     params(("provider" = String, Path), ("code" = Option<String>, Query),
     ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
-    responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 303), Problems<400, 404, 429>))]
 pub(crate) async fn callback(
     State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
@@ -318,8 +318,7 @@ with_standard_names! {
 /// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
 /// within 30 seconds, so that a lost response can be retried.
 #[utoipa::path(post, path = "/api/v1/auth/refresh", tag = "signin", request_body = RefreshRequest,
-    responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 429, body = Problem)))]
+    responses((status = 200, body = SessionBody), Problems<401, 403, 429>))]
 pub(crate) async fn refresh(
     State(state): State<Arc<AccountsState>>,
     Json(body): Json<RefreshRequest>,
@@ -367,7 +366,7 @@ async fn token(state: &AccountsState, account: &Account) -> Result<(String, Veri
 /// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
 /// expire within minutes.
 #[utoipa::path(post, path = "/api/v1/auth/sign-out", tag = "signin", request_body = RefreshRequest,
-    responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 204), Problems<401, 429>))]
 pub(crate) async fn sign_out(
     State(state): State<Arc<AccountsState>>,
     Json(body): Json<RefreshRequest>,

@@ -16,7 +16,7 @@ use router_core::{
     http::{
         AuctionPath, Json,
         pagination::{decode_cursor, encode_cursor},
-        problem::Problem,
+        problem::{Problem, Problems},
         query,
     },
     ports::Freshness,
@@ -79,8 +79,7 @@ pub(crate) struct MyAuctionPage {
 
 /// List the caller's auctions.
 #[utoipa::path(get, path = "/api/v1/me/auctions", tag = "watchlist", params(MyAuctionsQuery),
-    responses((status = 200, body = MyAuctionPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = MyAuctionPage), Problems<400, 401, 403, 404, 422>))]
 pub(crate) async fn list(
     State(state): State<Arc<MyAuctionsState>>,
     AuthUser(user): AuthUser,
@@ -177,7 +176,7 @@ pub(crate) struct Watch {
 /// Add an auction to the caller's watch list, or remove it.
 #[utoipa::path(put, path = "/api/v1/me/auctions/{id}", tag = "watchlist",
     params(("id" = String, Path)), request_body = Watch,
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404>))]
 pub(crate) async fn watch(
     State(state): State<Arc<MyAuctionsState>>,
     AuctionPath(auction): AuctionPath,

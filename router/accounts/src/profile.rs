@@ -14,7 +14,7 @@ use marketplace::account::{Account, AccountOp};
 use router_auth::{AuthUser, TokenUser};
 use router_core::http::{
     Json, Peer,
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
 };
 use router_services::account_store::handles;
 use router_site::social::user_directory;
@@ -86,8 +86,7 @@ impl From<&Account> for AccountBody {
 
 /// Get the caller's account.
 #[utoipa::path(get, path = "/api/v1/me", tag = "me",
-    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 200, body = AccountBody), Problems<401, 403, 404>))]
 pub(crate) async fn get(
     State(state): State<Arc<AccountsState>>,
     TokenUser(user): TokenUser,
@@ -111,8 +110,7 @@ pub(crate) struct RenameRequest {
 
 /// Change the caller's display name. Existing tokens keep the old name until they expire.
 #[utoipa::path(put, path = "/api/v1/me", tag = "me", request_body = RenameRequest,
-    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = AccountBody), Problems<401, 403, 422>))]
 pub(crate) async fn change(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
@@ -128,8 +126,7 @@ pub(crate) async fn change(
 /// Delete the caller's account and end its sessions and shows. Bids and chat messages remain under an anonymous id.
 /// Refused while the account has a scheduled or running auction, an unfinished sale, or a charge in progress.
 #[utoipa::path(delete, path = "/api/v1/me", tag = "me",
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 409>))]
 pub(crate) async fn erase(
     State(state): State<Arc<AccountsState>>,
     TokenUser(user): TokenUser,
@@ -169,7 +166,7 @@ pub(crate) struct Names {
 
 /// Look up display names. `id` takes up to 50 comma-separated account ids.
 #[utoipa::path(get, path = "/api/v1/users", tag = "me", params(("id" = String, Query)),
-    responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = Names), Problems<422, 429>))]
 pub(crate) async fn names(
     State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
@@ -186,8 +183,7 @@ pub(crate) async fn names(
 
 /// Get any account. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/users/{id}", tag = "me", params(("id" = String, Path)),
-    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 200, body = AccountBody), Problems<401, 403, 404>))]
 pub(crate) async fn get_any(
     State(state): State<Arc<AccountsState>>,
     Path(id): Path<String>,
@@ -217,8 +213,7 @@ pub(crate) struct AdministerRequest {
 /// Set an account's roles or ban it. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/users/{id}", tag = "me",
     params(("id" = String, Path)), request_body = AdministerRequest,
-    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = AccountBody), Problems<401, 403, 404, 422>))]
 pub(crate) async fn administer(
     State(state): State<Arc<AccountsState>>,
     Path(id): Path<String>,

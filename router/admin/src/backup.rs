@@ -33,7 +33,7 @@ use router_core::{
     http::{
         Json,
         extract::has_content_type,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     ports::{AdminProgress, RestoreRequest},
@@ -62,7 +62,8 @@ pub(crate) struct RestoreQuery {
 /// Back up a shard that this node leads, including hidden maximum bids. `dry_run` returns only the metadata and writes
 /// no audit entry. Returns 409 with the leader if another node leads the shard.
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}/backup", tag = "backups", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
-    responses((status = 200, content((Vec<u8> = "application/octet-stream"), (BackupMetadata = "application/json"))), (status = 403, body = Problem),
+    responses((status = 200, content((Vec<u8> = "application/octet-stream"), (BackupMetadata = "application/json"))),
+        Problems<403>,
         (status = 409, body = RejectedRequest)))]
 pub(crate) async fn download(
     State(state): State<Arc<AdminState>>,
@@ -98,8 +99,7 @@ pub(crate) async fn download(
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/restore", tag = "backups",
     params(("id" = u32, Path), ("dry_run" = Option<bool>, Query), ("force" = Option<String>, Query)),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 200, body = RecoveryResult), (status = 403, body = Problem), (status = 409, body = RejectedRecovery),
-        (status = 413, body = Problem)))]
+    responses((status = 200, body = RecoveryResult), Problems<403, 413>, (status = 409, body = RejectedRecovery)))]
 pub(crate) async fn restore(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -136,7 +136,7 @@ pub(crate) async fn restore(
 /// the surviving state. Closed auctions that are unreadable on this node are listed in `lost` and are dropped
 /// only with `drop_unreadable`.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", tag = "backups", params(("id" = u32, Path)), request_body = ShardRecovery,
-    responses((status = 200, body = RecoveryResult), (status = 403, body = Problem), (status = 409, body = RejectedRecovery)))]
+    responses((status = 200, body = RecoveryResult), Problems<403>, (status = 409, body = RejectedRecovery)))]
 pub(crate) async fn recover(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,

@@ -15,7 +15,7 @@ use placement::NodeId;
 use router_auth::Caller;
 use router_core::{
     http::{
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     ports::PortError,
@@ -30,7 +30,8 @@ const ACTIVITY_SECONDS_MAX: u32 = 600;
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Get the status of nodes, shards, leaders and streams.
-#[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", responses((status = 200, body = ClusterStatus), (status = 403, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", responses((status = 200, body = ClusterStatus),
+        Problems<403, 503>))]
 pub(crate) async fn status(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -55,7 +56,7 @@ pub(crate) struct ActivityQuery {
 /// Get the cluster's recent traffic: one sample per second of bids, bid latency, viewers and clock stalls; the rates of
 /// the nodes that responded and of the active shards over 10 s; and the relay tree of the 100 most watched streams.
 #[utoipa::path(get, path = "/api/v1/cluster/activity", tag = "cluster", params(ActivityQuery),
-    responses((status = 200, body = ClusterActivity), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = ClusterActivity), Problems<400, 401, 403>))]
 pub(crate) async fn activity(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -67,14 +68,14 @@ pub(crate) async fn activity(
 }
 
 /// Start one more node, which joins the cluster and receives its share of the shards. Only in `rushroom demo`.
-#[utoipa::path(post, path = "/api/v1/admin/nodes", tag = "cluster", responses((status = 202), (status = 403, body = Problem)))]
+#[utoipa::path(post, path = "/api/v1/admin/nodes", tag = "cluster", responses((status = 202), Problems<403>))]
 pub(crate) async fn add(State(state): State<Arc<AdminState>>) -> Result<StatusCode, Problem> {
     request_from_demo(&state, "add").await
 }
 
 /// Restart a stopped node at once. Only in `rushroom demo`, which otherwise restarts it after 10 s.
 #[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/start", tag = "cluster", params(("id" = u64, Path)),
-    responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 202), Problems<403, 404>))]
 pub(crate) async fn start(
     State(state): State<Arc<AdminState>>,
     Path(node): Path<String>,
@@ -100,7 +101,7 @@ async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCo
 
 /// Stop a node as if it had crashed. Demo mode only. The request is recorded in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/stop", tag = "cluster", params(("id" = u64, Path)),
-    responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 202), Problems<403, 404>))]
 pub(crate) async fn stop(
     State(state): State<Arc<AdminState>>,
     Path(node): Path<String>,

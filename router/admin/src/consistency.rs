@@ -11,7 +11,7 @@ use commerce::{
 };
 use router_auth::{AuthUser, rate_limits::RateLimits};
 use router_core::http::{
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
 };
 use router_services::audit::AuditLog;
@@ -87,6 +87,7 @@ fn decode_cursor(text: Option<&str>) -> Result<Cursor, Problem> {
 
 impl ConsistencyCheck {
     /// Checks one page. `cursor` is the previous page's `next`. It repairs only if `repair_as` names an operator.
+    #[erased::boxed]
     pub async fn page(
         &self,
         cursor: Option<&str>,
@@ -131,8 +132,7 @@ pub(crate) struct ConsistencyQuery {
 
 /// Check the invariants that span shards. For operators and auditors. It changes nothing.
 #[utoipa::path(get, path = "/api/v1/admin/consistency", tag = "consistency", params(ConsistencyQuery),
-    responses((status = 200, body = ConsistencyPage), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ConsistencyPage), Problems<400, 401, 403, 503>))]
 pub(crate) async fn check_consistency(
     State(state): State<Arc<ConsistencyCheck>>,
     AuthUser(user): AuthUser,
@@ -149,8 +149,7 @@ pub(crate) async fn check_consistency(
 /// Check the invariants that span shards, and repair what can be. For operators. Each repair is recorded in the audit
 /// log.
 #[utoipa::path(post, path = "/api/v1/admin/consistency/repair", tag = "consistency", params(ConsistencyQuery),
-    responses((status = 200, body = ConsistencyPage), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ConsistencyPage), Problems<400, 401, 403, 503>))]
 pub(crate) async fn repair_consistency(
     State(state): State<Arc<ConsistencyCheck>>,
     AuthUser(user): AuthUser,

@@ -22,6 +22,7 @@ pub struct DependencyProbe {
 }
 
 /// Runs until the edge is dropped.
+#[erased::boxed]
 pub async fn run(state: Weak<DependencyProbe>) {
     loop {
         let Some(state) = state.upgrade() else { return };

@@ -24,7 +24,7 @@ use router_auth::{Caller, User};
 use router_core::{
     http::{
         Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         text::invalid,
     },
     ports::{AdminChange, AdminTransfer},
@@ -147,7 +147,8 @@ pub(super) fn conflict(refused: Rejection) -> Response {
 }
 
 /// Get the cluster map, node liveness, leaders, moves in progress, history and audit entries.
-#[utoipa::path(get, path = "/api/v1/admin/overview", tag = "admin", responses((status = 200, body = ClusterOverview), (status = 403, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/overview", tag = "admin", responses((status = 200, body = ClusterOverview),
+        Problems<403, 503>))]
 pub(crate) async fn overview(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -159,7 +160,7 @@ pub(crate) async fn overview(
 /// Stream the overview as server-sent events, one per change. The data of each `overview` event is a
 /// `ClusterOverview`.
 #[utoipa::path(get, path = "/api/v1/admin/events", tag = "admin",
-    responses((status = 200, content_type = "text/event-stream", body = String), (status = 403, body = Problem)))]
+    responses((status = 200, content_type = "text/event-stream", body = String), Problems<403>))]
 pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): Caller) -> Result<Response, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
     let events = stream::unfold((state, user, None), |(state, user, last)| async move {
@@ -190,7 +191,7 @@ async fn next_overview(
 
 /// Explain a shard's placement.
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}", tag = "admin", params(("id" = u32, Path)),
-    responses((status = 200, body = PlacementExplanation), (status = 403, body = Problem), (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = PlacementExplanation), Problems<403, 404, 503>))]
 pub(crate) async fn explain(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -204,7 +205,7 @@ pub(crate) async fn explain(
 
 /// Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/changes", tag = "admin", request_body = MapChangeRequest,
-    responses((status = 200, body = ChangePlan), (status = 403, body = Problem), (status = 409, body = RejectedRequest), (status = 422, body = Problem)))]
+    responses((status = 200, body = ChangePlan), Problems<403, 422>, (status = 409, body = RejectedRequest)))]
 pub(crate) async fn change(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -230,7 +231,8 @@ pub(crate) async fn change(
 }
 
 /// List the nodes' builds and the highest cluster version that each supports.
-#[utoipa::path(get, path = "/api/v1/admin/versions", tag = "admin", responses((status = 200, body = ClusterVersions), (status = 403, body = Problem), (status = 503, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/versions", tag = "admin", responses((status = 200, body = ClusterVersions),
+        Problems<403, 503>))]
 pub(crate) async fn versions(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -241,7 +243,7 @@ pub(crate) async fn versions(
 
 /// Transfer a shard's leadership. Returns 409 with the reason if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", tag = "admin", params(("id" = u32, Path)), request_body = LeaderTransfer,
-    responses((status = 200, body = LeaderTransferResult), (status = 403, body = Problem), (status = 409, body = RejectedRequest)))]
+    responses((status = 200, body = LeaderTransferResult), Problems<403>, (status = 409, body = RejectedRequest)))]
 pub(crate) async fn transfer(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,

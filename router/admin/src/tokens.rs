@@ -19,7 +19,10 @@ use router_auth::{
     invalid_token,
 };
 use router_core::{
-    http::{Json, Peer, problem::Problem},
+    http::{
+        Json, Peer,
+        problem::{Problem, Problems},
+    },
     record_store::{Page, RecordStore},
     util::time::wall_ms,
 };
@@ -59,6 +62,7 @@ pub struct ApiTokens {
 
 impl ApiTokens {
     /// Creates a token, and returns it with its description. This is the only time that the token is available.
+    #[erased::boxed]
     pub async fn create(&self, who: &str, request: NewApiToken) -> Result<(String, ApiTokenInfo), ApiTokenError> {
         let (name, partition) = (request.name.as_str(), api_token::partition()?);
         let token = api_token::generate(name);
@@ -81,6 +85,7 @@ impl ApiTokens {
     }
 
     /// All tokens by name, including expired ones.
+    #[erased::boxed]
     pub async fn list(&self) -> Result<Vec<ApiTokenInfo>, ApiTokenError> {
         let partition = api_token::partition()?;
         let stored = self.records.list::<TokenRecord>(&partition, Page::first(1_000)).await?;
@@ -88,6 +93,7 @@ impl ApiTokens {
     }
 
     /// Deletes a token. No edge accepts it once this returns.
+    #[erased::boxed]
     pub async fn revoke(&self, who: &str, name: &str) -> Result<(), ApiTokenError> {
         let partition = api_token::partition()?;
         if api_token::actor_id(name).is_none() || self.records.get::<TokenRecord>(&partition, name).await?.is_none() {
@@ -141,7 +147,7 @@ fn describe(name: String, record: TokenRecord) -> ApiTokenInfo {
 
 /// List the API tokens.
 #[utoipa::path(get, path = "/api/v1/admin/tokens", tag = "admin",
-    responses((status = 200, body = ApiTokenList), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = ApiTokenList), Problems<401, 403>))]
 pub(crate) async fn list(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -153,8 +159,7 @@ pub(crate) async fn list(
 
 /// Create an API token. An API token cannot do this.
 #[utoipa::path(post, path = "/api/v1/admin/tokens", tag = "admin", request_body = NewApiToken,
-    responses((status = 201, body = CreatedApiToken), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 201, body = CreatedApiToken), Problems<401, 403, 409, 422>))]
 pub(crate) async fn create(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
@@ -167,7 +172,7 @@ pub(crate) async fn create(
 
 /// Revoke an API token, with immediate effect on all edges. An API token cannot do this.
 #[utoipa::path(delete, path = "/api/v1/admin/tokens/{id}", tag = "admin", params(("id" = String, Path, description = "The token's name")),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404>))]
 pub(crate) async fn revoke(
     State(state): State<Arc<AdminState>>,
     Path(name): Path<String>,
@@ -180,7 +185,7 @@ pub(crate) async fn revoke(
 
 /// Get the caller's scopes. For operators, auditors and any API token.
 #[utoipa::path(get, path = "/api/v1/admin/access", tag = "admin",
-    responses((status = 200, body = AdminAccess), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = AdminAccess), Problems<401, 403>))]
 pub(crate) async fn access(
     State(state): State<Arc<AdminState>>,
     Peer(peer): Peer,

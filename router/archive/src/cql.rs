@@ -349,7 +349,7 @@ impl Connection {
         let mut invalidations = self.invalidations.lock();
         if invalidations.claim_poll(Instant::now()) {
             let conn = self.clone();
-            tokio::spawn(async move {
+            erased::spawn(async move {
                 let found = conn.query(&conn.all_invalidations, ()).await.ok();
                 let rows = found.and_then(|found| found.rows::<invalidation::Row>().ok()?.map(Result::ok).collect());
                 conn.invalidations.lock().apply_poll(rows);
@@ -526,7 +526,7 @@ impl Store for Cql {
         };
         let refresh = |count: usize| {
             let (cache, conn, list) = (self.cache.clone(), conn.clone(), list.to_owned());
-            tokio::spawn(async move { conn.load_head(&cache, &list, version, count.min(ROWS_MAX)).await });
+            erased::spawn(async move { conn.load_head(&cache, &list, version, count.min(ROWS_MAX)).await });
         };
         if head.claim_refresh() {
             // Read extra rows to cover those added since.

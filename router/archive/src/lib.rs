@@ -257,6 +257,7 @@ impl Archive {
 
     /// Probes the archive forever. This clears a stale warning, because the caller that saw the failure may never
     /// retry. It also detects a database outage while there is nothing to archive.
+    #[erased::boxed]
     pub async fn probe_health(self) {
         loop {
             sleep(PROBE_AFTER).await;
@@ -287,6 +288,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         self.track_read(self.store.summary(auction).await)
     }
@@ -295,6 +297,7 @@ impl Archive {
     ///
     /// # Errors
     /// On failure, the caller must repeat all of them.
+    #[erased::boxed]
     pub async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
         self.track(self.store.put(writes).await)
     }
@@ -309,6 +312,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
         if let Some(query) = list.strip_prefix(NAME_LIST_PREFIX) {
             return Ok(self.sellers.find(query, limit));
@@ -320,6 +324,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn lists(
         &self,
         lists: &[String],
@@ -333,6 +338,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError> {
         if auctions.is_empty() {
             return Ok(Vec::new());
@@ -345,6 +351,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError> {
         self.track_read(self.store.events(auction, after, limit).await)
     }
@@ -353,6 +360,7 @@ impl Archive {
     ///
     /// # Errors
     /// On failure, the caller must repeat all of them.
+    #[erased::boxed]
     pub async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
         self.track(self.store.put_records(records).await)
     }
@@ -361,6 +369,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         self.track_read(self.store.records(list, after, limit).await)
     }
@@ -369,6 +378,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
         self.track(self.store.checkpoint(shard).await)
     }
@@ -377,6 +387,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
+    #[erased::boxed]
     pub async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
         self.track(self.store.set_checkpoint(shard, checkpoint).await)
     }

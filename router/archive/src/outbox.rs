@@ -63,7 +63,7 @@ impl Outbox {
         let writing = spool.clone();
         let write = move || writing.write(queue);
         std::thread::Builder::new().name("notes".into()).spawn(write)?;
-        tokio::spawn(upload_loop(archive, spool.clone()));
+        erased::spawn(upload_loop(archive, spool.clone()));
         let backlog = backlog as u64;
         Ok(Outbox(Some(Queue {
             records,
@@ -73,6 +73,7 @@ impl Outbox {
     }
 
     /// Waits until every record has been archived or dropped. A node whose directory will not survive calls it last.
+    #[erased::boxed]
     pub async fn flushed(&self) {
         let Some(queue) = &self.0 else { return };
         while queue.spool.pending.load(Ordering::Relaxed) > 0 {

@@ -140,6 +140,7 @@ impl ApiTokenVerifier {
         }
     }
 
+    #[erased::boxed]
     pub async fn verify(&self, token: &str, peer: IpAddr) -> Result<(TokenRef, TokenRecord), Problem> {
         let token = TokenRef::parse(token);
         if token
@@ -161,6 +162,7 @@ impl ApiTokenVerifier {
     }
 
     /// Reads the record of a token that is neither revoked nor expired.
+    #[erased::boxed]
     pub async fn read(&self, token: &TokenRef) -> Result<TokenRecord, Problem> {
         let stored = self.records.get::<TokenRecord>(&partition()?, &token.name).await?;
         // The time of this comparison can reveal only the hash, from which the token cannot be derived.

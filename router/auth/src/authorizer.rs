@@ -123,6 +123,7 @@ pub struct Authorizer {
 
 impl Authorizer {
     /// A token's holder, with the roles that both the token and the account have. Refuses a banned or erased account.
+    #[erased::boxed]
     pub async fn confirm(&self, token: VerifiedToken) -> Result<User, Problem> {
         let rights = self.confirmed_rights(&token.id, token.claimed).await?;
         Ok(User::holding(token, rights))
@@ -130,6 +131,7 @@ impl Authorizer {
 
     /// Like [`Authorizer::confirm`], but `None` if all sessions that predate the key have ended. The revocation list
     /// cannot tell that, because it covers only an access token's lifetime.
+    #[erased::boxed]
     pub async fn confirm_gateway_key(&self, key: VerifiedToken) -> Result<Option<User>, Problem> {
         if !is_registered(&key.id) {
             return self.confirm(key).await.map(Some);
@@ -152,6 +154,7 @@ impl Authorizer {
 
     /// Reads the account only if the token claims a staff role, so that an audience causes no reads. Other accounts
     /// are unprivileged.
+    #[erased::boxed]
     pub async fn confirm_staff(&self, token: VerifiedToken) -> Result<User, Problem> {
         if is_registered(&token.id) && intersection(token.claimed, STAFF) == Rights::default() {
             return Ok(User::unprivileged(token));
@@ -185,6 +188,7 @@ impl Authorizer {
     }
 
     /// An API token's actor id, and those of its scopes that it can use now.
+    #[erased::boxed]
     pub async fn api_token_scopes(&self, token: &str, peer: IpAddr) -> Result<(Id, Vec<String>), Problem> {
         let (token, record) = self.api_tokens.verify(token, peer).await?;
         let scopes = self.usable_scopes(record).await?;
@@ -195,6 +199,7 @@ impl Authorizer {
     }
 
     /// Checks a user's credential and staff roles again, for requests whose duration the client controls.
+    #[erased::boxed]
     pub async fn recheck(&self, user: &User) -> Result<(), Problem> {
         match &user.credential {
             Credential::Api(api) => {

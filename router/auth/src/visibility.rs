@@ -34,6 +34,7 @@ pub async fn authorize_read(
 }
 
 /// Reads an auction and checks that the caller may see it.
+#[erased::boxed]
 pub async fn read_visible(
     routes: &ShardRouter,
     auction: &AuctionId,

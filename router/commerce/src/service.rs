@@ -18,6 +18,7 @@ use commerce_orders as orders;
 use commerce_shows as shows;
 use commerce_shows::announcements;
 use commerce_types::error::Result;
+use futures_util::future::BoxFuture;
 use serde_json::value::RawValue;
 use std::{collections::BTreeMap, ops::Deref, sync::Arc};
 
@@ -82,9 +83,9 @@ impl Commerce {
     }
 
     /// Runs jobs until the future is dropped.
-    pub fn run_jobs(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub fn run_jobs(&self) -> BoxFuture<'static, ()> {
         let (runner, cx) = (self.runner.clone(), self.cx.clone());
-        async { _ = tokio::join!(runner.run(), shows::poll_until_upgrade(cx)) }
+        Box::pin(async { _ = tokio::join!(runner.run(), shows::poll_until_upgrade(cx)) })
     }
 
     /// The number of jobs that keep failing on this node, by queue.
@@ -94,6 +95,7 @@ impl Commerce {
     }
 
     /// Runs an operation that another node passed to `Cluster::forward`, and returns the encoded result.
+    #[erased::boxed]
     pub async fn serve(&self, request: &[u8]) -> Bytes {
         let result = self.dispatch(request).await;
         serde_json::to_vec(&result).unwrap_or_default().into()

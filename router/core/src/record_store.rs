@@ -102,6 +102,7 @@ impl RecordStore {
     }
 
     /// Applies the writes atomically. Returns `false` if a record does not have the expected version.
+    #[erased::boxed]
     pub async fn commit(&self, partition: &Id, writes: Vec<Write>) -> Result<bool, Problem> {
         match self
             .store

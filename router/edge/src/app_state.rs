@@ -402,40 +402,40 @@ impl AppState {
     pub(crate) fn spawn_background_tasks(&self) {
         let services = &self.services;
         let push_interval = Duration::from_millis(services.options.intervals.push_poll_ms);
-        tokio::spawn(push::run(Arc::downgrade(&services.push), push_interval));
+        erased::spawn(push::run(Arc::downgrade(&services.push), push_interval));
         if let Some(store) = self.item_media.store.clone() {
-            tokio::spawn(lost::run(Arc::downgrade(&self.item_media), store.clone()));
+            erased::spawn(lost::run(Arc::downgrade(&self.item_media), store.clone()));
             // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
-            tokio::spawn(async move { store.presign("none", 0).await });
-            tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
+            erased::spawn(async move { store.presign("none", 0).await });
+            erased::spawn(worker::run(Arc::downgrade(&self.item_media)));
         }
         let bans_interval = Duration::from_millis(services.options.intervals.guest_bans_poll_ms);
-        tokio::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
+        erased::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
         let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
-        tokio::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
-        tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
-        tokio::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce)));
-        tokio::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
+        erased::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
+        erased::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
+        erased::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce)));
+        erased::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
         let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);
-        tokio::spawn(legacy::sweep_addresses(
+        erased::spawn(legacy::sweep_addresses(
             Arc::downgrade(&services.commerce),
             sweep_interval,
         ));
         let (jobs, mut draining) = (services.commerce.run_jobs(), services.draining.subscribe());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             // Jobs continue while the edge drains. The channel closes when it is dropped.
             let dropped = async { while draining.changed().await.is_ok() {} };
             tokio::select! { () = jobs => {}, () = dropped => {} }
         });
         if !services.legacy_orders.webhooks.config.endpoints.is_empty() {
             let interval = Duration::from_millis(services.legacy_orders.webhooks.config.poll_ms);
-            tokio::spawn(webhooks::delivery::run(
+            erased::spawn(webhooks::delivery::run(
                 Arc::downgrade(&services.legacy_orders.webhooks),
                 interval,
             ));
         }
         if services.redis.is_configured() {
-            tokio::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
+            erased::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
         }
     }
 }

@@ -4,6 +4,8 @@ use crate::{
     api,
     app_state::{AppState, Ports},
 };
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use router_admin::{consistency::ConsistencyCheck, tokens::ApiTokens};
 use router_auth::Tokens;
 use router_core::options::{IceServers, Options, ProviderOptions, Secret};
@@ -59,6 +61,7 @@ impl Edge {
     }
 
     /// Serves `app(extra)` until [`Edge::shutdown`], then lets in-flight requests finish.
+    #[erased::boxed]
     pub async fn serve(&self, listener: tokio::net::TcpListener, extra: axum::Router) -> std::io::Result<()> {
         self.serve_with_tls(listener, None, extra).await
     }
@@ -75,6 +78,7 @@ impl Edge {
     }
 
     /// Like [`Edge::serve_with_tls`], but serves exactly `routes` and starts no background task.
+    #[erased::boxed]
     pub async fn serve_routes(
         &self,
         listener: tokio::net::TcpListener,
@@ -194,11 +198,13 @@ impl Edge {
     }
 
     /// Runs a commerce operation that another node has forwarded, and returns its encoded result.
-    pub async fn run_operation(&self, operation: &[u8]) -> bytes::Bytes {
-        self.state.services.commerce.serve(operation).await
+    pub fn run_operation(&self, operation: Bytes) -> BoxFuture<'static, Bytes> {
+        let commerce = self.state.services.commerce.clone();
+        Box::pin(async move { commerce.serve(&operation).await })
     }
 
     /// Reads one page of the comparison of the orders with the card processor. `cursor` is the previous page's `next`.
+    #[erased::boxed]
     pub async fn reconcile_payments(
         &self,
         since_ms: u64,
@@ -221,6 +227,7 @@ impl Edge {
 
     /// Drains the edge: refuses new WebSockets, closes open ones with 4503 spread over `drain_ms`, then closes the
     /// rooms. Returns when all sockets are closed, or shortly after the drain period.
+    #[erased::boxed]
     pub async fn shutdown(&self) {
         self.state.services.draining.send_replace(true);
         let deadline = Instant::now() + Duration::from_millis(self.state.services.options.drain_ms + 1_500);

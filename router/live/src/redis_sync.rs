@@ -30,6 +30,7 @@ pub struct RedisSync {
 }
 
 /// Runs until the edge is dropped.
+#[erased::boxed]
 pub async fn run(state: Weak<RedisSync>) {
     let revocations = state.upgrade().and_then(|state| RevocationSync::new(&state.redis));
     let Some(mut revocations) = revocations else { return };

@@ -42,7 +42,7 @@ pub(crate) fn spawn_encode(store: &MediaStore, auction: &str, media_id: &str, av
         return;
     };
     let (store, auction, media_id) = (store.clone(), auction.to_owned(), media_id.to_owned());
-    tokio::spawn(async move {
+    erased::spawn(async move {
         let (_queued, _permit) = (queued, ENCODE_SLOT.acquire().await);
         if let Err(error) = encode(&store, &auction, &media_id, avif_input).await {
             tracing::debug!(

@@ -41,7 +41,7 @@ pub(crate) enum VipsInput {
     Large,
 }
 
-/// An upright image in its own colour space.
+/// An upright image in its own colour space, with 8 bits per channel.
 pub(crate) struct SourceImage {
     pub(crate) pixels: DynamicImage,
     /// `None` means sRGB.
@@ -86,7 +86,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<SourceImage, ProcessError> {
     let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
     let icc = decoder.icc_profile().ok().flatten();
     let profile = icc.and_then(|icc| ColorProfile::new_from_slice(&icc).ok());
-    let mut pixels = DynamicImage::from_decoder(decoder).map_err(classify)?;
+    let decoded = DynamicImage::from_decoder(decoder).map_err(classify)?;
+    // Renditions have 8 bits per channel anyway. The copy takes the memory that is set aside for the rotation.
+    let mut pixels: DynamicImage = match (decoded.color().has_color(), decoded.color().has_alpha()) {
+        (false, false) => decoded.into_luma8().into(),
+        (false, true) => decoded.into_luma_alpha8().into(),
+        (true, false) => decoded.into_rgb8().into(),
+        (true, true) => decoded.into_rgba8().into(),
+    };
     pixels.apply_orientation(orientation);
     Ok(SourceImage { pixels, profile })
 }

@@ -17,6 +17,7 @@ const QUALITY: u8 = 85;
 ///
 /// # Errors
 /// Fails if the store does, or if the WebP rendition is corrupt.
+#[erased::boxed]
 pub async fn ensure_jpeg(store: &MediaStore, auction: &str, media_id: &str, width: u32) -> Result<bool, ProcessError> {
     let (webp, jpeg) = (format!("w{width}.webp"), format!("w{width}.jpg"));
     let (webp, jpeg) = (webp.as_str(), jpeg.as_str());

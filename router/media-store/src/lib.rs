@@ -70,6 +70,7 @@ pub async fn check_tools(scratch: &std::path::Path) -> [(&'static str, Result<()
 ///
 /// # Errors
 /// The reason why ffmpeg does not run in the sandbox.
+#[erased::boxed]
 pub async fn check_ffmpeg(scratch: &std::path::Path) -> Result<(), String> {
     sandbox::FFMPEG.ready(scratch).await
 }

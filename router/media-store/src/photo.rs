@@ -37,6 +37,7 @@ pub(crate) async fn render(bytes: Bytes) -> Result<Renditions, ProcessError> {
 ///
 /// # Errors
 /// Fails unless it is a JPEG, PNG, GIF or WebP image that can be decoded in this process.
+#[erased::boxed]
 pub async fn thumbnail(bytes: Bytes, width: u32, height: u32) -> Result<Bytes, ProcessError> {
     let permit = DECODE_SLOTS.acquire().await.ok();
     // The thread holds the permit, because it keeps running if the request is canceled.

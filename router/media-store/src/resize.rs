@@ -3,7 +3,10 @@
 use crate::{MediaInfo, ProcessError, Renditions, avif::AvifInput, color};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use fast_image_resize::{FilterType, ResizeAlg, ResizeOptions, Resizer};
+use fast_image_resize::{
+    FilterType, IntoImageView, IntoImageViewMut, PixelTrait, ResizeAlg, ResizeError, ResizeOptions, Resizer,
+    pixels::{U8, U8x2, U8x3, U8x4},
+};
 use image::DynamicImage;
 use moxcms::ColorProfile;
 
@@ -34,9 +37,7 @@ pub(crate) fn scale_and_encode(
         let height = u32::try_from(height).unwrap_or(height_max).clamp(1, height_max);
         let mut to = DynamicImage::new(width, height, from.color());
         let options = ResizeOptions::new().resize_alg(ResizeAlg::Convolution(FilterType::CatmullRom));
-        resizer
-            .resize(from, &mut to, &options)
-            .map_err(ProcessError::transient)?;
+        resize(&mut resizer, from, &mut to, &options)?;
         Ok::<_, ProcessError>(to)
     };
     let mut largest = source;
@@ -85,11 +86,35 @@ pub(crate) fn fill_and_encode(
     let options = ResizeOptions::new()
         .resize_alg(ResizeAlg::Convolution(FilterType::CatmullRom))
         .fit_into_destination(None);
-    Resizer::new()
-        .resize(source, &mut filled, &options)
-        .map_err(ProcessError::transient)?;
+    resize(&mut Resizer::new(), source, &mut filled, &options)?;
     let converted = profile.and_then(|profile| color::to_srgb(&filled, profile));
     encode(&converted.unwrap_or(filled))
+}
+
+/// `Resizer::resize` would compile the filters for thirteen pixel types, and `decode` produces only four.
+fn resize(
+    resizer: &mut Resizer,
+    from: &DynamicImage,
+    to: &mut DynamicImage,
+    options: &ResizeOptions,
+) -> Result<(), ProcessError> {
+    fn typed<P: PixelTrait>(
+        resizer: &mut Resizer,
+        from: &DynamicImage,
+        to: &mut DynamicImage,
+        options: &ResizeOptions,
+    ) -> Result<(), ResizeError> {
+        let views = from.image_view::<P>().zip(to.image_view_mut::<P>());
+        let (from, mut to) = views.ok_or(ResizeError::PixelTypesAreDifferent)?;
+        resizer.resize_typed(&from, &mut to, options)
+    }
+    let resize = match from.color().channel_count() {
+        1 => typed::<U8>,
+        2 => typed::<U8x2>,
+        3 => typed::<U8x3>,
+        _ => typed::<U8x4>,
+    };
+    resize(resizer, from, to, options).map_err(ProcessError::transient)
 }
 
 fn encode(decoded: &DynamicImage) -> Result<Bytes, ProcessError> {

@@ -211,6 +211,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn ping(&self) -> Result<()> {
         self.size("none", "none", "none").await.map(drop)
     }
@@ -225,6 +226,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn create_upload(&self, upload: &str, head: &UploadMeta) -> Result<()> {
         let text = serde_json::to_vec(head).unwrap_or_default();
         let path = self.path(&["uploads", upload, "head"]);
@@ -237,6 +239,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn upload_meta(&self, upload: &str) -> Result<Option<UploadMeta>> {
         match with_timeout(self.objects.get(&self.path(&["uploads", upload, "head"]))).await {
             Ok(found) => Ok(serde_json::from_slice(&found.bytes().await?).ok()),
@@ -294,6 +297,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn offset(&self, upload: &str) -> Result<u64> {
         Ok(self
             .contiguous_chunks(upload)
@@ -307,6 +311,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn offset_for_append(&self, upload: &str, expected: u64) -> Result<u64> {
         // The entry is removed because an append that is cancelled stores chunks without recording its end.
         let known = self.known_offsets().remove(upload);
@@ -370,6 +375,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn presign(&self, upload: &str, offset: u64) -> Result<Option<String>> {
         let Some(signer) = &self.signer else { return Ok(None) };
         let path = self.new_chunk_path(upload, offset);
@@ -390,6 +396,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn magic_bytes(&self, upload: &str) -> Result<Bytes> {
         self.read_upload(upload, crate::SNIFF_BYTES as u64).await
     }
@@ -437,6 +444,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn delete_chunks(&self, upload: &str) -> Result<()> {
         for chunk in self.contiguous_chunks(upload).await? {
             self.objects.delete(&chunk.path).await?;
@@ -448,6 +456,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn delete_upload(&self, upload: &str) -> Result<()> {
         self.delete_prefix(&["uploads", upload]).await
     }
@@ -456,6 +465,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn stale_uploads(&self, before_ms: u64) -> Result<Vec<String>> {
         let all = self.objects.list_with_delimiter(Some(&self.path(&["uploads"]))).await?;
         let mut stale = Vec::new();
@@ -495,6 +505,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn put(&self, auction: &str, media_id: &str, name: &str, bytes: Bytes) -> Result<()> {
         let attributes: Attributes = [(Attribute::ContentType, content_type(name))].into_iter().collect();
         let options = PutOptions::from(attributes);
@@ -526,6 +537,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn has_renditions(&self, auction: &str, media_id: &str, info: &MediaInfo) -> Result<bool> {
         let mut names: Vec<String> = info.sizes.iter().map(|width| format!("w{width}.webp")).collect();
         names.extend(info.film_ms.map(|_| "index.m3u8".to_owned()));
@@ -541,6 +553,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn auctions(&self) -> Result<Vec<String>> {
         let all = self.objects.list_with_delimiter(Some(&self.path(&["items"]))).await?;
         let names = all.common_prefixes.iter().filter_map(Path::filename);
@@ -551,6 +564,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn size(&self, auction: &str, media_id: &str, name: &str) -> Result<Option<u64>> {
         match with_timeout(self.objects.head(&self.path(&["items", auction, media_id, name]))).await {
             Ok(meta) => Ok(Some(meta.size)),
@@ -563,6 +577,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn read(
         &self,
         auction: &str,
@@ -583,6 +598,7 @@ impl MediaStore {
     ///
     /// # Errors
     /// Fails if the store does.
+    #[erased::boxed]
     pub async fn delete_media(&self, auction: &str, media_id: &str) -> Result<()> {
         if let Some(backup) = &self.backup {
             backup.deleting(&format!("{auction}/{media_id}")).await;

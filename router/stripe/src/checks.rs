@@ -49,6 +49,7 @@ fn problem(message: impl Into<String>, fix: impl Into<String>) -> Problem {
 }
 
 /// Runs all checks. Stripe does not reveal an endpoint's signing secret, so no check can confirm those.
+#[erased::boxed]
 pub async fn run(settings: Settings) -> Vec<Check> {
     let secrets = settings.secrets.webhook_secrets.len();
     let client = match Client::new(settings) {

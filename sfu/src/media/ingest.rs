@@ -113,7 +113,7 @@ impl PeerConnectionEventHandler for Handler {
 
     async fn on_track(&self, track: Arc<dyn TrackRemote>) {
         let publication = self.publication.clone();
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let stop = publication.stop.clone();
             tokio::select! {
                 () = stop.cancelled() => {}

@@ -25,6 +25,7 @@ pub(crate) fn response_to(datagram: &[u8]) -> Option<Vec<u8>> {
 ///
 /// # Errors
 /// If the probe cannot be sent.
+#[erased::boxed]
 pub async fn probe_trunk(trunk: SocketAddr) -> io::Result<bool> {
     let socket = match trunk {
         SocketAddr::V4(_) => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?,

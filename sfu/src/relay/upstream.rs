@@ -220,7 +220,7 @@ impl Upstream {
                 release.await;
             } else {
                 // The old parent is probably down, so do not wait for its response.
-                tokio::spawn(release);
+                erased::spawn(release);
             }
         }
     }

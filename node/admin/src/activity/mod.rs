@@ -57,6 +57,7 @@ impl ActivityMonitor {
     }
 
     /// Takes a sample at every full second of wall time, so that the samples of different nodes cover the same interval.
+    #[erased::boxed]
     pub async fn run(self: Arc<Self>, edge: Edge) {
         loop {
             tokio::time::sleep(Duration::from_millis(1_000 - wall_ms() % 1_000 + SAMPLE_MARGIN_MS)).await;

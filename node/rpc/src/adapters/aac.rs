@@ -34,6 +34,7 @@ impl AacEncoder for SandboxedFfmpeg {
 }
 
 /// Returns the encoder if ffmpeg runs in the sandbox. The check needs `scratch`, an existing writable directory.
+#[erased::boxed]
 pub async fn detect(scratch: &Path) -> Option<Arc<dyn AacEncoder>> {
     encoder_after(Box::pin(media_store::check_ffmpeg(scratch)).await)
 }

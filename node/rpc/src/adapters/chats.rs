@@ -126,6 +126,7 @@ impl ChatAdapter {
     }
 
     /// Keeps the chats without subscribers within `max_bytes`, until it is aborted.
+    #[erased::boxed]
     pub async fn evict_idle(self, max_bytes: usize) {
         // The chat rules of a cold auction are gone, and with them every way to add a message.
         let is_finished = |auction: &AuctionId| self.local.moderation_settings(self.shard(auction), auction).is_err();

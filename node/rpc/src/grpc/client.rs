@@ -148,6 +148,7 @@ impl PeerClient {
     }
 
     /// Reads one auction.
+    #[erased::boxed]
     pub async fn read(
         &self,
         shard: ShardId,
@@ -168,6 +169,7 @@ impl PeerClient {
     }
 
     /// Lists a shard's auctions that have not closed.
+    #[erased::boxed]
     pub async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
         let request = self.request(pb::ListRequest { shard: shard.0 });
         let mut client = ShardsClient::new(self.clocked.clone()).max_decoding_message_size(MAX_LIST_BYTES);
@@ -177,6 +179,7 @@ impl PeerClient {
     }
 
     /// Ranks the auctions of several shards for the home page. A node of release 0.1.0 fails the call.
+    #[erased::boxed]
     pub async fn top(&self, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
         let request = self.request(pb::TopRequest {
             shards: shards.iter().map(|shard| shard.0).collect(),
@@ -206,6 +209,7 @@ impl PeerClient {
     }
 
     /// Reads up to `limit` events with a sequence number above `after`.
+    #[erased::boxed]
     pub async fn events(
         &self,
         shard: ShardId,
@@ -230,6 +234,7 @@ impl PeerClient {
     }
 
     /// Opens a gRPC stream for one auction's feed. It ends on a disconnect or a malformed item.
+    #[erased::boxed]
     pub async fn follow(
         &self,
         shard: ShardId,
@@ -288,6 +293,7 @@ impl PeerClient {
     }
 
     /// Runs a commerce operation at the shard's leader.
+    #[erased::boxed]
     pub async fn run_operation(&self, shard: ShardId, operation: Bytes) -> Result<Bytes, PortError> {
         let request = self.request(pb::OperationRequest {
             shard: shard.0,
@@ -472,6 +478,7 @@ impl PeerClient {
     }
 
     /// Fetches the status of the peer's replicas, streams and clock.
+    #[erased::boxed]
     pub async fn status(&self) -> Result<StatusReply, PortError> {
         let request = self.request(StatusRequest::default());
         let reply = ClusterClient::new(self.channel.clone())
@@ -482,6 +489,7 @@ impl PeerClient {
     }
 
     /// `None` if the node does not respond, or runs a release without settings reports.
+    #[erased::boxed]
     pub async fn settings(&self) -> Option<SettingsReport> {
         let request = self.request(StatusRequest { settings_only: true });
         let reply = ClusterClient::new(self.channel.clone())
@@ -493,6 +501,7 @@ impl PeerClient {
     }
 
     /// Fetches the peer's own view of the cluster.
+    #[erased::boxed]
     pub async fn overview(&self) -> Result<OverviewReply, PortError> {
         let request = self.request(OverviewRequest { local_only: true });
         let reply = AdminClient::new(self.channel.clone()).overview(request).await;
@@ -500,6 +509,7 @@ impl PeerClient {
     }
 
     /// Arms, renews or releases the peer's captures for a cluster backup. The error is the reason.
+    #[erased::boxed]
     pub async fn update_captures(&self, request: UpdateCapturesRequest) -> Result<(), String> {
         // Not `self.request`: a renewal waits for the time of the backup, which can be further away than that deadline.
         let mut client = AdminClient::new(self.channel.clone());
@@ -508,6 +518,7 @@ impl PeerClient {
     }
 
     /// Kills the peer's process. Allowed only in demo mode.
+    #[erased::boxed]
     pub async fn stop(&self) -> Result<(), PortError> {
         let request = self.request(StopRequest { node: self.node.0 });
         ClusterClient::new(self.channel.clone())

@@ -69,7 +69,7 @@ impl CommandStream {
     /// Spawns a link over `channel`. The stream opens with the first command.
     pub(super) fn spawn(channel: Clocked<Channel>, limits: GrpcLimits) -> CommandStream {
         let (pending, queue) = mpsc::channel(limits.in_flight);
-        tokio::spawn(run(channel, queue, limits));
+        erased::spawn(run(channel, queue, limits));
         CommandStream { queue: pending }
     }
 

@@ -19,6 +19,7 @@ mod client;
 mod clock;
 mod command_server;
 mod command_stream;
+mod commerce_server;
 mod convert;
 mod edge_census;
 mod hls;
@@ -31,17 +32,16 @@ mod subscriptions;
 #[cfg(test)]
 mod tests;
 
-pub use backend::{AdminBackend, ShardBackend};
-pub use backend::{ChatBackend, ClockReading};
+pub use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
 pub use client::PeerClient;
 pub use clock::{ClockEstimates, EstimateOptions};
+pub use commerce_server::CommerceService;
 pub use edge_census::EdgeCensus;
 pub use metered::Metered;
 pub(crate) use peer_media::READ_BYTES_MAX;
 pub use peer_media::{PeerMediaService, SfuBackend};
 pub use pool::{PeerDirectory, PeerPool};
 pub use propagation::clock::Clocked;
-pub use server::to_status;
 pub use server::{ChatsService, ClusterService, ShardsService};
 pub(crate) use subscriptions::follow_head;
 

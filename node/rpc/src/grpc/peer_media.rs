@@ -80,6 +80,7 @@ impl PeerClient {
     }
 
     /// See [`SfuBackend::origin_streams`].
+    #[erased::boxed]
     pub async fn origin_streams(&self) -> Result<Vec<String>, PortError> {
         let request = self.request(pb::ListOriginStreamsRequest {});
         let reply = self.media().list_origin_streams(request).await;

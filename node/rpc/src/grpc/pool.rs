@@ -72,7 +72,7 @@ impl PeerPool {
             peers: RwLock::default(),
         });
         let weak = Arc::downgrade(&pool);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             loop {
                 let Some(pool) = weak.upgrade() else { return };
                 pool.sync(None);

@@ -52,7 +52,7 @@ impl ShardsService {
     }
 }
 
-pub fn to_status(error: PortError) -> Status {
+pub(super) fn to_status(error: PortError) -> Status {
     match error {
         PortError::NotFound => Status::not_found("no such auction"),
         PortError::NotLeader { hint } => {
@@ -100,7 +100,7 @@ impl Shards for ShardsService {
     ) -> Result<Response<Self::CommandsStream>, Status> {
         let (out, replies) = mpsc::channel(REPLIES_MAX);
         let (local, in_flight, clock) = (self.local.clone(), self.limits.in_flight, clock_of(&request));
-        tokio::spawn(async move {
+        erased::spawn(async move {
             if let Err(error) = command_server::serve(local, request.into_inner(), out, in_flight, clock).await {
                 tracing::debug!(%error, "a command stream ended");
             }

@@ -138,12 +138,14 @@ impl Attachment {
     }
 
     /// Keeps a stream open until `leave` is called or the cluster refuses this node.
+    #[erased::boxed]
     pub async fn run(self: Arc<Self>, peers: Arc<PeerPool>) {
         let outcome = self.stay_attached(&peers).await;
         self.outcome.send_replace(Some(outcome));
     }
 
     /// Resolves with the reason if the cluster refuses this node.
+    #[erased::boxed]
     pub async fn refused(&self) -> String {
         let mut outcome = self.outcome.subscribe();
         let refusal = outcome.wait_for(|outcome| matches!(outcome, Some(Err(_)))).await;
@@ -154,6 +156,7 @@ impl Attachment {
     }
 
     /// Removes this node from the roster. If no shard node responds at once, its entry expires instead.
+    #[erased::boxed]
     pub async fn leave(&self) {
         self.is_leaving.store(true, Ordering::Relaxed);
         self.own.0.send_modify(|_| {});

@@ -70,6 +70,7 @@ impl RosterHub {
     }
 
     /// Publishes snapshots and follows every other shard node, until it is aborted.
+    #[erased::boxed]
     pub async fn run(self: Arc<Self>, own: LocalMember, peers: Arc<PeerPool>) {
         let (mut maps, mut leaderships) = (self.host.map(), self.host.leadership_changes());
         let (mut entries, mut followed, mut followers) = (own.0.subscribe(), BTreeSet::new(), JoinSet::new());

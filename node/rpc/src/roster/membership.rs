@@ -55,6 +55,7 @@ impl Membership {
     }
 
     /// Resolves with the reason when the node must stop.
+    #[erased::boxed]
     pub async fn failed(&self) -> String {
         match self {
             Membership::Shard(host, _) => host.failed().await,

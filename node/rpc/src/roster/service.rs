@@ -60,7 +60,7 @@ impl Roster for RosterService {
         let first = first.map_err(|_| Status::deadline_exceeded("no report arrived"))??;
         hub.accept_from(caller, first.unwrap_or_default())?;
         let (out, views) = mpsc::channel(1);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let receive = async {
                 while let Some(report) = reports.message().await? {
                     hub.accept_from(caller, report)?;
@@ -83,7 +83,7 @@ impl Roster for RosterService {
     async fn follow(&self, _: Request<pb::FollowPeerRequest>) -> Result<Response<Self::FollowStream>, Status> {
         let (out, updates) = mpsc::channel(1);
         let (snapshots, mut encoder) = (self.0.snapshots.subscribe(), UpdateEncoder::default());
-        tokio::spawn(async move { send_changes(snapshots, &out, move |now| encoder.next(now)).await });
+        erased::spawn(async move { send_changes(snapshots, &out, move |now| encoder.next(now)).await });
         Ok(Response::new(ReceiverStream::new(updates)))
     }
 }

@@ -85,6 +85,7 @@ impl BackupStore {
     }
 
     /// Writes the parts of a backup and then its manifest. Returns the backup's name and the manifest.
+    #[erased::boxed]
     pub async fn put(
         &self,
         shard: u32,
@@ -137,6 +138,7 @@ impl BackupStore {
     }
 
     /// Declares a backup of all shards, before the first of them is stored.
+    #[erased::boxed]
     pub async fn begin_cluster_backup(&self, shards: u32, taken_ms: u64, consistent: bool) -> Result<(), BackupError> {
         let manifest = ClusterManifest {
             format: cluster::FORMAT.into(),
@@ -151,6 +153,7 @@ impl BackupStore {
     }
 
     /// The manifest of the newest `backup --all` in this location, among those up to `until_ms`.
+    #[erased::boxed]
     pub async fn latest_cluster_backup(&self, until_ms: u64) -> Result<Option<ClusterManifest>, BackupError> {
         let objects = self.store.list(Some(&self.path(CLUSTER)));
         let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
@@ -172,6 +175,7 @@ impl BackupStore {
     }
 
     /// Lists the backups, including unfinished ones, oldest first within each shard.
+    #[erased::boxed]
     pub async fn list(&self, shard: Option<u32>) -> Result<Vec<BackupEntry>, BackupError> {
         let shards = match shard {
             Some(shard) => vec![self.path(&format!("shard-{shard:04}"))],
@@ -219,6 +223,7 @@ impl BackupStore {
     }
 
     /// Reads and validates a manifest, and checks that it belongs to the directory `name`.
+    #[erased::boxed]
     pub async fn manifest(&self, name: &str) -> Result<BackupManifest, BackupError> {
         let bytes = self
             .read_object(&self.path(name).join(MANIFEST), MAX_MANIFEST_BYTES as u64)
@@ -290,6 +295,7 @@ impl BackupStore {
     }
 
     /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
+    #[erased::boxed]
     pub async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, ShardReplay), BackupError> {
         let (manifest, body) = self.read_body(name).await?;
         let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));

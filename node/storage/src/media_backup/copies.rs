@@ -59,15 +59,18 @@ impl CopyStore {
         }
     }
 
+    #[erased::boxed]
     pub async fn is_empty(&self) -> Result<bool> {
         let first = futures_util::TryStreamExt::try_next(&mut self.tree.list()).await?;
         Ok(first.is_none())
     }
 
+    #[erased::boxed]
     pub async fn contains(&self, key: &str, size: u64) -> Result<bool> {
         self.tree.exists(&copy_name(key, size, &self.keys)).await
     }
 
+    #[erased::boxed]
     pub async fn put(&self, key: &str, content: Bytes) -> Result<()> {
         let copy = copy_name(key, content.len() as u64, &self.keys);
         let (key, recipients) = (key.to_owned(), self.recipients.clone());
@@ -76,6 +79,7 @@ impl CopyStore {
     }
 
     /// Reads the file `key` from the object `copy`. A `BackupError` means that only this copy is unusable.
+    #[erased::boxed]
     pub async fn get(&self, key: &str, copy: &str, identities: &Identities) -> Result<Bytes> {
         let stored = self.tree.read(copy).await?;
         let stored = stored.ok_or_else(|| BackupError::Missing(format!("{copy} has just expired")))?;

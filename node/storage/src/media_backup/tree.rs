@@ -64,6 +64,7 @@ impl Tree {
         Some(key.trim_start_matches('/').to_owned())
     }
 
+    #[erased::boxed]
     pub async fn read(&self, key: &str) -> Result<Option<Bytes>> {
         match self.store.get(&self.path(key)).await {
             Err(object_store::Error::NotFound { .. }) => Ok(None),
@@ -71,6 +72,7 @@ impl Tree {
         }
     }
 
+    #[erased::boxed]
     pub async fn exists(&self, key: &str) -> Result<bool> {
         match self.store.head(&self.path(key)).await {
             Err(object_store::Error::NotFound { .. }) => Ok(false),
@@ -78,6 +80,7 @@ impl Tree {
         }
     }
 
+    #[erased::boxed]
     pub async fn write(&self, key: &str, bytes: Bytes) -> Result<()> {
         let content_type = self
             .is_bucket
@@ -87,6 +90,7 @@ impl Tree {
         Ok(())
     }
 
+    #[erased::boxed]
     pub async fn delete(&self, key: &str) -> Result<()> {
         match self.store.delete(&self.path(key)).await {
             Err(object_store::Error::NotFound { .. }) => Ok(()),

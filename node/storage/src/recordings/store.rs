@@ -56,6 +56,7 @@ impl RecordingStorage {
         key.unwrap_or_default().trim_start_matches('/')
     }
 
+    #[erased::boxed]
     pub async fn write(&self, path: &Path, bytes: Bytes) -> object_store::Result<()> {
         self.store.put(path, PutPayload::from_bytes(bytes)).await?;
         if let Some((backup, (directory, name))) = self.backup.as_ref().zip(self.key(path).rsplit_once('/')) {
@@ -85,6 +86,7 @@ impl RecordingStorage {
     }
 
     /// Reads a recording's manifest. Returns `None` if it is missing, or if it is unreadable, which is logged.
+    #[erased::boxed]
     pub async fn manifest(&self, dir: &Path) -> object_store::Result<Option<Manifest>> {
         let got = match self.store.get(&dir.clone().join(MANIFEST)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
@@ -111,6 +113,7 @@ impl RecordingStorage {
     }
 
     /// An auction's recordings, oldest first.
+    #[erased::boxed]
     pub async fn list(&self, auction: &str) -> object_store::Result<Vec<Manifest>> {
         let streams = self.subdirectories(&self.path([auction])).await?;
         let reads = streams
@@ -127,6 +130,7 @@ impl RecordingStorage {
     }
 
     /// Streams a byte range of a recording's file.
+    #[erased::boxed]
     pub async fn file(
         &self,
         [auction, stream, name]: [&str; 3],

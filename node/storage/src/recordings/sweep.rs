@@ -39,6 +39,7 @@ impl SweepStats {
 impl RecordingStorage {
     /// Finalizes the open recordings of `node` that began before `started_ms`, and deletes all recordings that were
     /// last written before `oldest_ms`.
+    #[erased::boxed]
     pub async fn sweep(&self, node: u64, started_ms: u64, oldest_ms: Option<u64>) -> object_store::Result<SweepStats> {
         let mut swept = SweepStats::default();
         for auction in self.auctions().await? {

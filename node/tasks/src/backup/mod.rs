@@ -11,6 +11,7 @@
 mod schedule;
 
 use anyhow::{Result, anyhow, bail, ensure};
+use erased::JoinSetExt as _;
 use parking_lot::Mutex;
 use placement::ShardId;
 use raft_store::Host;
@@ -55,7 +56,7 @@ pub fn start(config: &Config, host: &Host, tasks: &mut JoinSet<()>) -> watch::Re
         errors: Mutex::default(),
         status,
     };
-    tasks.spawn(backup.run());
+    tasks.spawn_boxed(backup.run());
     receiver
 }
 

@@ -71,11 +71,12 @@ impl Host {
             self.release_captures(at_ms);
             return Err(ArmError::TooLate);
         }
-        tokio::spawn(expire_captures(Arc::downgrade(&self.inner), at_us));
+        erased::spawn(expire_captures(Arc::downgrade(&self.inner), at_us));
         Ok(())
     }
 
     /// Extends the lease of the captures of `at_ms`. If there are any, waits until this node's clock has passed it.
+    #[erased::boxed]
     pub async fn renew_captures(&self, at_ms: u64) {
         let (at_us, expires_at) = (micros(at_ms), Instant::now() + CAPTURE_LEASE);
         let mut is_armed = false;
@@ -98,6 +99,7 @@ impl Host {
     ///
     /// # Errors
     /// If the replica has applied no later entry and does not lead the shard, or its state fails verification.
+    #[erased::boxed]
     pub async fn backup_as_of(
         &self,
         shard: ShardId,

@@ -29,6 +29,7 @@ impl Host {
     ///
     /// # Errors
     /// If this node does not lead the shard, or its state fails verification.
+    #[erased::boxed]
     pub async fn backup(&self, shard: ShardId) -> Result<(VerifiedBackup, Bytes), BackupError> {
         Ok(self.timestamped_backup(shard).await?.1)
     }
@@ -37,6 +38,7 @@ impl Host {
     ///
     /// # Errors
     /// See `backup`.
+    #[erased::boxed]
     pub async fn timestamped_backup(&self, shard: ShardId) -> Result<(u64, (VerifiedBackup, Bytes)), BackupError> {
         let group = self.group(shard).ok_or(ReadError::NoLocalReplica)?;
         confirm_leadership(&group).await?;

@@ -64,6 +64,7 @@ impl Host {
 
     /// The cluster's id. The leader of shard 0 assigns it on its first call at cluster version 6, from which all
     /// leaders timestamp their entries. Until then there is none.
+    #[erased::boxed]
     pub async fn ensure_cluster_id(&self) -> Option<u64> {
         let map = self.map().borrow().clone();
         if map.cluster_id == 0 && map.cluster_version() >= OUTBOX_VERSION {
@@ -77,6 +78,7 @@ impl Host {
     }
 
     /// Reads about `max_bytes` of the entries after the known positions, in the shards that this node leads.
+    #[erased::boxed]
     pub async fn collect_log(&self, max_bytes: usize) -> LogBatch {
         let resolved_ms = (self.timestamp_us() / 1_000).saturating_sub(RESOLVED_LAG_MS);
         let nodes: Vec<_> = self.map().borrow().nodes.keys().copied().collect();

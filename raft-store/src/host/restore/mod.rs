@@ -120,6 +120,7 @@ impl Host {
     ///
     /// # Errors
     /// See `recover_shard`.
+    #[erased::boxed]
     pub async fn execute_recovery(
         &self,
         shard: ShardId,
@@ -178,6 +179,7 @@ impl Host {
     ///
     /// # Errors
     /// See `RecoveryError`. A dry run changes nothing.
+    #[erased::boxed]
     pub async fn fence_for_restore(
         &self,
         shard: ShardId,
@@ -232,6 +234,7 @@ impl Host {
     ///
     /// # Errors
     /// Those errors of `recover_shard` that can be detected in advance.
+    #[erased::boxed]
     pub async fn plan_recovery(
         &self,
         shard: ShardId,

@@ -54,6 +54,7 @@ impl MoveClient {
 ///
 /// # Errors
 /// If the peer is unreachable, the meta shard has no quorum, or the cluster refuses. Retrying is safe.
+#[erased::boxed]
 pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, RejoinError> {
     let mut client = MovesClient::new(channel);
     let exchange = async {

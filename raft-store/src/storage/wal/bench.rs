@@ -63,6 +63,7 @@ pub struct BenchResult {
 ///
 /// # Errors
 /// If a WAL cannot be opened.
+#[erased::boxed]
 pub async fn run(dir: &Path, load: BenchParams) -> Result<BenchResult, WalError> {
     let options = WalOptions {
         segment_bytes: load.segment_bytes,
@@ -159,6 +160,7 @@ pub struct RecoveryBenchResult {
 ///
 /// # Errors
 /// If the WAL cannot be opened or written.
+#[erased::boxed]
 pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Result<RecoveryBenchResult, WalError> {
     let options = WalOptions {
         reserve_segments: 0,

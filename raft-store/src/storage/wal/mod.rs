@@ -231,7 +231,7 @@ impl Wal {
     ) -> Result<Wal, WalError> {
         let (writer, shared) = Wal::recover_writer(disk.clone(), dir, options, visit)?;
         disk.complete_pending();
-        tokio::spawn(writer.run_as_task(shared.clone(), disk));
+        erased::spawn(writer.run_as_task(shared.clone(), disk));
         Ok(Wal {
             shared,
             thread: Arc::default(),
@@ -287,7 +287,7 @@ impl Wal {
         } else if is_first {
             // This also covers later writes, because the writer sleeps only on an empty queue.
             let shared = self.shared.clone();
-            tokio::spawn(async move {
+            erased::spawn(async move {
                 tokio::task::yield_now().await;
                 shared.wake();
             });

@@ -46,6 +46,7 @@ impl RecordKind for Follower {
 }
 
 /// Whether the user follows the seller.
+#[erased::boxed]
 pub async fn is_following(records: &RecordStore, user: &Id, seller: &Id) -> Result<bool> {
     Ok(records.get::<Following>(user, seller.as_str()).await?.is_some())
 }
@@ -59,6 +60,7 @@ pub struct FollowerPage {
 }
 
 /// Reads the followers that come after `after`, which is empty for the first page.
+#[erased::boxed]
 pub async fn follower_page(records: &RecordStore, seller: &Id, after: &str) -> Result<FollowerPage> {
     let page = Page {
         after: Some(after).filter(|after| !after.is_empty()),

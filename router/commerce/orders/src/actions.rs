@@ -173,12 +173,14 @@ async fn seller_of_lost_auction(cx: &Context, auction: &AuctionId, party_ids: &[
 }
 
 /// Reads an order for its buyer, its seller or an operator.
+#[erased::boxed]
 pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<OrderView> {
     let operation = ReadOrder(Access::new(cx, target, caller).await?);
     operation.0.call(cx, &operation).await
 }
 
 /// Like [`read`], but a buyer who returns from a payment page need not wait for the processor's webhook.
+#[erased::boxed]
 pub async fn read_refreshed(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<OrderView> {
     let mut view = read(cx, target, caller).await?;
     let payment = view.order.lines[view.line]
@@ -215,6 +217,7 @@ impl Operation for ReadOrder {
 /// error is transient, the action stands, and a job repeats the call. A card processor's transfers are left to the job.
 ///
 /// `key` is the client's idempotency key. Without one, only this node's own retries are recognized.
+#[erased::boxed]
 pub async fn act(
     cx: &Context,
     target: &OrderRef,

@@ -118,6 +118,7 @@ async fn read_win(cx: &Context, view: &AuctionView) -> Result<Option<Win>> {
 }
 
 /// When an auction closed, from its first and last events. Clock stalls in between are not counted.
+#[erased::boxed]
 pub async fn closed_ms(cx: &Context, view: &AuctionView) -> Result<u64> {
     let event_after = |after| cx.ports.cluster.events(&view.id, after, 1, view.seq);
     let (first, last) = tokio::try_join!(event_after(0), event_after(view.seq.saturating_sub(1)))?;

@@ -229,6 +229,7 @@ pub struct ErasePurchases {}
 
 impl ErasePurchases {
     /// Erases a buyer's personal data from their checkouts and orders.
+    #[erased::boxed]
     pub async fn erase(cx: &Context, buyer: &Id) -> Result<()> {
         erase_checkouts(cx, buyer).await?;
         let status = cx.records.get::<SellerStatus>(buyer, "").await?;

@@ -57,6 +57,7 @@ impl RecordKind for ClaimedGuest {
 }
 
 /// The ids whose orders belong to a user: an account and its claimed guests, or a guest that is still unclaimed.
+#[erased::boxed]
 pub async fn party_ids(cx: &Context, user: &Id) -> Result<Vec<Id>> {
     // Every order request waits for this read, and a claim only ever adds access for its owner.
     let records = cx.records.with_consistency(Consistency::Leader);
@@ -73,6 +74,7 @@ pub async fn party_ids(cx: &Context, user: &Id) -> Result<Vec<Id>> {
 }
 
 /// The bidder, followed by every other id of the same person.
+#[erased::boxed]
 pub async fn same_person(cx: &Context, bidder: &Id) -> Result<Vec<Id>> {
     let mut owner = bidder.clone();
     if is_guest(bidder) {
@@ -86,6 +88,7 @@ pub async fn same_person(cx: &Context, bidder: &Id) -> Result<Vec<Id>> {
 }
 
 /// Makes `account` the owner of `guest`. The caller has verified that one person holds both. Idempotent.
+#[erased::boxed]
 pub async fn claim(cx: &Context, account: &Id, guest: &Id) -> Result<()> {
     let ids = party_ids(cx, account).await?;
     if ids.len() > MAX_GUESTS && !ids.contains(guest) {

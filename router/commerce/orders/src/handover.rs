@@ -32,6 +32,7 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 /// Hands an auction over if it has closed. Returns whether it sold.
+#[erased::boxed]
 pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
     let Some(view) = cx.ports.cluster.auction(auction, Consistency::Linearizable).await? else {
         return Ok(false);
@@ -62,6 +63,7 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
 
 /// Makes a seller's sale agree with its auction after a restore, without moving money: it cancels no paid order, and
 /// charges no saved card.
+#[erased::boxed]
 pub async fn realign_sale(cx: &Context, seller: Id, auction: AuctionId) -> Result<()> {
     let read = || cx.ports.cluster.auction(&auction, Consistency::Linearizable);
     let is_own_sale = |view: &AuctionView| close::is_sold(view) && view.definition.seller == seller;

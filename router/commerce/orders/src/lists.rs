@@ -50,6 +50,7 @@ fn newest_before(before: Option<&str>, limit: usize) -> Page<'_> {
 }
 
 /// The lines that a user has sold, newest first. A list shorter than `limit` is the last.
+#[erased::boxed]
 pub async fn sales(cx: &Context, user: &Id, before: Option<&str>, limit: usize) -> Result<Vec<ListedLine>> {
     let (ids, page) = (party_ids(cx, user).await?, newest_before(before, limit));
     let lists = try_join_all(ids.iter().map(|id| cx.records.list::<LineRef>(id, page))).await?;
@@ -58,6 +59,7 @@ pub async fn sales(cx: &Context, user: &Id, before: Option<&str>, limit: usize) 
 }
 
 /// The lines that a user has bought or was offered, newest first. A job adds a line moments after the close.
+#[erased::boxed]
 pub async fn purchases(cx: &Context, user: &Id, before: Option<&str>, limit: usize) -> Result<Vec<ListedLine>> {
     let (ids, mut before, mut lines) = (party_ids(cx, user).await?, before.map(String::from), Vec::new());
     loop {
@@ -79,6 +81,7 @@ pub async fn purchases(cx: &Context, user: &Id, before: Option<&str>, limit: usi
 }
 
 /// Every offer of a seller's auction, newest first. Does no authorization.
+#[erased::boxed]
 pub async fn offers_of(cx: &Context, seller: &Id, auction: &AuctionId) -> Result<Vec<ListedLine>> {
     let mut sale = cx.records.get::<Sale>(seller, auction.as_str()).await?;
     if sale.is_none() && hand_over(cx, auction).await? {
@@ -149,6 +152,7 @@ impl Operation for LoadOrders {
 }
 
 /// An order's events, oldest first. The caller has read the order, and so may see them.
+#[erased::boxed]
 pub async fn history(cx: &Context, order: &Order) -> Result<Vec<Event>> {
     let prefix = format!("{}.", sortable(order.id));
     let (mut events, mut after) = (Vec::new(), prefix.clone());

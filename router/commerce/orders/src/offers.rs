@@ -39,6 +39,7 @@ pub struct NextOffer {
 }
 
 /// Prices the next offer of a lot, for its seller or an operator.
+#[erased::boxed]
 pub async fn next_offer(cx: &Context, view: &OrderView) -> Result<NextOffer> {
     if view.actor.role == Role::Buyer {
         return Err(Error::Forbidden("this action is for the other party".into()));
@@ -82,6 +83,7 @@ pub struct OfferConsent {
 }
 
 /// Offers a lot to the next bidder, and returns the new order. An overdue offer is ended in the same commit.
+#[erased::boxed]
 pub async fn offer_to_next(
     cx: &Context,
     auction: &AuctionId,

@@ -187,6 +187,7 @@ fn merge(report: &mut SiteReport, other: SiteReport) {
 
 /// Sums all ledgers. It fails if a shard is unavailable, instead of returning a total that is too low. The ledgers are
 /// not read at one moment.
+#[erased::boxed]
 pub async fn read(cx: &Context, period: Period) -> Result<SiteReport> {
     let mut reads = Vec::new();
     for shard in 1..=cx.ports.cluster.shard_count() {

@@ -21,11 +21,13 @@ pub async fn open_orders(tx: &mut Transaction<'_>) -> Result<u64> {
 }
 
 /// The number of a seller's unfinished orders.
+#[erased::boxed]
 pub async fn open_order_count(cx: &Context, seller: &Id) -> Result<u64> {
     cx.records.count::<OpenOrder>(seller).await
 }
 
 /// Cancels all unpaid lots of a seller who can no longer sell. Idempotent.
+#[erased::boxed]
 pub async fn cancel_unpaid(cx: &Context, seller: &Id) -> Result<()> {
     for_each_open_order(cx, seller, |order| async move {
         let load = LoadOrder {

@@ -70,6 +70,7 @@ impl RecordKind for SellerSettings {
 
 impl SellerSettings {
     /// Reads a seller's settings.
+    #[erased::boxed]
     pub async fn of(cx: &Context, seller: &Id) -> Result<SellerSettings> {
         let stored = cx.records.get::<SellerSettings>(seller, SETTINGS_RECORD).await?;
         Ok(stored.map(|stored| stored.value).unwrap_or_default())
@@ -226,6 +227,7 @@ impl Operation for FreezeTerms {
 }
 
 /// When an auction opened, by the wall clock. `None` if it has not.
+#[erased::boxed]
 pub async fn opened_ms(cx: &Context, view: &AuctionView) -> Result<Option<u64>> {
     if matches!(view.phase, Phase::Draft | Phase::Scheduled) {
         return Ok(None);
@@ -238,6 +240,7 @@ pub async fn opened_ms(cx: &Context, view: &AuctionView) -> Result<Option<u64>> 
 }
 
 /// A lot's terms, and whether they are frozen. Until the lot opens, they follow the seller's settings and its cap.
+#[erased::boxed]
 pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool)> {
     let (seller, currency) = (view.definition.seller.clone(), view.definition.terms.currency);
     let Some(opened_ms) = opened_ms(cx, view).await?.filter(|_| cx.has_outbox()) else {

@@ -101,6 +101,7 @@ pub fn alert_partition() -> Id {
 }
 
 /// Reads a seller's announcement. Many followers do so at once, so the read takes no quorum round.
+#[erased::boxed]
 pub async fn latest(cx: &Context, seller: &Id) -> Result<Option<LiveNotice>> {
     let store = cx.records.with_consistency(Consistency::Leader);
     let stored = store.get::<Announcement>(seller, LATEST).await?;
@@ -108,6 +109,7 @@ pub async fn latest(cx: &Context, seller: &Id) -> Result<Option<LiveNotice>> {
 }
 
 /// The alerts that have not expired.
+#[erased::boxed]
 pub async fn recent_alerts(cx: &Context) -> Result<Vec<Alert>> {
     let newest = cx
         .records

@@ -107,6 +107,7 @@ impl ClaimedDraft {
 }
 
 /// Reads an auction that is about to be added to a show, or started directly.
+#[erased::boxed]
 pub async fn read_draft(cx: &Context, auction: &AuctionId) -> Result<ClaimedDraft> {
     let (read_at_ms, view) = (
         cx.now_ms(),
@@ -196,6 +197,7 @@ async fn claim_all(cx: &Context, drafts: &[ClaimedDraft], owner: &Id) -> Result<
 }
 
 /// Keeps a draft out of every show while a command that starts it is in flight. Fails if it is a lot.
+#[erased::boxed]
 pub async fn claim_for_start(cx: &Context, mut draft: ClaimedDraft) -> Result<()> {
     let auction = draft.view.id.clone();
     for _ in 0..MAX_ATTEMPTS {
@@ -252,6 +254,7 @@ async fn discard_pre_bids(cx: &Context, lot: &AuctionId, ended: &LotClaim) -> Re
 }
 
 /// The show that an auction's claim names, or the auction itself after a direct start.
+#[erased::boxed]
 pub async fn claimant(records: &RecordStore, auction: &AuctionId) -> Result<Option<Id>> {
     let claim = records.get::<LotClaim>(auction, ONLY).await?;
     Ok(claim.map(|claim| claim.value.show))
@@ -259,6 +262,7 @@ pub async fn claimant(records: &RecordStore, auction: &AuctionId) -> Result<Opti
 
 /// Gives a show the claim of its lot, which a restore has rewound. If the show that has the claim lists the lot too,
 /// that one keeps it.
+#[erased::boxed]
 pub async fn reclaim(cx: &Context, show: ShowId, lot: AuctionId) -> Result<()> {
     match claim(cx, &read_draft(cx, &lot).await?, show.as_id(), None).await {
         Err(Error::Show(ShowRefusal::InShow(_))) => {
@@ -270,6 +274,7 @@ pub async fn reclaim(cx: &Context, show: ShowId, lot: AuctionId) -> Result<()> {
 }
 
 /// The auction whose item media a numbered, duplicated or relisted lot shares.
+#[erased::boxed]
 pub async fn media_source(cx: &Context, auction: &AuctionId) -> Result<Option<AuctionId>> {
     if !cx.has_outbox() {
         return Ok(None);
@@ -279,6 +284,7 @@ pub async fn media_source(cx: &Context, auction: &AuctionId) -> Result<Option<Au
 }
 
 /// The show of which an auction is a lot.
+#[erased::boxed]
 pub async fn show_of(cx: &Context, auction: &AuctionId) -> Result<Option<Show>> {
     let claim = cx.records.get::<LotClaim>(auction, ONLY).await?;
     let Some(id) = claim.and_then(|claim| ShowId::parse(&claim.value.show)) else {

@@ -45,6 +45,7 @@ impl RecordKind for Listing {
 }
 
 /// The live and upcoming shows, by id.
+#[erased::boxed]
 pub async fn listings(cx: &Context) -> Result<Vec<(ShowId, Listing)>> {
     let stored = cx
         .records

@@ -24,6 +24,7 @@ const STEP_INTERVAL: Duration = Duration::from_millis(250);
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps one task running for each active show that this node leads. Returns after the upgrade.
+#[erased::boxed]
 pub async fn poll_until_upgrade(cx: Arc<Context>) {
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<ShowId, AbortHandle> = BTreeMap::new();

@@ -70,6 +70,7 @@ impl RecordKind for ReminderEntry {
 }
 
 /// Sets a reminder for a lot that waits in a show. One that was already sent is sent again.
+#[erased::boxed]
 pub async fn set(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
     if !cx.has_outbox() {
         return Err(Error::NeedsVersion(OUTBOX_VERSION));
@@ -91,6 +92,7 @@ pub async fn set(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
 }
 
 /// Deletes a reminder, if the user has it.
+#[erased::boxed]
 pub async fn delete(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
     if !cx.has_outbox() {
         return Ok(());

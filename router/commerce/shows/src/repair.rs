@@ -98,6 +98,7 @@ fn correct(show: &mut Show, auction: &AuctionId, view: Option<&AuctionView>, now
 }
 
 /// Gives a lot the state of its auction.
+#[erased::boxed]
 pub async fn correct_lot(cx: &Context, id: ShowId, lot: AuctionId) -> Result<()> {
     // The show's jobs write it too, and an earlier correction wakes them.
     for _ in 0..MAX_ATTEMPTS {
@@ -113,6 +114,7 @@ pub async fn correct_lot(cx: &Context, id: ShowId, lot: AuctionId) -> Result<()>
 }
 
 /// Cancels a lot that is running out of turn, and records that.
+#[erased::boxed]
 pub async fn cancel_lot(cx: &Context, id: ShowId, lot: AuctionId) -> Result<()> {
     // The seller may have given it its turn since the check.
     if get(cx, &id).await?.value.lot(&lot).is_none_or(Lot::is_running) {
@@ -124,12 +126,14 @@ pub async fn cancel_lot(cx: &Context, id: ShowId, lot: AuctionId) -> Result<()> 
 }
 
 /// Ends a show. Its job cancels the running lot.
+#[erased::boxed]
 pub async fn end(cx: &Context, id: ShowId) -> Result<()> {
     let now_ms = cx.now_ms();
     modify(cx, &id, |show| show.end(now_ms)).await.map(drop)
 }
 
 /// Whether the show is stored.
+#[erased::boxed]
 pub async fn exists(cx: &Context, id: &ShowId) -> Result<bool> {
     Ok(find(cx, id).await?.is_some())
 }

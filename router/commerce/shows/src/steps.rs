@@ -32,6 +32,7 @@ const PAUSE_SEARCH_EVENTS: u64 = 64;
 const SHOWS_TO_END: usize = 1_000;
 
 /// Reads a lot at its leader. `None` if a restore has lost it.
+#[erased::boxed]
 pub async fn read_lot(cx: &Context, lot: &AuctionId) -> Result<Option<AuctionView>> {
     cx.ports.cluster.auction(lot, Consistency::Linearizable).await
 }
@@ -61,6 +62,7 @@ pub(super) async fn submit(cx: &Context, auction: &Id, actor: Actor, purpose: &s
 }
 
 /// Creates a show and its stage. Repeating the request returns the same show.
+#[erased::boxed]
 pub async fn create(cx: &Context, new: Show) -> Result<Show> {
     quota::reserve(cx, &new).await?;
     let show = store::insert(cx, new.clone()).await?;
@@ -91,6 +93,7 @@ async fn stage(cx: &Context, show: &Show) -> Result<AuctionView> {
 }
 
 /// Starts the first queued lot. `key` identifies the request across retries.
+#[erased::boxed]
 pub async fn start_next(cx: &Context, stored: Stored<Show>, after: &After, key: u64) -> Result<Show> {
     let now_ms = cx.now_ms();
     let next = |show: &mut Show| show.next(after, key, now_ms);
@@ -169,6 +172,7 @@ async fn observe(cx: &Context, show: Show, lot: &AuctionId, view: Option<&Auctio
 }
 
 /// Records in an auction's show, if it has one, that it has opened or closed.
+#[erased::boxed]
 pub async fn observe_lot(cx: &Context, view: &AuctionView) -> Result<()> {
     if let Some(show) = show_of(cx, &view.id).await? {
         observe(cx, show, &view.id, Some(view)).await?;
@@ -277,6 +281,7 @@ async fn own_pause(cx: &Context, lot: &AuctionView) -> Result<Option<u64>> {
 }
 
 /// Ends a show. Unless `cancels_lot` is set, that is refused while a lot is running.
+#[erased::boxed]
 pub async fn end(cx: &Context, show: Show, cancels_lot: bool) -> Result<Show> {
     let (id, now_ms) = (show.id.clone(), cx.now_ms());
     if !cancels_lot {
@@ -295,6 +300,7 @@ pub async fn end(cx: &Context, show: Show, cancels_lot: bool) -> Result<Show> {
 }
 
 /// Ends the shows of a seller who is banned, or whose account is being erased. Their jobs cancel the running lots.
+#[erased::boxed]
 pub async fn end_all(cx: &Context, seller: &Id) -> Result<()> {
     let (listed, reserved) = tokio::try_join!(store::of_seller(cx, seller, SHOWS_TO_END), quota::reserved(cx, seller))?;
     let ids = Vec::from_iter(BTreeSet::from_iter(listed.into_iter().chain(reserved)));

@@ -71,6 +71,7 @@ pub(super) async fn find(cx: &Context, id: &ShowId) -> Result<Option<Stored<Show
 }
 
 /// Reads a show that must exist.
+#[erased::boxed]
 pub async fn get(cx: &Context, id: &ShowId) -> Result<Stored<Show>> {
     find(cx, id).await?.ok_or_else(no_such_show)
 }
@@ -89,12 +90,14 @@ fn entry_name(show: &Show) -> String {
 }
 
 /// Adds a show to its seller's list, unless it is there.
+#[erased::boxed]
 pub async fn add_to_account(cx: &Context, show: &Show) -> Result<()> {
     let (name, entry) = (entry_name(show), SellerShow { show: show.id.clone() });
     cx.records.put_if(&show.seller, &name, &entry, 0).await.map(drop)
 }
 
 /// Whether a show is in its seller's list.
+#[erased::boxed]
 pub async fn is_in_account(records: &RecordStore, show: &Show) -> Result<bool> {
     let entry = records.get::<SellerShow>(&show.seller, &entry_name(show)).await?;
     Ok(entry.is_some())
@@ -130,6 +133,7 @@ pub(super) async fn replace(cx: &Context, stored: &mut Stored<Show>) -> Result<b
 }
 
 /// The ids of a seller's shows, newest first.
+#[erased::boxed]
 pub async fn of_seller(cx: &Context, seller: &Id, limit: usize) -> Result<Vec<ShowId>> {
     let entries = cx.records.list::<SellerShow>(seller, Page::last(limit)).await?;
     Ok(entries.into_iter().map(|entry| entry.value.show).collect())

@@ -37,6 +37,7 @@ pub(crate) fn register(registry: &mut Registry) {
 }
 
 /// Whether an account with this id was ever erased. Its strikes and ratings are still stored under the id.
+#[erased::boxed]
 pub async fn was_erased(cx: &Context, account: &Id) -> Result<bool> {
     if !cx.records.is_available() {
         return Ok(false);
@@ -153,6 +154,7 @@ fn unfinished_sales(count: u64) -> Error {
 }
 
 /// Fails if the account's erasure would leave an auction, a sale or a charge behind.
+#[erased::boxed]
 pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
     let views = read_auctions(cx, &own_auctions(account)).await?;
     if let Some(AuctionView { id: auction, .. }) = views.iter().find(|view| is_open(view)) {
@@ -178,6 +180,7 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
 }
 
 /// Withdraws the pre-bids of an account that is about to be erased, which could otherwise win weeks later.
+#[erased::boxed]
 pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
     if !cx.has_outbox() {
         return Ok(());
@@ -208,6 +211,7 @@ pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
 }
 
 /// Applies the erasure policy of every kind of record to an account and its claimed guests. Safe to repeat.
+#[erased::boxed]
 pub async fn erase_records(cx: &Context, account: &Id) -> Result<()> {
     if !cx.records.is_available() {
         return Ok(());

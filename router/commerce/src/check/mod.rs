@@ -73,6 +73,7 @@ pub struct Report {
 
 /// Does a bounded amount of work, and adds its results to `report`. Returns `None` after the last step. It repairs only
 /// if it has a `log`. A step that fails reports nothing but the repairs that it finished, so it can be repeated.
+#[erased::boxed]
 pub async fn step(
     cx: &Context,
     cursor: Cursor,

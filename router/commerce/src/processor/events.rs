@@ -10,6 +10,7 @@ use commerce_types::{
 
 /// Verifies a webhook and commits its job. `Error::Invalid` means that it is not authentic or not readable. After any
 /// other error, the processor must send it again.
+#[erased::boxed]
 pub async fn receive(cx: &Context, signature: &str, body: &[u8]) -> Result<()> {
     let result = schedule(cx, signature, body).await;
     metrics::processor_webhook(match result {

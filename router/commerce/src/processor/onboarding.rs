@@ -32,6 +32,7 @@ async fn change(cx: &Context, seller: &Id, change: AccountChange) -> Result<Opti
 }
 
 /// Returns the URL at which the seller completes their payout account. `country` applies only if they have none yet.
+#[erased::boxed]
 pub async fn start(cx: &Context, seller: &Id, country: &str, return_path: &str) -> Result<String> {
     let cards = require_cards(cx)?;
     let id = match PayoutAccount::of(cx, seller).await? {
@@ -51,6 +52,7 @@ pub async fn start(cx: &Context, seller: &Id, country: &str, return_path: &str) 
 
 /// Reads the account's readiness from the processor, and stores it. If that is slow or fails, the account is returned
 /// as it is.
+#[erased::boxed]
 pub async fn refresh(cx: &Context, seller: &Id, account: PayoutAccount) -> PayoutAccount {
     match tokio::time::timeout(REFRESH_TIMEOUT, sync_readiness(cx, seller, &account)).await {
         Ok(Ok(is_ready)) => PayoutAccount { is_ready, ..account },

@@ -35,16 +35,19 @@ async fn change(cx: &Context, user: &Id, change: WalletChange) -> Result<Wallet>
 }
 
 /// Saves an address, or removes it. Orders that were checked out keep theirs.
+#[erased::boxed]
 pub async fn set_address(cx: &Context, user: &Id, address: Option<Address>) -> Result<Wallet> {
     change(cx, user, WalletChange::SetAddress(address)).await
 }
 
 /// Removes the card, and supersedes all unfinished setups. A charge that has started still uses the card.
+#[erased::boxed]
 pub async fn remove_card(cx: &Context, user: &Id) -> Result<Wallet> {
     change(cx, user, WalletChange::RemoveCard).await
 }
 
 /// Returns the URL of a page that saves a card, and then returns to `return_path` on our site.
+#[erased::boxed]
 pub async fn start_card_setup(cx: &Context, user: &Id, return_path: &str) -> Result<String> {
     let cards = require_cards(cx)?;
     let customer = match Wallet::of(cx, user).await?.customer {
@@ -66,6 +69,7 @@ pub async fn start_card_setup(cx: &Context, user: &Id, return_path: &str) -> Res
 
 /// Finishes the wallet's setups that have ended, and returns the result. If the processor is slow or fails, the setups
 /// are left to their jobs.
+#[erased::boxed]
 pub async fn finish_setups(cx: &Context, user: &Id, wallet: &Wallet) -> Result<Wallet> {
     let polls = join_all(wallet.setups.iter().map(|setup| poll(cx, user, &setup.page)));
     let _ = tokio::time::timeout(REFRESH_TIMEOUT, polls).await;

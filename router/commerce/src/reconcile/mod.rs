@@ -82,6 +82,7 @@ pub struct Report {
 
 /// Does a bounded amount of work, and adds its results to `report`. Returns `None` after the last step. Charges before
 /// the Unix time `since_ms` are left out, but ledgers are always compared in full.
+#[erased::boxed]
 pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Report) -> Result<Option<Cursor>> {
     let cards = require_cards(cx)?;
     let next = match cursor.0 {

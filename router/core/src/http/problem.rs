@@ -4,6 +4,7 @@
 //! such as addresses, error chains or tokens.
 
 mod codes;
+mod responses;
 
 use crate::dto::VerdictBody;
 use auction::{Reason, Verdict};
@@ -13,6 +14,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 pub use codes::{EdgeCode, ProblemCode};
+pub use responses::Problems;
 use serde::Serialize;
 use utoipa::ToSchema;
 

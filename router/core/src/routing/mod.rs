@@ -214,6 +214,7 @@ impl ShardRouter {
     }
 
     /// Reads an auction. The tombstone of a deleted draft counts as not found.
+    #[erased::boxed]
     pub async fn read(&self, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, RouteError> {
         let view = self.find(auction, fresh).await?;
         if view.definition.is_deleted() {
@@ -224,6 +225,7 @@ impl ShardRouter {
     }
 
     /// Reads an auction or its tombstone. Linearizable reads go to the leader. Others try the replicas first.
+    #[erased::boxed]
     pub async fn find(&self, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, RouteError> {
         let shard = self.shard_of(auction);
         if let Freshness::AtLeast(_) = fresh {
@@ -244,6 +246,7 @@ impl ShardRouter {
     }
 
     /// Reads up to `limit` events after `after`, from a replica that has reached `upto`.
+    #[erased::boxed]
     pub async fn events(
         &self,
         auction: &AuctionId,
@@ -290,6 +293,7 @@ impl ShardRouter {
     }
 
     /// Reads a bidder's private position in an auction.
+    #[erased::boxed]
     pub async fn standing(&self, auction: &AuctionId, bidder: &auction::Id) -> Result<auction::Standing, RouteError> {
         let shard = self.shard_of(auction);
         self.at_leader(shard, |node| self.auctions.standing(node, shard, auction, bidder))

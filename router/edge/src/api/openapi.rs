@@ -3,7 +3,7 @@
 use super::{asyncapi::ClientFrame, deprecated, routes, tags, webhooks};
 use ::api::webhook::{AuctionClosedData, AuctionStartedData, OrderEventData};
 use axum::http::StatusCode;
-use router_core::frames::ServerFrame;
+use router_core::{frames::ServerFrame, http::problem::Problem};
 use serde_json::{Value, json};
 use utoipa::{
     Modify, OpenApi,
@@ -13,7 +13,7 @@ use utoipa::{
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Rushroom", description = "Live auctions in which bids shorten the countdown. docs/api/websocket.md describes the WebSocket API."),
-    components(schemas(ServerFrame, ClientFrame, AuctionStartedData, AuctionClosedData, OrderEventData)),
+    components(schemas(Problem, ServerFrame, ClientFrame, AuctionStartedData, AuctionClosedData, OrderEventData)),
     modifiers(&Bearer)
 )]
 struct Api;
@@ -242,9 +242,6 @@ fn add_error_responses(path: &str, operation: &mut Value) {
         let known = status.parse().ok().and_then(|status| StatusCode::from_u16(status).ok());
         if let (None, Some(known)) = (response.get("description"), known) {
             response["description"] = json!(known.canonical_reason());
-        }
-        if response["content"]["application/json"]["schema"] == problem {
-            response["content"] = content.clone();
         }
     }
     // These endpoints take a refresh token or a gateway key in the body, and need no bearer token.

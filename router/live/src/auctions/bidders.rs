@@ -10,7 +10,7 @@ use router_core::{
     dto::Amount,
     http::{
         AuctionPath, IdempotencyKey, Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
     util::{ids::base32, renamed_fields::with_standard_names},
@@ -89,7 +89,7 @@ async fn visible_bidders(
 /// List bidders with an approval status. The seller, moderators and operators see all of them, and others see only
 /// themselves.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", tag = "bidders", params(("id" = String, Path)),
-    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = BiddersBody), Problems<401, 404>))]
 pub(crate) async fn list(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -100,8 +100,7 @@ pub(crate) async fn list(
 
 /// Request approval to bid.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", tag = "bidders", params(("id" = String, Path)),
-    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = BiddersBody), Problems<401, 403, 404, 409, 429>))]
 pub(crate) async fn request_approval(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -156,8 +155,7 @@ impl TryFrom<Map<String, Value>> for StatusBody {
 /// Approve or ban a bidder. Earlier bids stay valid.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", tag = "bidders", request_body = StatusRequest,
     params(("id" = String, Path), ("who" = String, Path)),
-    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = BiddersBody), Problems<401, 403, 404, 409, 422, 429>))]
 pub async fn set_status(
     State(state): State<Arc<AuctionsState>>,
     Path((auction, who)): Path<(String, String)>,
@@ -193,6 +191,7 @@ pub async fn set_status(
 }
 
 /// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.
+#[erased::boxed]
 pub async fn set_banned_everywhere(
     state: &Arc<AuctionsState>,
     user: &User,

@@ -23,7 +23,7 @@ use router_core::{
         AuctionPath, IdempotencyKey, Json,
         etag::header_tags,
         extract::trace_parent,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     ports::Freshness,
@@ -308,8 +308,7 @@ pub fn require_seller(user: &User) -> Result<(), Problem> {
 
 /// Create a draft auction.
 #[utoipa::path(post, path = "/api/v1/auctions", tag = "auctions", request_body = AuctionInput, params(ShardQuery),
-    responses((status = 201, body = AuctionBody), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 201, body = AuctionBody), Problems<400, 401, 403, 409, 422>))]
 pub(crate) async fn create(
     State(state): State<Arc<AuctionsState>>,
     AuthUser(user): AuthUser,
@@ -338,8 +337,7 @@ pub(crate) async fn create(
 /// Replace the definition of an auction that is not yet live.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}", tag = "auctions", request_body = AuctionEdit,
     params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem),
-        (status = 412, body = Problem), (status = 428, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409, 412, 428>))]
 pub(crate) async fn edit(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -382,8 +380,7 @@ fn as_precondition_failure(tag: Option<u32>, problem: Problem) -> Problem {
 /// Delete a draft with its images and videos. Returns 404 if it does not exist or is already deleted.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}", tag = "auctions",
     params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 412, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 409, 412>))]
 pub(crate) async fn delete(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -439,7 +436,7 @@ pub(crate) struct ScheduleInput {
 /// Schedule an auction's start.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/schedule", tag = "auctions",
     params(("id" = String, Path)), request_body = ScheduleInput,
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409, 422>))]
 pub(crate) async fn schedule(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -464,7 +461,7 @@ pub(crate) async fn schedule(
 
 /// Start an auction now.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/start", tag = "auctions", params(("id" = String, Path)),
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409>))]
 pub(crate) async fn start(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -478,7 +475,7 @@ pub(crate) async fn start(
 
 /// Resume a paused auction.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/resume", tag = "auctions", params(("id" = String, Path)),
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409>))]
 pub(crate) async fn resume(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -499,7 +496,7 @@ pub(crate) struct PauseInput {
 /// Pause the countdown.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/pause", tag = "auctions",
     params(("id" = String, Path)), request_body = PauseInput,
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409>))]
 pub(crate) async fn pause(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -521,7 +518,7 @@ pub(crate) struct ExtendInput {
 /// Extend the deadline.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/extend", tag = "auctions",
     params(("id" = String, Path)), request_body = ExtendInput,
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409>))]
 pub(crate) async fn extend(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -543,7 +540,7 @@ pub(crate) struct CancelInput {
 /// Cancel an auction.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/cancel", tag = "auctions",
     params(("id" = String, Path)), request_body = CancelInput,
-    responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = AuctionBody), Problems<401, 409>))]
 pub(crate) async fn cancel(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -572,9 +569,7 @@ pub(crate) struct BidInput {
 /// Place a bid. Repeating the idempotency key returns the same verdict.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/bids", tag = "auctions", request_body = BidInput,
     params(("id" = String, Path), ("Idempotency-Key" = String, Header)),
-    responses((status = 200, body = VerdictBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
-        (status = 429, body = Problem), (status = 504, body = Problem)))]
+    responses((status = 200, body = VerdictBody), Problems<401, 403, 404, 409, 422, 429, 504>))]
 pub(crate) async fn bid(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,

@@ -66,11 +66,13 @@ pub struct AuctionLists {
 
 impl AuctionLists {
     /// Drops the cached list of active auctions.
+    #[erased::boxed]
     pub async fn invalidate(&self) {
         *self.active_list.lock().await = None;
     }
 
     /// Returns the auctions of all shards that are not closed, cached for `list_cache_ms`.
+    #[erased::boxed]
     pub async fn active(&self) -> Result<ActiveList, Problem> {
         let mut cache = self.active_list.lock().await;
         let ttl = Duration::from_millis(self.options.list_cache_ms);

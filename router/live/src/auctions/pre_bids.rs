@@ -15,7 +15,7 @@ use router_core::{
     dto::Amount,
     http::{
         AuctionPath, IdempotencyKey, Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
     util::ids::base32,
@@ -46,8 +46,7 @@ pub(crate) struct NewPreBid {
 
 /// Get the caller's pre-bid.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions", params(("id" = String, Path)),
-    responses((status = 200, body = PreBidBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = PreBidBody), Problems<401, 403, 404, 429>))]
 pub(crate) async fn get(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -63,9 +62,7 @@ pub(crate) async fn get(
 /// Place or replace a pre-bid on a show's waiting lot, or on a scheduled auction.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions", request_body = NewPreBid,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = PreBidBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
-        (status = 429, body = Problem), (status = 504, body = Problem)))]
+    responses((status = 200, body = PreBidBody), Problems<401, 403, 404, 409, 422, 429, 504>))]
 pub(crate) async fn place(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -114,9 +111,7 @@ pub(crate) async fn place(
 /// Withdraw the caller's pre-bid, if there is one. That is possible until the auction opens.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/pre-bid", tag = "auctions",
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),
-        (status = 504, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 409, 429, 504>))]
 pub(crate) async fn withdraw(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,

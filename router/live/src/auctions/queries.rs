@@ -24,7 +24,7 @@ use router_core::{
     http::{
         AuctionPath, Peer,
         etag::etag_matches,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     ports::Freshness,
@@ -76,7 +76,7 @@ const SCAN: usize = 200;
 
 /// List auctions: live first, then scheduled, then closed.
 #[utoipa::path(get, path = "/api/v1/auctions", tag = "auctions", params(ListQuery),
-    responses((status = 200, body = Page), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = Page), Problems<400, 429, 503>))]
 pub(crate) async fn list(
     State(state): State<Arc<AuctionsState>>,
     Peer(peer): Peer,
@@ -170,7 +170,7 @@ pub(crate) struct GetQuery {
 /// Get an auction.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}", tag = "auctions", params(("id" = String, Path), GetQuery),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-Match` of an edit, and `If-None-Match`"))),
-        (status = 304), (status = 404, body = Problem)))]
+        (status = 304), Problems<404>))]
 pub(crate) async fn get(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -234,7 +234,7 @@ pub(crate) struct EventPage {
 
 /// List an auction's events, oldest first.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/events", tag = "auctions", params(("id" = String, Path), EventsQuery),
-    responses((status = 200, body = EventPage), (status = 404, body = Problem)))]
+    responses((status = 200, body = EventPage), Problems<404>))]
 pub(crate) async fn events(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -267,7 +267,7 @@ const EXPORT_PAGE: usize = 500;
 
 /// Export an auction for `rushroom verify`, as JSON Lines: the auction, followed by each event.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/export", tag = "auctions", params(("id" = String, Path), ExportQuery),
-    responses((status = 200, content_type = "application/jsonl"), (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, content_type = "application/jsonl"), Problems<404, 429>))]
 pub(crate) async fn export(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
@@ -427,7 +427,7 @@ pub struct ChatPage {
 
 /// Get the latest 50 messages of an auction's chat.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", tag = "chat", params(("id" = String, Path)),
-    responses((status = 200, body = ChatPage), (status = 404, body = Problem)))]
+    responses((status = 200, body = ChatPage), Problems<404>))]
 pub async fn chat(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,

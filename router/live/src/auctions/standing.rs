@@ -5,7 +5,10 @@ use auction::{Outcome, Phase};
 use axum::extract::State;
 use router_auth::{Caller, extract::missing_token, visibility::read_visible};
 use router_core::{
-    http::{AuctionPath, problem::Problem},
+    http::{
+        AuctionPath,
+        problem::{Problem, Problems},
+    },
     ports::Freshness,
 };
 use serde::Serialize;
@@ -37,8 +40,7 @@ pub(crate) struct OwnStanding {
 
 /// Get the caller's position in an auction, and their max bid.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/standing", tag = "standing", params(("id" = String, Path)),
-    responses((status = 200, body = OwnStanding), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem)))]
+    responses((status = 200, body = OwnStanding), Problems<401, 404, 409>))]
 pub(crate) async fn get(
     State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,

@@ -9,7 +9,11 @@ use axum::extract::{Path, State};
 use commerce::bidders::guest_bans;
 use router_auth::{AuthUser, User};
 use router_core::{
-    http::{Json, problem::Problem, text::invalid},
+    http::{
+        Json,
+        problem::{Problem, Problems},
+        text::invalid,
+    },
     util::{ids::is_guest, text::checked_line},
 };
 use serde::Deserialize;
@@ -33,8 +37,7 @@ pub(crate) struct GuestBan {
 /// Ban a guest from the whole site. For moderators and operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/guests/{id}/ban", tag = "bidders", request_body = GuestBan,
     params(("id" = String, Path, pattern = "^guest-[A-Za-z0-9_-]{1,58}$")),
-    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = BidderRecord), Problems<401, 403, 409, 422>))]
 pub(crate) async fn ban(
     State(state): State<Arc<BiddersState>>,
     Path(id): Path<String>,
@@ -47,8 +50,7 @@ pub(crate) async fn ban(
 /// Lift a guest's ban. For moderators and operators. Recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/guests/{id}/ban", tag = "bidders",
     params(("id" = String, Path, pattern = "^guest-[A-Za-z0-9_-]{1,58}$")),
-    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = BidderRecord), Problems<401, 403, 422>))]
 pub(crate) async fn unban(
     State(state): State<Arc<BiddersState>>,
     Path(id): Path<String>,
@@ -87,6 +89,7 @@ async fn set_ban(
 }
 
 /// Copies the bans to this edge until it is dropped. After a failed read it keeps those that it has.
+#[erased::boxed]
 pub async fn poll(state: Weak<BiddersState>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;

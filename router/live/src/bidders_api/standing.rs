@@ -8,7 +8,11 @@ use commerce::{
     bidders::{guest_bans, history},
 };
 use router_auth::AuthUser;
-use router_core::{http::problem::Problem, options::BidderPolicy, util::ids::is_guest};
+use router_core::{
+    http::problem::{Problem, Problems},
+    options::BidderPolicy,
+    util::ids::is_guest,
+};
 use router_services::vetting::{levels, standing};
 use serde::Serialize;
 use std::sync::Arc;
@@ -58,6 +62,7 @@ pub struct BidderRecord {
 }
 
 impl BidderRecord {
+    #[erased::boxed]
     pub async fn read(policy: &BidderPolicy, cx: &Context, user: &Id) -> Result<BidderRecord, Problem> {
         let history = standing::history(cx, user).await?;
         let strike = |strike: &history::Strike| Strike {
@@ -87,7 +92,7 @@ impl BidderRecord {
 
 /// Get the caller's paid orders and strikes.
 #[utoipa::path(get, path = "/api/v1/me/bidding", tag = "bidders",
-    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = BidderRecord), Problems<401, 403>))]
 pub(crate) async fn own_record(
     State(state): State<Arc<BiddersState>>,
     AuthUser(user): AuthUser,
@@ -100,8 +105,7 @@ pub(crate) async fn own_record(
 
 /// Get the paid orders and strikes of an account or a guest. For moderators and operators.
 #[utoipa::path(get, path = "/api/v1/admin/bidders/{id}", tag = "bidders", params(("id" = String, Path)),
-    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = BidderRecord), Problems<401, 403, 422>))]
 pub(crate) async fn any_record(
     State(state): State<Arc<BiddersState>>,
     Path(id): Path<String>,
@@ -113,8 +117,7 @@ pub(crate) async fn any_record(
 
 /// Clear all strikes of an account or a guest. For moderators and operators. Recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/bidders/{id}/strikes", tag = "bidders", params(("id" = String, Path)),
-    responses((status = 200, body = BidderRecord), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = BidderRecord), Problems<401, 403, 422>))]
 pub(crate) async fn clear_strikes(
     State(state): State<Arc<BiddersState>>,
     Path(id): Path<String>,

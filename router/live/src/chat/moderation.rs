@@ -10,7 +10,7 @@ use router_core::{
     dto::ChatSettingsBody,
     http::{
         AuctionPath, IdempotencyKey, Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
     records::moderation_audit_text,
@@ -94,8 +94,7 @@ fn to_command(
 /// Moderate an auction's chat. All viewers receive the resulting settings.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat",
     params(("id" = String, Path)), request_body = api::ModerationAction,
-    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = ChatSettingsBody), Problems<401, 403, 404, 422, 429>))]
 pub async fn moderate(
     State(state): State<Arc<ChatService>>,
     AuctionPath(auction): AuctionPath,
@@ -129,7 +128,7 @@ const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Get a chat's moderation settings, including banned words and muted users. For its moderators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat", params(("id" = String, Path)),
-    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = ChatSettingsBody), Problems<401, 403, 404>))]
 pub async fn settings(
     State(state): State<Arc<ChatService>>,
     AuctionPath(auction): AuctionPath,

@@ -54,7 +54,7 @@ pub(super) fn open(room: &Arc<Room>, name_lookups: mpsc::Receiver<Id>) {
 
 fn spawn(room: &Arc<Room>, task: impl Future<Output = ()> + Send + 'static) {
     let stop = room.stop.clone();
-    tokio::spawn(async move {
+    erased::spawn(async move {
         tokio::select! {
             () = stop.cancelled() => {}
             () = task => {}

@@ -48,6 +48,7 @@ pub(super) async fn publish_show(room: &Room) {
 
 impl Rooms {
     /// The `lot` frame for a viewer who may not join a draft. Waits briefly for the room's first read.
+    #[erased::boxed]
     pub async fn lot_frame(&self, id: &AuctionId) -> Option<Utf8Bytes> {
         let room = self.get(id)?;
         let mut is_known = room.is_show_known.subscribe();

@@ -299,6 +299,7 @@ impl Room {
     }
 
     /// Resumes after `from` if possible. Otherwise starts from a snapshot that is no older than `from`.
+    #[erased::boxed]
     pub async fn start(&self, from: Option<FeedPosition>, mode: Mode) -> Result<StartPoint, Problem> {
         let Some(from) = from else {
             return self.snapshot(0).await;
@@ -365,6 +366,7 @@ impl Room {
     }
 
     /// A snapshot at version `at_least` or later, with the cursor that follows it.
+    #[erased::boxed]
     pub async fn snapshot(&self, at_least: u64) -> Result<StartPoint, Problem> {
         let _lock = self.snapshot_lock.lock().await;
         let (last, base) = {

@@ -19,6 +19,7 @@ impl Rooms {
     }
 
     /// The people in a room on all edges. The leader knows those on other edges, so this opens no room.
+    #[erased::boxed]
     pub async fn audience(&self, id: &AuctionId) -> u64 {
         let report = match self.open_room(id) {
             Some(room) => room.presence_report([0; 4]),
@@ -42,6 +43,7 @@ impl Rooms {
 
     /// The view of an auction whose room is open, with every event and verdict that this edge has seen. It costs at
     /// most one read per version, which joining viewers share.
+    #[erased::boxed]
     pub async fn current_view(&self, id: &AuctionId) -> Option<AuctionView> {
         let room = self.open_room(id)?;
         let head = *room.head.borrow();

@@ -10,7 +10,7 @@ use axum::{
 use router_core::{
     http::{
         AuctionPath,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     metrics,
@@ -79,8 +79,7 @@ fn is_playlist(name: &str) -> bool {
 /// Credentials are ignored, so a draft is refused even to its seller. Load this playlist again when one of its URLs
 /// returns 404.
 #[utoipa::path(get, path = "/hls/{id}/index.m3u8", tag = "hls", params(("id" = String, Path)),
-    responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), Problems<404, 409, 503>))]
 pub(crate) async fn index(
     State(state): State<Arc<HlsState>>,
     AuctionPath(auction): AuctionPath,
@@ -99,8 +98,7 @@ pub(crate) async fn index(
 #[utoipa::path(get, path = "/hls/{id}/{generation}/{file}", tag = "hls",
     params(("id" = String, Path), ("generation" = String, Path), ("file" = String, Path), ReloadQuery),
     responses((status = 200, content((String = "application/vnd.apple.mpegurl"), ("video/mp4"))),
-        (status = 400, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem),
-        (status = 503, body = Problem)))]
+        Problems<400, 404, 409, 503>))]
 pub(crate) async fn file(
     State(state): State<Arc<HlsState>>,
     FileRequest(auction, request): FileRequest,

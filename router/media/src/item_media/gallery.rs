@@ -25,6 +25,7 @@ pub type GalleryCache = SharedCache<AuctionId, Arc<Vec<ItemMedia>>, Problem>;
 pub type SourceCache = SharedCache<AuctionId, Option<AuctionId>, Problem>;
 
 /// Checks that the caller may see the auction, and returns its seller.
+#[erased::boxed]
 pub async fn authorize(state: &ItemMediaState, auction: &AuctionId, user: Option<&User>) -> Result<Id, Problem> {
     if let Some(seller) = state.rooms.public_seller(auction) {
         return Ok(seller);
@@ -34,6 +35,7 @@ pub async fn authorize(state: &ItemMediaState, auction: &AuctionId, user: Option
 }
 
 /// The media that is ready, up to `max_age` old. The caller checks that the auction is visible.
+#[erased::boxed]
 pub async fn public(state: &ItemMediaState, auction: &AuctionId, max_age: Duration) -> Result<Vec<MediaBody>, Problem> {
     let load = worker::read_gallery(state, auction);
     let gallery = state.galleries.get(auction, |_, age| age < max_age, load).await?;
@@ -41,6 +43,7 @@ pub async fn public(state: &ItemMediaState, auction: &AuctionId, max_age: Durati
 }
 
 /// The cover of an auction that is not a draft. A copy without media of its own has its original's cover.
+#[erased::boxed]
 pub async fn public_cover(
     state: &ItemMediaState,
     auction: &AuctionId,
@@ -63,6 +66,7 @@ async fn load_source(state: &ItemMediaState, auction: &AuctionId) -> Result<Opti
 }
 
 /// The ready media of a public auction, from `node`, whose replica has applied the latest change.
+#[erased::boxed]
 pub async fn public_after_change(
     state: &ItemMediaState,
     auction: &AuctionId,

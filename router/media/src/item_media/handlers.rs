@@ -23,7 +23,7 @@ use router_core::{
     http::{
         AuctionPath, Json,
         etag::etag_matches,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         range::{RangeRequest, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
     ports::Freshness,
@@ -56,7 +56,7 @@ impl Gallery {
 
 /// List an item's images and videos. The seller also sees those that are not ready.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/media", tag = "item_media", params(("id" = String, Path)),
-    responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = Gallery), Problems<404, 409>))]
 pub(crate) async fn list(
     State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
@@ -86,8 +86,7 @@ pub(crate) struct ReorderRequest {
 /// Reorder an item's images and videos. For the seller.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/media", tag = "item_media",
     params(("id" = String, Path)), request_body = ReorderRequest,
-    responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = Gallery), Problems<401, 403, 404, 422>))]
 pub(crate) async fn arrange(
     State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
@@ -108,7 +107,7 @@ pub(crate) async fn arrange(
 /// Delete an image or video. For the seller, moderators and operators.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/media/{media}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path)),
-    responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = Gallery), Problems<401, 403, 404>))]
 pub(crate) async fn delete(
     State(state): State<Arc<ItemMediaState>>,
     Path((auction, media)): Path<(String, String)>,
@@ -142,7 +141,7 @@ pub(crate) async fn delete(
 
 /// Redirect to an auction's cover image, which a copy of a lot shares with its original. Returns 204 if it has none.
 #[utoipa::path(get, path = "/item-media/{id}/cover", tag = "item_media", params(("id" = String, Path)),
-    responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 302), (status = 204), Problems<404, 409>))]
 pub(crate) async fn cover(
     State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
@@ -170,8 +169,7 @@ pub(crate) async fn cover(
 /// Get a file of an image or video.
 #[utoipa::path(get, path = "/item-media/{id}/{media}/{file}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path), ("file" = String, Path)),
-    responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 416, body = Problem)))]
+    responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), Problems<403, 404, 416>))]
 pub(crate) async fn file(
     State(state): State<Arc<ItemMediaState>>,
     Path((auction, media, name)): Path<(String, String, String)>,
@@ -186,8 +184,7 @@ pub(crate) async fn file(
 /// Get a file of an image or video through a signed, expiring URL.
 #[utoipa::path(get, path = "/item-media/{id}/{media}/until/{signature}/{file}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path), ("signature" = String, Path), ("file" = String, Path)),
-    responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 416, body = Problem)))]
+    responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), Problems<403, 404, 416>))]
 pub(crate) async fn signed_file(
     State(state): State<Arc<ItemMediaState>>,
     Path((auction, media, signature, name)): Path<(String, String, String, String)>,

@@ -14,7 +14,7 @@ use marketplace::item_media::{self, JobFilter, MediaAction, MediaJob};
 use router_auth::AuthUser;
 use router_core::http::{
     pagination::{PageQuery, decode_cursor, encode_cursor},
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
 };
 use serde::Serialize;
@@ -71,8 +71,7 @@ pub(crate) struct JobPage {
 
 /// List unfinished and failed media jobs. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/media-jobs", tag = "media_jobs", params(PageQuery),
-    responses((status = 200, body = JobPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = JobPage), Problems<400, 401, 403, 503>))]
 pub(crate) async fn list(
     State(state): State<Arc<ItemMediaState>>,
     AuthUser(user): AuthUser,
@@ -105,7 +104,7 @@ pub(crate) async fn list(
 /// audit log.
 #[utoipa::path(post, path = "/api/v1/admin/media-jobs/{id}/{media}/retry", tag = "media_jobs",
     params(("id" = String, Path), ("media" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 409>))]
 pub(crate) async fn retry(
     State(state): State<Arc<ItemMediaState>>,
     Path((auction, media)): Path<(String, String)>,

@@ -159,6 +159,7 @@ async fn scan_remote_shards(state: &ItemMediaState, store: &MediaStore) {
 }
 
 /// Runs until the edge is dropped.
+#[erased::boxed]
 pub async fn run(state: Weak<ItemMediaState>, store: MediaStore) {
     let suspects = async {
         loop {

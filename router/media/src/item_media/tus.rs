@@ -31,7 +31,7 @@ use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     http::{
         AuctionPath, Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
     util::time::wall_ms,
@@ -137,8 +137,7 @@ fn store_unavailable(why: object_store::Error) -> Problem {
 /// URL. It fails with `upload_quota` if the file does not fit in the seller's quota.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/media", tag = "uploads",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
-    responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 413, body = Problem)))]
+    responses((status = 201), Problems<400, 401, 403, 404, 409, 413>))]
 pub async fn create(
     State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
@@ -246,8 +245,7 @@ pub(crate) async fn offset(
 #[utoipa::path(patch, path = "/api/v1/uploads/{upload}", tag = "uploads",
     params(("upload" = String, Path), ("upload-offset" = u64, Header)),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
-    responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 413, body = Problem), (status = 415, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 204), Problems<400, 401, 404, 409, 413, 415, 422>))]
 pub(crate) async fn append(
     State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
@@ -367,7 +365,7 @@ async fn complete(
 
 /// Cancel an upload.
 #[utoipa::path(delete, path = "/api/v1/uploads/{upload}", tag = "uploads", params(("upload" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 204), Problems<401, 404>))]
 pub(crate) async fn terminate(
     State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
@@ -382,7 +380,7 @@ pub(crate) async fn terminate(
 /// Send `HEAD`, `PATCH` or `DELETE` through `X-HTTP-Method-Override`, for networks that allow only `GET` and `POST`.
 #[utoipa::path(post, path = "/api/v1/uploads/{upload}", tag = "uploads",
     params(("upload" = String, Path), ("x-http-method-override" = String, Header, pattern = "^(HEAD|PATCH|DELETE)$")),
-    responses((status = 200), (status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 405, body = Problem)))]
+    responses((status = 200), (status = 204), Problems<401, 404, 405>))]
 pub(crate) async fn method_override(
     state: State<Arc<ItemMediaState>>,
     upload: Path<String>,
@@ -418,7 +416,7 @@ pub(crate) struct PresignedUrl {
 /// Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it.
 #[utoipa::path(post, path = "/api/v1/uploads/{upload}/presign", tag = "uploads",
     params(("upload" = String, Path)), request_body = ChunkRequest,
-    responses((status = 200, body = PresignedUrl), (status = 401, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = PresignedUrl), Problems<401, 404, 422>))]
 pub(crate) async fn presign(
     State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,

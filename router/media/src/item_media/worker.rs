@@ -183,7 +183,7 @@ pub(crate) async fn remove_from_manifest(
 /// Runs a job that this node has claimed, in the background.
 pub(crate) fn spawn_job(state: &Arc<ItemMediaState>, auction: AuctionId, media: Id, kind: MediaKind) {
     let state = state.clone();
-    tokio::spawn(async move {
+    erased::spawn(async move {
         let Some(store) = state.store.clone() else {
             return;
         };
@@ -388,6 +388,7 @@ fn should_claim(media: &ItemMedia, me: NodeId, shared: bool, leader: Option<Node
 }
 
 /// Polls for jobs until the edge is dropped.
+#[erased::boxed]
 pub async fn run(state: Weak<ItemMediaState>) {
     let (mut swept, mut deletions) = (time::Instant::now(), Deletions::new());
     loop {

@@ -20,7 +20,7 @@ use router_core::{
     http::{
         AuctionPath,
         etag::etag_matches,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         range::{RangeRequest, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
     playback::{Source, codecs, hls_plays, split_range},
@@ -80,7 +80,7 @@ pub(crate) struct RecordingList {
 
 /// List an auction's recordings, from its opening until shortly after its close. The seller sees them in full.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", tag = "recordings", params(("id" = String, Path)),
-    responses((status = 200, body = RecordingList), (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = RecordingList), Problems<404, 503>))]
 pub(crate) async fn list(
     State(state): State<Arc<RecordingsState>>,
     AuctionPath(auction): AuctionPath,
@@ -144,7 +144,7 @@ fn parse_auction_id(id: &str) -> Result<AuctionId, Problem> {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/index.m3u8", tag = "recordings",
     params(("id" = String, Path), ("stream" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
-        (status = 404, body = Problem)))]
+        Problems<404>))]
 pub(crate) async fn playlist(
     State(state): State<Arc<RecordingsState>>,
     Path((id, stream)): Path<(String, String)>,
@@ -162,7 +162,7 @@ pub(crate) async fn playlist(
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/sale.m3u8", tag = "recordings",
     params(("id" = String, Path), ("stream" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
-        (status = 404, body = Problem)))]
+        Problems<404>))]
 pub(crate) async fn sale(
     State(state): State<Arc<RecordingsState>>,
     Path((id, stream)): Path<(String, String)>,
@@ -179,7 +179,7 @@ pub(crate) async fn sale(
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/{file}", tag = "recordings",
     params(("id" = String, Path), ("stream" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "video/mp4"), (status = 206, content_type = "video/mp4"), (status = 304),
-        (status = 404, body = Problem), (status = 416, body = Problem)))]
+        Problems<404, 416>))]
 pub(crate) async fn file(
     State(state): State<Arc<RecordingsState>>,
     Path((id, stream, name)): Path<(String, String, String)>,

@@ -13,7 +13,7 @@ use router_core::{
     dto::{EventBody, event_body},
     http::{
         AuctionPath,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     playback::{Clip, Part, codecs, hls_plays, metadata_box, sold},
@@ -165,7 +165,7 @@ fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> 
 /// Get the receipt of a sale, with its final bids and a clip of the close.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", tag = "receipt",
     params(("id" = String, Path), ReceiptQuery),
-    responses((status = 200, body = ReceiptBody), (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ReceiptBody), Problems<404, 503>))]
 pub(crate) async fn receipt(
     State(state): State<Arc<RecordingsState>>,
     AuctionPath(auction): AuctionPath,

@@ -9,7 +9,10 @@ use axum::extract::State;
 use placement::NodeId;
 use router_auth::{AuthUser, visibility::authorize_read};
 use router_core::{
-    http::{AuctionPath, problem::Problem},
+    http::{
+        AuctionPath,
+        problem::{Problem, Problems},
+    },
     ports::{EncoderStatus, Freshness},
 };
 use serde::Serialize;
@@ -66,9 +69,7 @@ impl From<EncoderStatus> for EncoderBody {
 
 /// Check the encoder settings of the live stream. For the seller. Poll it: a long keyframe interval takes seconds to show.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/encoder", tag = "encoder", params(("id" = String, Path)),
-    responses((status = 200, body = EncoderBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = EncoderBody), Problems<401, 403, 404, 409, 429, 503>))]
 pub async fn status(
     State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,

@@ -9,7 +9,7 @@ use router_auth::{TokenError, invalid_token, visibility::authorize_read};
 use router_core::{
     http::{
         Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
 };
@@ -79,8 +79,7 @@ fn key_problem(why: TokenError) -> Problem {
 
 /// Authorize an RTMP or SRT encoder. For the ingest gateway.
 #[utoipa::path(post, path = "/api/v1/gateway/authorize", tag = "gateway", request_body = GatewayRequest,
-    responses((status = 200, body = GatewayGrant), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = GatewayGrant), Problems<401, 403, 429, 503>))]
 pub(crate) async fn authorize_client(
     State(state): State<Arc<VideoState>>,
     Json(request): Json<GatewayRequest>,

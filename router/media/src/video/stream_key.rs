@@ -7,7 +7,7 @@ use router_auth::{AuthUser, gateway_key, visibility::authorize_read};
 use router_core::{
     http::{
         AuctionPath,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
 };
@@ -38,8 +38,7 @@ pub struct StreamKeyBody {
 
 /// Create a stream key for an auction.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/stream-key", tag = "stream_key", params(("id" = String, Path)),
-    responses((status = 200, body = StreamKeyBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = StreamKeyBody), Problems<401, 403, 404, 409, 429>))]
 pub async fn create(
     State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,

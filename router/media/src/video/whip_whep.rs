@@ -28,7 +28,7 @@ use router_core::{
     http::{
         AuctionPath, Json, Peer,
         extract::{body, has_content_type, query, trace_parent},
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
     },
     metrics,
     ports::{Freshness, LayerLimit, MediaAnswer, MediaRefusal, PortError, Refusal},
@@ -228,8 +228,7 @@ pub(super) fn to_problem(error: PortError) -> Problem {
 /// Publish the seller's stream (WHIP).
 #[utoipa::path(post, path = "/whip/{id}", tag = "media", params(("id" = String, Path), OfferQuery),
     request_body(content = String, content_type = "application/sdp"),
-    responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 415, body = Problem)))]
+    responses((status = 201, body = String, content_type = "application/sdp"), Problems<401, 403, 415>))]
 pub(crate) async fn publish(
     State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,
@@ -243,8 +242,7 @@ pub(crate) async fn publish(
 /// Watch a stream (WHEP).
 #[utoipa::path(post, path = "/whep/{id}", tag = "media", params(("id" = String, Path), OfferQuery, ViewerQuery),
     request_body(content = String, content_type = "application/sdp"),
-    responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
-        (status = 415, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 201, body = String, content_type = "application/sdp"), Problems<409, 415, 503>))]
 pub(crate) async fn watch(
     State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,
@@ -306,8 +304,7 @@ fn session(text: &str) -> Result<&str, Problem> {
 #[utoipa::path(patch, path = "/media/{session}", tag = "media",
     params(("session" = String, Path), ("If-Match" = String, Header)),
     request_body(content = String, content_type = "application/trickle-ice-sdpfrag"),
-    responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
-        (status = 428, body = Problem)))]
+    responses((status = 200, body = String), (status = 204), Problems<404, 412, 428>))]
 pub(crate) async fn patch(
     State(state): State<Arc<VideoState>>,
     Path(id): Path<String>,
@@ -349,7 +346,7 @@ pub(crate) struct LayerChoice {
 /// Select a simulcast layer.
 #[utoipa::path(put, path = "/media/{session}/layer", tag = "media",
     params(("session" = String, Path)), request_body = LayerChoice,
-    responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 204), Problems<400, 404>))]
 pub(crate) async fn select_layer(
     State(state): State<Arc<VideoState>>,
     Path(id): Path<String>,
@@ -370,7 +367,7 @@ pub(crate) async fn select_layer(
 
 /// End a media session.
 #[utoipa::path(delete, path = "/media/{session}", tag = "media", params(("session" = String, Path)),
-    responses((status = 200), (status = 404, body = Problem)))]
+    responses((status = 200), Problems<404>))]
 pub(crate) async fn end(State(state): State<Arc<VideoState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
     state.streams.end(session(&id)?).await.map_err(to_problem)?;
     Ok(StatusCode::OK)

@@ -5,7 +5,11 @@ use auction::Reason;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::aftersale::disputes;
 use router_auth::AuthUser;
-use router_core::http::{pagination::PageQuery, problem::Problem, query};
+use router_core::http::{
+    pagination::PageQuery,
+    problem::{Problem, Problems},
+    query,
+};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -32,8 +36,7 @@ pub(crate) struct DisputeQueue {
 
 /// List the open disputes of all sellers, including chargebacks. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/disputes", tag = "after_sale", params(PageQuery),
-    responses((status = 200, body = DisputeQueue), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = DisputeQueue), Problems<400, 401, 403, 503>))]
 pub(crate) async fn list(
     State(state): State<Arc<AfterSaleState>>,
     AuthUser(user): AuthUser,

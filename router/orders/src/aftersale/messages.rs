@@ -21,7 +21,7 @@ use router_auth::{AuthUser, User};
 use router_core::http::{
     AuctionPath, IdempotencyKey, Json,
     pagination::PageQuery,
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
     text::{invalid, text_block},
 };
@@ -52,8 +52,7 @@ pub(crate) struct OrderMessagePage {
 /// List an order's messages. For its buyer, its seller and operators, whose reads are recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/messages", tag = "after_sale",
     params(("id" = String, Path), OfferQuery, PageQuery),
-    responses((status = 200, body = OrderMessagePage), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderMessagePage), Problems<400, 401, 404, 409, 503>))]
 pub(crate) async fn list(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
@@ -113,8 +112,7 @@ pub(crate) struct NewOrderMessage {
 /// several offers, the seller and operators must name one.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/messages", tag = "after_sale",
     request_body = NewOrderMessage, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderMessage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 422, 429, 503>))]
 pub(crate) async fn send(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
@@ -145,8 +143,7 @@ pub(crate) struct NewOrderProblem {
 /// thread. With an `Idempotency-Key`, a repeat changes nothing, even after the dispute has ended.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/problems", tag = "after_sale",
     request_body = NewOrderProblem, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderMessage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 422, 429, 503>))]
 pub(crate) async fn report_problem(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
@@ -174,8 +171,7 @@ pub(crate) struct ReadPosition {
 /// Mark an order's messages as read. It has no effect for operators.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/messages/read", tag = "after_sale",
     request_body = ReadPosition, params(("id" = String, Path), OfferQuery),
-    responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 204), Problems<400, 401, 404, 409, 422, 503>))]
 pub(crate) async fn mark_read(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
@@ -204,7 +200,7 @@ pub(crate) struct UnreadOrders {
 
 /// List the caller's purchases and sales that have unread messages.
 #[utoipa::path(get, path = "/api/v1/me/unread-orders", tag = "after_sale",
-    responses((status = 200, body = UnreadOrders), (status = 401, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = UnreadOrders), Problems<401, 503>))]
 pub(crate) async fn list_unread(
     State(state): State<Arc<AfterSaleState>>,
     AuthUser(user): AuthUser,

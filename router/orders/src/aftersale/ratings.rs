@@ -16,7 +16,7 @@ use router_auth::AuthUser;
 use router_core::{
     http::{
         AuctionPath, Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         public_json::PublicJson,
         text::text_block,
     },
@@ -99,8 +99,7 @@ impl AfterSaleState {
 /// Get a seller's sold count and average rating, by account or guest id. It may be ten seconds old.
 #[utoipa::path(get, path = "/api/v1/sellers/{id}/reputation", tag = "after_sale",
     params(("id" = String, Path)),
-    responses((status = 200, body = SellerReputation), (status = 304), (status = 404, body = Problem), (status = 429, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = SellerReputation), (status = 304), Problems<404, 429, 503>))]
 pub(crate) async fn reputation(
     State(state): State<Arc<AfterSaleState>>,
     Peer(peer): Peer,
@@ -113,8 +112,7 @@ pub(crate) async fn reputation(
 /// List a seller's latest ratings, by account or guest id. The list may be ten seconds old.
 #[utoipa::path(get, path = "/api/v1/sellers/{id}/ratings", tag = "after_sale",
     params(("id" = String, Path)),
-    responses((status = 200, body = SellerRatings), (status = 304), (status = 404, body = Problem), (status = 429, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = SellerRatings), (status = 304), Problems<404, 429, 503>))]
 pub(crate) async fn recent(
     State(state): State<Arc<AfterSaleState>>,
     Peer(peer): Peer,
@@ -139,8 +137,7 @@ pub(crate) struct NewRating {
 /// Rate a delivered order, or change the rating within 30 days. For the buyer. The lots of one order share a rating.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/rating", tag = "after_sale",
     request_body = NewRating, params(("id" = String, Path), OfferQuery),
-    responses((status = 200, body = OrderRating), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderRating), Problems<400, 401, 403, 404, 409, 422, 503>))]
 pub(crate) async fn rate(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
@@ -159,8 +156,7 @@ pub(crate) async fn rate(
 /// and recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/orders/{id}/rating", tag = "after_sale",
     params(("id" = String, Path), OfferQuery),
-    responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 204), Problems<400, 401, 403, 404, 409, 503>))]
 pub(crate) async fn remove(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,

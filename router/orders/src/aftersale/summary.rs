@@ -7,7 +7,10 @@ use super::{
 use axum::extract::State;
 use commerce::orders::aftersale::{ratings::CHANGE_PERIOD_MS, summary};
 use router_auth::AuthUser;
-use router_core::http::{AuctionPath, problem::Problem};
+use router_core::http::{
+    AuctionPath,
+    problem::{Problem, Problems},
+};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -38,8 +41,7 @@ pub(crate) struct AfterSale {
 /// Get the state of an order's thread, dispute and rating. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/after-sale", tag = "after_sale",
     params(("id" = String, Path), OfferQuery),
-    responses((status = 200, body = AfterSale), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = AfterSale), Problems<400, 401, 404, 409, 503>))]
 pub(crate) async fn get(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,

@@ -15,7 +15,7 @@ use router_auth::{AuthUser, User};
 use router_core::{
     http::{
         AuctionPath, IdempotencyKey, Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
         text::{invalid, text_line},
     },
@@ -162,8 +162,7 @@ impl OrdersState {
 /// over all lots that it concerns. With an `Idempotency-Key`, a repeat changes nothing even after other actions.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/actions", tag = "orders", request_body = FulfillmentAction,
     params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 402, body = Problem),
-        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = OrderPage), Problems<400, 401, 402, 403, 404, 409, 422>))]
 pub(crate) async fn act(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -204,8 +203,7 @@ pub(crate) struct ExternalPayment {
 
 /// Mark an order and its combined lots as paid. For operators. Idempotent, and recorded in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/orders/{id}/mark-paid", tag = "orders", params(("id" = String, Path)), request_body = ExternalPayment,
-    responses((status = 200, body = OrderPage), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn mark_paid(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,

@@ -13,7 +13,12 @@ use commerce::orders::{
 };
 use router_auth::AuthUser;
 use router_core::{
-    http::{AuctionPath, IdempotencyKey, Json, problem::Problem, query, text::invalid},
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{Problem, Problems},
+        query,
+        text::invalid,
+    },
     util::ids::is_guest,
 };
 use router_services::fulfillment::address::ShippingAddress;
@@ -31,8 +36,7 @@ pub(crate) struct QuoteQuery {
 
 /// Quote an order's checkout, including shipping. For its buyer.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/quote", tag = "orders", params(("id" = String, Path), QuoteQuery),
-    responses((status = 200, body = Quote), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = Quote), Problems<400, 401, 403, 404, 409>))]
 pub(crate) async fn quote(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -91,8 +95,7 @@ pub(super) async fn validated_address(address: ShippingAddress) -> Result<Addres
 /// Check out an order: set its address and shipping fee. For its buyer, who may repeat it until payment.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/checkout", tag = "orders", request_body = Checkout,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderPage), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn check_out(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,

@@ -10,7 +10,11 @@ use commerce::orders::{
     model::{EventKind, Role},
 };
 use router_auth::AuthUser;
-use router_core::http::{AuctionPath, problem::Problem, query};
+use router_core::http::{
+    AuctionPath,
+    problem::{Problem, Problems},
+    query,
+};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -18,8 +22,7 @@ use utoipa::ToSchema;
 /// Get an order with its address, payment and tracking. For its buyer, its seller and operators. A read of another
 /// user's address is recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/orders/{id}", tag = "orders", params(("id" = String, Path), OfferQuery),
-    responses((status = 200, body = OrderPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderPage), Problems<400, 401, 404, 409, 503>))]
 pub(crate) async fn get_order(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -67,8 +70,7 @@ pub(crate) struct OrderHistory {
 /// List everything that has happened to an order. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/history", tag = "orders",
     params(("id" = String, Path), OfferQuery),
-    responses((status = 200, body = OrderHistory), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderHistory), Problems<400, 401, 404, 409, 503>))]
 pub(crate) async fn history(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,

@@ -16,12 +16,12 @@ use axum::{
 };
 use futures_util::stream;
 use router_auth::{AuthUser, User};
-use router_core::http::problem::Problem;
+use router_core::http::problem::{Problem, Problems};
 use std::{io, sync::Arc};
 
 /// Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
 #[utoipa::path(get, path = "/api/v1/me/sales.csv", tag = "orders",
-    responses((status = 200, body = String, content_type = "text/csv"), (status = 401, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = String, content_type = "text/csv"), Problems<401, 503>))]
 pub(crate) async fn sales_csv(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
@@ -33,7 +33,7 @@ pub(crate) async fn sales_csv(
 /// are numbers and times are dates in UTC. If a read fails, the response is aborted.
 #[utoipa::path(get, path = "/api/v1/me/sales.xlsx", tag = "orders",
     responses((status = 200, body = Vec<u8>, content_type = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"),
-        (status = 401, body = Problem), (status = 503, body = Problem)))]
+        Problems<401, 503>))]
 pub(crate) async fn sales_xlsx(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

@@ -5,7 +5,11 @@ use auction::Reason;
 use axum::{extract::State, http::StatusCode};
 use router_auth::AuthUser;
 use router_core::{
-    http::{Json, problem::Problem, text::invalid},
+    http::{
+        Json,
+        problem::{Problem, Problems},
+        text::invalid,
+    },
     util::ids::{is_guest, is_registered},
 };
 use serde::Deserialize;
@@ -22,8 +26,7 @@ pub(crate) struct GuestClaim {
 
 /// Move a guest's orders into the caller's account. Idempotent.
 #[utoipa::path(post, path = "/api/v1/me/guests", tag = "orders", request_body = GuestClaim,
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 409, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 409, 422>))]
 pub(crate) async fn claim(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

@@ -6,7 +6,11 @@ use axum::extract::State;
 use commerce::orders::{OrderRef, actions, model::Action, offers::OfferConsent};
 use marketplace::order::PAYMENT_PERIOD_MS;
 use router_auth::{AuthUser, User};
-use router_core::http::{AuctionPath, IdempotencyKey, Json, problem::Problem, text::text_line};
+use router_core::http::{
+    AuctionPath, IdempotencyKey, Json,
+    problem::{Problem, Problems},
+    text::text_line,
+};
 use std::sync::Arc;
 
 fn latest(auction: &AuctionId) -> OrderRef {
@@ -18,6 +22,7 @@ fn latest(auction: &AuctionId) -> OrderRef {
 
 impl OrdersState {
     /// An order, as `user` sees it.
+    #[erased::boxed]
     pub async fn first_api_order(&self, auction: &AuctionId, user: &User) -> Result<api::Order, Problem> {
         if self.is_legacy() {
             return self.legacy.read_for(auction, user).await;
@@ -29,7 +34,7 @@ impl OrdersState {
 
 /// Get an auction's order. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/order", tag = "orders", params(("id" = String, Path)),
-    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = api::Order), Problems<401, 404>))]
 pub(crate) async fn order(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -41,8 +46,7 @@ pub(crate) async fn order(
 /// Advance an order: pay, decline, offer, settle or refund.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/order", tag = "orders",
     params(("id" = String, Path)), request_body = api::OrderAction,
-    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 402, body = Problem),
-        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = api::Order), Problems<401, 402, 403, 404, 409, 422>))]
 pub(crate) async fn advance(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,

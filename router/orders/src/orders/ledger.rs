@@ -12,7 +12,7 @@ use commerce::orders::{
 };
 use router_auth::AuthUser;
 use router_core::http::{
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
 };
 use serde::{Deserialize, Serialize};
@@ -85,8 +85,7 @@ pub(crate) struct LedgerPage {
 
 /// Get a seller's double-entry ledger.
 #[utoipa::path(get, path = "/api/v1/ledger", tag = "orders", params(LedgerQuery),
-    responses((status = 200, body = LedgerPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = LedgerPage), Problems<400, 401, 403, 503>))]
 pub(crate) async fn get(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

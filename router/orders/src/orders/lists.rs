@@ -21,7 +21,7 @@ use router_auth::{AuthUser, User};
 use router_core::{
     http::{
         pagination::{PageQuery, decode_cursor, encode_cursor},
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     records::SaleRecord,
@@ -63,6 +63,7 @@ fn index_position(cursor: Option<&str>) -> Result<Option<String>, Problem> {
 }
 
 impl OrdersState {
+    #[erased::boxed]
     pub async fn lines(
         &self,
         scope: &ListScope,
@@ -115,6 +116,7 @@ impl OrdersState {
     }
 
     /// With `require_all`, a cluster below version 6 fails if a node's archive is unreachable.
+    #[erased::boxed]
     pub async fn rows(
         &self,
         scope: &ListScope,
@@ -140,6 +142,7 @@ impl OrdersState {
     }
 
     /// The first API's list of a user's purchases and sales, or of all orders.
+    #[erased::boxed]
     pub async fn sale_records(
         &self,
         user: Option<&Id>,
@@ -181,7 +184,7 @@ pub(crate) struct OrderList {
 
 /// List the caller's purchases, at most 50 a page.
 #[utoipa::path(get, path = "/api/v1/me/purchases", tag = "orders", params(PageQuery),
-    responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderList), Problems<400, 401, 503>))]
 pub(crate) async fn purchases(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
@@ -194,7 +197,7 @@ pub(crate) async fn purchases(
 
 /// List the caller's sales, at most 50 a page. Reads of addresses are recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/me/sales", tag = "orders", params(PageQuery),
-    responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderList), Problems<400, 401, 503>))]
 pub(crate) async fn sales(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
@@ -231,8 +234,7 @@ pub(crate) struct SalePage {
 
 /// List sales and the state of their orders.
 #[utoipa::path(get, path = "/api/v1/orders", tag = "orders", params(SalesQuery),
-    responses((status = 200, body = SalePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = SalePage), Problems<400, 401, 403, 503>))]
 pub(crate) async fn first_api_list(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

@@ -11,7 +11,10 @@ use commerce::orders::{
 };
 use router_auth::{AuthUser, Caller, User, visibility::read_visible};
 use router_core::{
-    http::{AuctionPath, Json, Peer, problem::Problem},
+    http::{
+        AuctionPath, Json, Peer,
+        problem::{Problem, Problems},
+    },
     ports::Freshness,
 };
 use serde::{Deserialize, Serialize};
@@ -49,8 +52,7 @@ pub(crate) struct NextOffer {
 
 /// Price the second-chance offer to the next bidder. For the seller and operators, once the current offer has ended.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/offers/next", tag = "orders", params(("id" = String, Path)),
-    responses((status = 200, body = NextOffer), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = NextOffer), Problems<401, 403, 404, 409, 503>))]
 pub(crate) async fn next(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -82,8 +84,7 @@ pub(crate) struct NewOffer {
 /// Offer the lot to the next bidder, as a new order. For the seller and operators. Idempotent.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/offers", tag = "orders", params(("id" = String, Path)),
     request_body = NewOffer,
-    responses((status = 200, body = OrderPage), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422, 503>))]
 pub(crate) async fn create(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
@@ -116,7 +117,7 @@ pub(crate) struct SaleTerms {
 
 /// Get a lot's shipping fees and commission.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/sale-terms", tag = "orders", params(("id" = String, Path)),
-    responses((status = 200, body = SaleTerms), (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = SaleTerms), Problems<404, 409, 429>))]
 pub(crate) async fn sale_terms(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,

@@ -40,6 +40,7 @@ fn checkout(row: &ListedLine) -> Option<CheckoutExport> {
 
 impl OrdersState {
     /// The checkouts of an account and then of its claimed guests, each sorted by auction and offer.
+    #[erased::boxed]
     pub async fn checkouts(&self, account: &Id) -> Result<Vec<CheckoutExport>, Problem> {
         let (buyers, mut rows) = (party_ids(&self.commerce, account).await?, BTreeMap::new());
         for (position, buyer) in buyers.iter().enumerate() {

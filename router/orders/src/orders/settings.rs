@@ -12,7 +12,7 @@ use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
         Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         text::invalid,
     },
     util::currency::is_iso_4217,
@@ -52,6 +52,7 @@ pub struct SellerSettings {
 }
 
 impl SellerSettings {
+    #[erased::boxed]
     pub async fn of(cx: &Context, seller: &Id) -> Result<SellerSettings, Problem> {
         let stored = terms::SellerSettings::of(cx, seller).await?;
         let rate = |rate: &terms::ShippingRate| ShippingRate {
@@ -101,7 +102,7 @@ impl SellerSettings {
 
 /// Get the caller's seller settings.
 #[utoipa::path(get, path = "/api/v1/me/seller-settings", tag = "orders",
-    responses((status = 200, body = SellerSettings), (status = 401, body = Problem)))]
+    responses((status = 200, body = SellerSettings), Problems<401>))]
 pub(crate) async fn get_settings(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
@@ -111,8 +112,7 @@ pub(crate) async fn get_settings(
 
 /// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid.
 #[utoipa::path(put, path = "/api/v1/me/seller-settings", tag = "orders", request_body = SellerSettings,
-    responses((status = 200, body = SellerSettings), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = SellerSettings), Problems<401, 403, 422>))]
 pub(crate) async fn put_settings(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
@@ -151,7 +151,7 @@ pub(crate) struct ShippingRates {
 
 /// Get a seller's shipping rates.
 #[utoipa::path(get, path = "/api/v1/users/{id}/shipping", tag = "orders", params(("id" = String, Path)),
-    responses((status = 200, body = ShippingRates), (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = ShippingRates), Problems<404, 429>))]
 pub(crate) async fn shipping_rates(
     State(state): State<Arc<OrdersState>>,
     Path(id): Path<String>,

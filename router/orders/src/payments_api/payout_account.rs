@@ -5,7 +5,11 @@ use auction::{Reason, Rights};
 use axum::extract::State;
 use commerce::{payout_accounts::PayoutAccount, processor::onboarding};
 use router_auth::AuthUser;
-use router_core::http::{Json, Peer, problem::Problem, text::invalid};
+use router_core::http::{
+    Json, Peer,
+    problem::{Problem, Problems},
+    text::invalid,
+};
 use router_services::fulfillment::address::parse_country;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -40,7 +44,7 @@ impl From<Option<PayoutAccount>> for PayoutAccountBody {
 
 /// Get the caller's payout account. While it is incomplete, its status is read from the payment provider.
 #[utoipa::path(get, path = "/api/v1/me/payout-account", tag = "payments",
-    responses((status = 200, body = PayoutAccountBody), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = PayoutAccountBody), Problems<401, 403>))]
 pub(crate) async fn get(
     State(state): State<Arc<PaymentsState>>,
     AuthUser(user): AuthUser,
@@ -70,9 +74,7 @@ pub(crate) struct OnboardingRequest {
 /// Create a page of the payment provider on which the caller completes their payout account. For sellers, and for
 /// former sellers who have an account.
 #[utoipa::path(post, path = "/api/v1/me/payout-account/onboarding", tag = "payments", request_body = OnboardingRequest,
-    responses((status = 200, body = ProviderPage), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = ProviderPage), Problems<401, 403, 409, 422, 429, 503>))]
 pub(crate) async fn start_onboarding(
     State(state): State<Arc<PaymentsState>>,
     Peer(peer): Peer,

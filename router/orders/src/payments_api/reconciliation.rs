@@ -10,7 +10,7 @@ use commerce::{
 };
 use router_auth::AuthUser;
 use router_core::http::{
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
 };
 use serde::{Deserialize, Serialize};
@@ -102,6 +102,7 @@ fn decode_cursor(text: Option<&str>) -> Result<Cursor, Problem> {
 }
 
 /// Reads one page. The caller must be authorized.
+#[erased::boxed]
 pub async fn page(cx: &Context, since_ms: u64, cursor: Option<&str>) -> Result<ReconciliationPage, Problem> {
     let (started, mut report, mut next) = (Instant::now(), Report::default(), Some(decode_cursor(cursor)?));
     while let Some(cursor) = next {
@@ -134,8 +135,7 @@ pub(crate) struct ReconciliationQuery {
 
 /// Compare the orders and ledgers with the card processor. For operators and auditors. It changes nothing.
 #[utoipa::path(get, path = "/api/v1/admin/payments/reconciliation", tag = "payments", params(ReconciliationQuery),
-    responses((status = 200, body = ReconciliationPage), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ReconciliationPage), Problems<400, 401, 403, 409, 503>))]
 pub(crate) async fn get(
     State(state): State<Arc<PaymentsState>>,
     AuthUser(user): AuthUser,

@@ -4,7 +4,11 @@ use super::{PaymentsState, ProviderPage, check_return_path};
 use axum::extract::State;
 use commerce::{processor::wallets, wallet::Wallet};
 use router_auth::AuthUser;
-use router_core::http::{Json, Peer, problem::Problem, text::invalid};
+use router_core::http::{
+    Json, Peer,
+    problem::{Problem, Problems},
+    text::invalid,
+};
 use router_services::fulfillment::address::ShippingAddress;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -48,7 +52,7 @@ impl From<Wallet> for WalletBody {
 
 /// Get the caller's wallet. It includes a card that was just saved on the provider's page.
 #[utoipa::path(get, path = "/api/v1/me/wallet", tag = "payments",
-    responses((status = 200, body = WalletBody), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = WalletBody), Problems<401, 403>))]
 pub(crate) async fn get(State(state): State<Arc<PaymentsState>>, AuthUser(user): AuthUser) -> WalletResponse {
     state.admit(&user)?;
     let mut wallet = Wallet::of(&state.commerce, &user.id).await?;
@@ -60,8 +64,7 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>, AuthUser(user):
 
 /// Save the address that the caller's wins are shipped to. Existing orders keep theirs.
 #[utoipa::path(put, path = "/api/v1/me/wallet/address", tag = "payments", request_body = ShippingAddress,
-    responses((status = 200, body = WalletBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = WalletBody), Problems<401, 403, 422, 503>))]
 pub(crate) async fn put_address(
     State(state): State<Arc<PaymentsState>>,
     AuthUser(user): AuthUser,
@@ -78,8 +81,7 @@ pub(crate) async fn put_address(
 
 /// Remove the caller's saved address.
 #[utoipa::path(delete, path = "/api/v1/me/wallet/address", tag = "payments",
-    responses((status = 200, body = WalletBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = WalletBody), Problems<401, 403, 503>))]
 pub(crate) async fn delete_address(
     State(state): State<Arc<PaymentsState>>,
     AuthUser(user): AuthUser,
@@ -91,8 +93,7 @@ pub(crate) async fn delete_address(
 
 /// Remove the caller's saved card. A charge that has started still uses it.
 #[utoipa::path(delete, path = "/api/v1/me/wallet/card", tag = "payments",
-    responses((status = 200, body = WalletBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = WalletBody), Problems<401, 403, 503>))]
 pub(crate) async fn delete_card(State(state): State<Arc<PaymentsState>>, AuthUser(user): AuthUser) -> WalletResponse {
     state.admit(&user)?;
     let wallet = wallets::remove_card(&state.commerce, &user.id).await?;
@@ -110,9 +111,7 @@ pub(crate) struct CardSetupRequest {
 
 /// Create a page of the payment provider on which the caller saves a card. It replaces the saved one.
 #[utoipa::path(post, path = "/api/v1/me/wallet/card-setup", tag = "payments", request_body = CardSetupRequest,
-    responses((status = 200, body = ProviderPage), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = ProviderPage), Problems<401, 403, 409, 422, 429, 503>))]
 pub(crate) async fn start_card_setup(
     State(state): State<Arc<PaymentsState>>,
     Peer(peer): Peer,

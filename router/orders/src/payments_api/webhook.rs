@@ -8,7 +8,7 @@ use axum::{
 use commerce::{Error, processor::events};
 use router_core::http::{
     extract::body,
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
 };
 use std::sync::Arc;
 
@@ -18,8 +18,7 @@ const MAX_EVENT_BYTES: usize = 256 * 1024;
 /// Receive an event from Stripe. Its signature authenticates it. Stripe retries after any response but 204.
 #[utoipa::path(post, path = "/api/v1/payments/stripe/webhook", tag = "payments",
     params(("Stripe-Signature" = String, Header)), request_body(content = Object, content_type = "application/json"),
-    responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem), (status = 413, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 204), Problems<400, 404, 413, 503>))]
 pub(crate) async fn receive(State(state): State<Arc<PaymentsState>>, request: Request) -> Result<StatusCode, Problem> {
     if state.commerce.ports.payments.cards().is_none() {
         return Err(Problem::edge(EdgeCode::NoSuchPath).with_detail("payments.provider is not stripe"));

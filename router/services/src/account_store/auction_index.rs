@@ -90,7 +90,7 @@ impl AccountStore {
             .insert(key.clone(), Relations(sent.0 | relation.0));
         let queue = self.index_queue.queue.get_or_init(|| {
             let (queue, updates) = mpsc::channel(QUEUE_CAPACITY);
-            tokio::spawn(send_updates(Arc::downgrade(self), updates));
+            erased::spawn(send_updates(Arc::downgrade(self), updates));
             queue
         });
         if queue.try_send((key.0.clone(), key.1.clone(), relation)).is_err() {
@@ -103,7 +103,7 @@ impl AccountStore {
     pub fn unindex_auction(self: &Arc<Self>, user: Id, auction: AuctionId) {
         if is_registered(&user) {
             let (store, add, drop) = (self.clone(), Relations::default(), Relations(u8::MAX));
-            tokio::spawn(async move { store.command(&user, AccountOp::Relate { auction, add, drop }).await });
+            erased::spawn(async move { store.command(&user, AccountOp::Relate { auction, add, drop }).await });
         }
     }
 }

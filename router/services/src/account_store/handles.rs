@@ -20,6 +20,7 @@ pub fn from_record_id(record: &Id) -> String {
 
 impl AccountStore {
     /// The account that owns a handle.
+    #[erased::boxed]
     pub async fn find_by_handle(&self, handle: &str) -> Result<Arc<Account>, Problem> {
         let not_found = || Problem::edge(EdgeCode::NoAccount);
         let record = record_id(handle).ok_or_else(not_found)?;
@@ -28,6 +29,7 @@ impl AccountStore {
     }
 
     /// The account that a handle's record points to, if that account points back.
+    #[erased::boxed]
     pub async fn handle_owner(&self, pointer: &Account) -> Result<Option<Arc<Account>>, Problem> {
         let Some(owner_id) = &pointer.alias_of else {
             return Ok(None);

@@ -29,6 +29,7 @@ pub struct AccountStore {
 
 impl AccountStore {
     /// Runs an account command or query at the leader of the account's shard.
+    #[erased::boxed]
     pub async fn command(&self, account: &Id, command: account::AccountOp) -> Result<Arc<account::Account>, Problem> {
         let shard = self.routes.shard_of(account);
         let response = self.routes.at_leader(shard, |node| {
@@ -51,6 +52,7 @@ impl AccountStore {
     }
 
     /// Runs a rate-limited command on the caller's own account.
+    #[erased::boxed]
     pub async fn own_command(&self, user: &User, command: AccountOp) -> Result<Arc<Account>, Problem> {
         self.limits.check_command(user)?;
         if !user.rights.has(Rights::MEMBER) {

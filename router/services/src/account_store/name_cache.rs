@@ -27,6 +27,7 @@ pub(crate) type NameCache = Cache<Id, CachedName>;
 
 impl AccountStore {
     /// A registered user's display name, or `None` if there is no such account.
+    #[erased::boxed]
     pub async fn name_of(&self, id: &Id) -> Result<Option<String>, Problem> {
         if let Some(cached) = self.names.get(id).filter(|cached| cached.at.elapsed() < TTL) {
             return Ok(cached.name);

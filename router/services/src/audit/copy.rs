@@ -67,6 +67,7 @@ impl MapEntries {
 
 impl AuditLog {
     /// Runs until the map's sender is dropped.
+    #[erased::boxed]
     pub async fn copy_entries(self, map: watch::Receiver<Arc<ClusterMap>>, archive: Option<Archive>) {
         let mut upgrade = map.clone();
         let import = async {

@@ -111,6 +111,7 @@ impl AuditLog {
 
     /// Records one entry for the orders whose data `who` has not read recently. After an error, the caller must not
     /// return the data.
+    #[erased::boxed]
     pub async fn record_read(&self, who: &User, data: PersonalData, orders: Vec<String>) -> Result<(), Problem> {
         let orders = self.not_recently_read(who, data, orders);
         if !orders.is_empty() {
@@ -131,6 +132,7 @@ impl AuditLog {
     }
 
     /// Records a read that is never coalesced, such as an export. After an error, the caller must not return the data.
+    #[erased::boxed]
     pub async fn record_bulk_read(&self, who: &User, what: &str) -> Result<(), Problem> {
         let entry = self.entry(AuditKind::Read, who.id.as_str(), what, None);
         let written = Box::pin(self.write(&entry)).await;
@@ -138,6 +140,7 @@ impl AuditLog {
     }
 
     /// Up to `limit` entries of the replicated log after a position, newest first.
+    #[erased::boxed]
     pub async fn list(
         &self,
         kind: Option<AuditKind>,
@@ -188,7 +191,7 @@ impl AuditLog {
     /// Writes the entry of something that has already happened, so it must outlive the request and an outage.
     fn spawn_write(&self, entry: AuditEntry) -> PendingEntry {
         let (log, (durable, pending)) = (self.clone(), oneshot::channel());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             match log.write(&entry).await {
                 Ok(()) => _ = durable.send(()),
                 Err(error) => {

@@ -79,6 +79,7 @@ impl AuditStore {
     }
 
     /// Commits an entry. The write is hedged: each tenth of the deadline without success adds another stripe.
+    #[erased::boxed]
     pub async fn append(&self, entry: &AuditEntry) -> Result<()> {
         let (write, stripes) = (&put(entry.name(), &entry.record)?, self.stripes());
         let first = (stable_hash(&entry.id) % u64::from(stripes)) as u32;
@@ -117,6 +118,7 @@ impl AuditStore {
 
     /// Up to `limit` entries after a position, newest first. It reads at most `limit` records for each stripe and
     /// kind, and fails unless every stripe responds.
+    #[erased::boxed]
     pub async fn list(&self, only: Option<AuditKind>, after: Option<&Cursor>, limit: usize) -> Result<Vec<AuditEntry>> {
         let mut reads = Vec::new();
         for kind in AuditKind::ALL {

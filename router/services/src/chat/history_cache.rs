@@ -16,6 +16,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(300);
 impl ChatRegistry {
     /// Opens an auction's chat with the history that earlier leaders saved, unless it is already open. Call this before
     /// any other operation on the chat.
+    #[erased::boxed]
     pub async fn load_history(&self, auction: &AuctionId, epoch: u64) {
         let is_open = || {
             self.chats

@@ -333,7 +333,7 @@ impl ChatRegistry {
     pub fn new(limits: ChatLimits, redis: RedisState) -> ChatRegistry {
         let chats = Arc::default();
         if let Some(recoveries) = redis.recoveries() {
-            tokio::spawn(history_cache::rewrite_after_outages(
+            erased::spawn(history_cache::rewrite_after_outages(
                 Arc::downgrade(&chats),
                 redis.clone(),
                 recoveries,

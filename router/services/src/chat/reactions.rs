@@ -35,7 +35,7 @@ impl ChatRegistry {
         }
         if report.reactions != ReactionCounts::default() && chat.cooling_reactions.is_none() {
             chat.broadcast_reactions(auction);
-            tokio::spawn(self.clone().cool_down(auction.clone(), epoch));
+            erased::spawn(self.clone().cool_down(auction.clone(), epoch));
         }
         chat.presence.record(report, now_ms)
     }

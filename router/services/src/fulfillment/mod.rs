@@ -22,6 +22,7 @@ pub struct Lot {
 
 impl Lot {
     /// Reads the order's fulfillment record.
+    #[erased::boxed]
     pub async fn load(
         records: &RecordStore,
         auction: &AuctionId,

@@ -14,7 +14,7 @@ use router_core::{
     http::{
         AuctionPath, Peer,
         pagination::{PageQuery, decode_cursor, encode_cursor},
-        problem::Problem,
+        problem::{Problem, Problems},
         query,
     },
     ports::Freshness,
@@ -52,6 +52,7 @@ pub async fn page<T: DeserializeOwned>(
 }
 
 /// Reads up to `limit` records of a list after a position, newest first.
+#[erased::boxed]
 pub async fn read_records(
     state: &Arc<HistoryState>,
     list: &str,
@@ -111,7 +112,7 @@ pub struct ChatHistoryPage {
 
 /// List an auction's full chat history.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", tag = "chat", params(("id" = String, Path), PageQuery),
-    responses((status = 200, body = ChatHistoryPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ChatHistoryPage), Problems<400, 404, 429, 503>))]
 pub async fn chat(
     State(state): State<Arc<HistoryState>>,
     AuctionPath(auction): AuctionPath,
@@ -149,8 +150,7 @@ pub(crate) struct ModerationPage {
 /// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation-log", tag = "chat",
     params(("id" = String, Path), PageQuery),
-    responses((status = 200, body = ModerationPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ModerationPage), Problems<400, 401, 403, 404, 503>))]
 pub(crate) async fn moderation_log(
     State(state): State<Arc<HistoryState>>,
     AuctionPath(auction): AuctionPath,
@@ -192,8 +192,7 @@ pub struct AuditQuery {
 /// List staff actions, and reads of other users' addresses and messages. For operators and auditors. It fails if a
 /// shard that holds part of the log is unavailable.
 #[utoipa::path(get, path = "/api/v1/admin/audit", tag = "audit", params(AuditQuery),
-    responses((status = 200, body = AuditPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 200, body = AuditPage), Problems<400, 401, 403, 503>))]
 pub async fn audit(
     State(state): State<Arc<HistoryState>>,
     AuthUser(user): AuthUser,

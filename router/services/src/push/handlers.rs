@@ -7,7 +7,7 @@ use marketplace::account::{AccountOp, PushSubscription};
 use router_auth::{AuthUser, refresh_token::RefreshToken};
 use router_core::http::{
     Json,
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) struct KeyBody {
 
 /// Get the key for push subscriptions. Returns 404 if push is disabled.
 #[utoipa::path(get, path = "/api/v1/push", tag = "push",
-    responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
+    responses((status = 200, body = KeyBody), Problems<404>))]
 pub(crate) async fn key(State(state): State<Arc<PushService>>) -> Result<axum::Json<KeyBody>, Problem> {
     let key = state.sender.key().ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
     Ok(axum::Json(KeyBody { key }))
@@ -58,8 +58,7 @@ pub(crate) struct SubscribeRequest {
 
 /// Subscribe this session to push notifications about the caller's auctions, until it logs out.
 #[utoipa::path(put, path = "/api/v1/me/push", tag = "push", request_body = SubscribeRequest,
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 422>))]
 pub(crate) async fn subscribe(
     State(state): State<Arc<PushService>>,
     AuthUser(user): AuthUser,

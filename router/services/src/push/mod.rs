@@ -80,10 +80,11 @@ struct TrackedAuction {
 }
 
 /// Polls and notifies until the edge is dropped.
+#[erased::boxed]
 pub async fn run(state: Weak<PushService>, interval: Duration) {
     let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let sender_state = state.clone();
-    tokio::spawn(async move {
+    erased::spawn(async move {
         let deliver = |notification| deliver(&sender_state, notification);
         ReceiverStream::new(receiver)
             .for_each_concurrent(MAX_CONCURRENT_SENDS, deliver)
@@ -211,7 +212,7 @@ pub fn offered(state: &Arc<PushService>, auction: &AuctionId, order: &Arc<Order>
         return metrics::push("full");
     };
     let (state, auction, order) = (Arc::downgrade(state), auction.clone(), order.clone());
-    tokio::spawn(async move {
+    erased::spawn(async move {
         let notifications = offer_notifications(&state, &auction, &order).await.unwrap_or_default();
         join_all(
             notifications

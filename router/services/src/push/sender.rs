@@ -96,6 +96,7 @@ impl PushSender {
         is_known.then_some(url)
     }
 
+    #[erased::boxed]
     pub async fn send(&self, to: &PushSubscription, text: &[u8]) -> SendOutcome {
         let http = self.http.get_or_init(|| HttpClient::new(REQUEST_TIMEOUT).ok());
         // This node's fault must not end the subscription.

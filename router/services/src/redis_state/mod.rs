@@ -120,7 +120,7 @@ impl RedisState {
             recoveries: watch::Sender::new(0),
             chat_writes,
         });
-        tokio::spawn(write_chat_history(Arc::downgrade(&inner), receiver));
+        erased::spawn(write_chat_history(Arc::downgrade(&inner), receiver));
         Ok(RedisState(Some(inner)))
     }
 
@@ -140,6 +140,7 @@ impl RedisState {
     }
 
     /// Sends `PING`, and returns the error if a configured Redis does not respond.
+    #[erased::boxed]
     pub async fn ping(&self) -> Option<String> {
         let inner = self.0.as_ref()?;
         let _: Option<redis::Value> = inner.cmd("ping", &redis::cmd("PING")).await;
@@ -177,6 +178,7 @@ impl RedisState {
     }
 
     /// Loads the chat history that leaders before `epoch` saved, oldest first.
+    #[erased::boxed]
     pub async fn recent(&self, auction: &AuctionId, epoch: u64) -> Vec<ChatMessage> {
         let Some(inner) = &self.0 else { return Vec::new() };
         let key = chat_key(auction);
@@ -197,6 +199,7 @@ impl RedisState {
     }
 
     /// Adds usage worth `taken_us` of refill time and returns the total debt across all edges.
+    #[erased::boxed]
     pub async fn add_debt(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
         let inner = self.0.as_ref()?;
         let mut connection = inner.connection.backend();
@@ -206,6 +209,7 @@ impl RedisState {
     }
 
     /// Publishes revocations as pairs of user and latest revoked expiry.
+    #[erased::boxed]
     pub async fn publish_revocations(&self, revocations: &[(Id, u64)]) {
         let Some(inner) = &self.0 else { return };
         let now_ms = wall_ms();
@@ -246,6 +250,7 @@ impl RedisState {
     }
 
     /// Publishes this node's viewer count and new viewers, and returns the totals over `nodes`.
+    #[erased::boxed]
     pub async fn sync_viewers(
         &self,
         auction: &AuctionId,

@@ -24,6 +24,7 @@ impl RevocationSync {
         })
     }
 
+    #[erased::boxed]
     pub async fn share(&mut self, redis_state: &RedisState, tokens: &Tokens) {
         // Revocations made during an outage never reached Redis.
         if self.recoveries.has_changed().unwrap_or_default() {

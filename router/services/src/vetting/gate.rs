@@ -13,11 +13,13 @@ use router_auth::User;
 use router_core::http::problem::{EdgeCode, Problem};
 
 /// Whether the user needs an approved application. Operators do not, because they could approve themselves.
+#[erased::boxed]
 pub async fn needs_approval(cx: &Context, user: &User) -> Result<bool, Problem> {
     Ok(!user.rights.has(Rights::OPERATOR) && site::current(cx).await?.settings.selling == Selling::Approval)
 }
 
 /// Admits a request that starts a lot.
+#[erased::boxed]
 pub async fn require_approval(cx: &Context, user: &User) -> Result<(), Problem> {
     if !needs_approval(cx, user).await? {
         return Ok(());
@@ -29,6 +31,7 @@ pub async fn require_approval(cx: &Context, user: &User) -> Result<(), Problem> 
 }
 
 /// Admits a request that creates a lot or a show. Starting one needs no consent, so new terms interrupt no queue.
+#[erased::boxed]
 pub async fn require_may_list(cx: &Context, user: &User) -> Result<(), Problem> {
     require_approval(cx, user).await?;
     let site = site::current(cx).await?;

@@ -14,6 +14,7 @@ use std::time::Duration;
 const RANDOM_CHARS: usize = 8;
 
 /// Refuses a guest whose name matches the seller's. Chat goes on while the seller's account cannot be read.
+#[erased::boxed]
 pub async fn check(
     options: &Options,
     accounts: &AccountStore,

@@ -9,6 +9,7 @@ use router_core::{
 use std::time::Duration;
 
 /// A user's own id, and those of the guests that they have claimed.
+#[erased::boxed]
 pub async fn own_ids(cx: &Context, user: &Id) -> Result<Vec<Id>, Error> {
     if is_registered(user) {
         party_ids(cx, user).await
@@ -18,6 +19,7 @@ pub async fn own_ids(cx: &Context, user: &Id) -> Result<Vec<Id>, Error> {
 }
 
 /// A user's paid orders and strikes.
+#[erased::boxed]
 pub async fn history(cx: &Context, user: &Id) -> Result<BidderHistory, Error> {
     BidderHistory::of(cx, &own_ids(cx, user).await?).await
 }
@@ -41,6 +43,7 @@ pub fn suspended_until_ms(policy: &BidderPolicy, history: &BidderHistory) -> Opt
 ///
 /// Signing in must not depend on them, so a read that fails or is slow sets no bit. The token's holder then counts as
 /// a new bidder with an empty wallet until the next refresh.
+#[erased::boxed]
 pub async fn for_token(options: &Options, cx: &Context, user: &Id) -> u16 {
     if !cx.has_outbox() {
         return 0;

@@ -25,6 +25,7 @@ use tokio::{sync::Semaphore, task::JoinHandle, time};
 const MAX_CONCURRENT_AUCTIONS: usize = 64;
 
 /// Delivers until the edge is dropped.
+#[erased::boxed]
 pub async fn run(webhooks: Weak<Webhooks>, interval: Duration) {
     let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_AUCTIONS));
     let mut running: HashMap<AuctionId, JoinHandle<()>> = HashMap::new();

@@ -89,6 +89,7 @@ impl WebhookSender for Webhooks {
 
 impl Webhooks {
     /// Guarantees that the events of the command about to be sent are delivered. Does nothing without endpoints.
+    #[erased::boxed]
     pub async fn watch(&self, auction: &AuctionId) -> Result<(), Problem> {
         if self.config.endpoints.is_empty() || !self.records.is_available() || RoomId::of(auction).auction().is_none() {
             return Ok(());

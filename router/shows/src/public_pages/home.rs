@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use placement::{NodeId, ShardId};
 use router_core::{
     http::{
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         public_json::PublicJson,
     },
     ports::top_auctions,
@@ -143,7 +143,7 @@ pub(crate) struct HomePage {
 /// Get the home page's ranked list, up to a second old. A CDN may cache it for another second.
 #[utoipa::path(get, path = "/api/v1/home", tag = "home",
     responses((status = 200, body = HomePage, headers(("etag" = String, description = "For `If-None-Match`"))),
-        (status = 304), (status = 503, body = Problem)))]
+        (status = 304), Problems<503>))]
 pub(crate) async fn home(State(state): State<Arc<PublicPagesState>>, headers: HeaderMap) -> Result<Response, Problem> {
     let cached = state.home.page.get(&(), |_, age| state.is_fresh(age), build(&state));
     Ok(cached.await?.respond(&headers))

@@ -19,7 +19,7 @@ use router_core::{
     dto::AuctionBody,
     http::{
         Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         public_json::PublicJson,
         query,
     },
@@ -150,8 +150,7 @@ fn scan(catalog: &Catalog, params: &ShowSearchQuery) -> Matches {
 /// have one typo. Results may be a few seconds old, and a CDN may cache them for another second.
 #[utoipa::path(get, path = "/api/v1/search/shows", tag = "search",
     params(ShowSearchQuery),
-    responses((status = 200, body = ShowSearchResults), (status = 304), (status = 400, body = Problem),
-        (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ShowSearchResults), (status = 304), Problems<400, 429, 503>))]
 pub(crate) async fn search(
     State(state): State<Arc<PublicPagesState>>,
     Peer(peer): Peer,

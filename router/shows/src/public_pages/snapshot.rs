@@ -7,7 +7,11 @@ use commerce::ids::RoomId;
 use router_auth::visibility::authorize_view;
 use router_core::{
     dto::AuctionBody,
-    http::{AuctionPath, problem::Problem, public_json::PublicJson},
+    http::{
+        AuctionPath,
+        problem::{Problem, Problems},
+        public_json::PublicJson,
+    },
     ports::Freshness,
     routing::RouteError,
     util::shared_cache::SharedCache,
@@ -26,7 +30,7 @@ pub type SnapshotCache = SharedCache<AuctionId, Snapshot, Problem>;
 /// Get an auction's public state, up to a second old. A CDN may cache it for another second.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/snapshot", tag = "snapshot", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-None-Match`"))),
-        (status = 304), (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+        (status = 304), Problems<404, 409, 503>))]
 pub async fn snapshot(
     State(state): State<Arc<PublicPagesState>>,
     AuctionPath(auction): AuctionPath,

@@ -19,7 +19,7 @@ use router_core::{
     http::{
         Peer,
         pagination::{PageQuery, decode_cursor, encode_cursor},
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     records::add_standard_names,
@@ -276,7 +276,7 @@ fn bad_request(what: &str) -> Problem {
 
 /// Search auctions, newest first. All filters must match.
 #[utoipa::path(get, path = "/api/v1/search", tag = "search", params(SearchQuery),
-    responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = SearchPage), Problems<400, 429, 503>))]
 pub(crate) async fn search(
     State(state): State<Arc<SearchState>>,
     Peer(peer): Peer,
@@ -328,7 +328,7 @@ pub(crate) async fn latest_closed(state: &Arc<SearchState>, limit: u32) -> Resul
 
 /// List all closed auctions that the caller bid on.
 #[utoipa::path(get, path = "/api/v1/me/history", tag = "search", params(PageQuery),
-    responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = SearchPage), Problems<400, 401, 503>))]
 pub(crate) async fn history(
     State(state): State<Arc<SearchState>>,
     AuthUser(user): AuthUser,

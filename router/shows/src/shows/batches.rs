@@ -13,7 +13,10 @@ use commerce::{
     shows::{self, ClaimedDraft, Lot, Show},
 };
 use router_auth::AuthUser;
-use router_core::http::{Json, problem::Problem};
+use router_core::http::{
+    Json,
+    problem::{Problem, Problems},
+};
 use serde::Deserialize;
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
@@ -42,8 +45,7 @@ pub(crate) struct BatchLot {
 /// Add up to 50 drafts to a show's queue: all of them, or none. A draft that the show already has keeps its place.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lot-batches", tag = "shows",
     params(("id" = String, Path)), request_body = LotBatch,
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn add(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,

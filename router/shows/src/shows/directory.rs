@@ -134,6 +134,7 @@ pub struct ShowDirectory {
 }
 
 impl ShowDirectory {
+    #[erased::boxed]
     pub async fn get(&self, id: &ShowId) -> Result<api::Show, Problem> {
         Ok(self.describe(shows::get(&self.commerce, id).await?.value).await)
     }
@@ -152,6 +153,7 @@ impl ShowDirectory {
         Ok(self.look_up(&show, featured(&show)).await.body(&show))
     }
 
+    #[erased::boxed]
     pub async fn describe(&self, mut show: Show) -> api::Show {
         self.observe(&mut show).await;
         self.describe_observed(&show).await

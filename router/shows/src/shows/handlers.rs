@@ -15,7 +15,7 @@ use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
         AuctionPath, IdempotencyKey, Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
     },
     util::time::wall_ms,
@@ -93,8 +93,7 @@ async fn check_category(state: &ShowsState, details: &ShowDetails, current: Opti
 /// Create a show. Its lobby is open at once to anyone who has the link.
 #[utoipa::path(post, path = "/api/v1/shows", tag = "shows", request_body = ShowInput,
     params(("Idempotency-Key" = Option<String>, Header), ShardQuery),
-    responses((status = 201, body = api::Show), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 201, body = api::Show), Problems<400, 401, 403, 409, 422>))]
 pub(crate) async fn create(
     State(state): State<Arc<ShowsState>>,
     AuthUser(user): AuthUser,
@@ -121,7 +120,7 @@ pub(crate) async fn create(
 
 /// Get a show with its lots.
 #[utoipa::path(get, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<404>))]
 pub(crate) async fn get(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,
@@ -131,7 +130,7 @@ pub(crate) async fn get(
 
 /// Get the show of which an auction is a lot.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/show", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<404>))]
 pub(crate) async fn of_auction(
     State(state): State<Arc<ShowsState>>,
     AuctionPath(auction): AuctionPath,
@@ -158,7 +157,7 @@ pub(crate) struct ShowList {
 
 /// List a seller's latest 50 shows, newest first. Most lots lack their `cover` and `winner_name`.
 #[utoipa::path(get, path = "/api/v1/shows", tag = "shows", params(SellerQuery),
-    responses((status = 200, body = ShowList), (status = 400, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = ShowList), Problems<400, 429>))]
 pub(crate) async fn list(
     State(state): State<Arc<ShowsState>>,
     Peer(peer): Peer,
@@ -178,8 +177,7 @@ pub(crate) async fn list(
 
 /// Replace a show's title, description, announced start and bidder level, and its category if one is given.
 #[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn edit(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,
@@ -204,8 +202,7 @@ pub(crate) async fn edit(
 /// End a show. Its stream stops, and its waiting lots become ordinary drafts. The seller must wait for a running lot or
 /// cancel it first. An operator's request cancels it.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/end", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409>))]
 pub(crate) async fn end(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,

@@ -7,7 +7,10 @@ use commerce::{ids::ShowId, orders::terms, shows};
 use router_auth::Caller;
 use router_core::{
     dto::{AuctionBody, MediaBody},
-    http::{Peer, problem::Problem},
+    http::{
+        Peer,
+        problem::{Problem, Problems},
+    },
     ports::Freshness,
 };
 use router_live::auctions::queries::auction_body;
@@ -31,7 +34,7 @@ pub(crate) struct LotDetails {
 /// Get a lot of a show, with its description, media and shipping fees. It need not have started.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
-    responses((status = 200, body = LotDetails), (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = LotDetails), Problems<404, 429>))]
 pub(crate) async fn get(
     State(state): State<Arc<ShowsState>>,
     path: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,

@@ -14,7 +14,10 @@ use commerce::{
 use futures_util::future::{join, try_join};
 use router_auth::AuthUser;
 use router_core::{
-    http::{IdempotencyKey, Json, problem::Problem},
+    http::{
+        IdempotencyKey, Json,
+        problem::{Problem, Problems},
+    },
     ports::Freshness,
     routing::RouteError,
     util::time::wall_ms,
@@ -82,8 +85,7 @@ pub(crate) struct NewLot {
 
 /// Add a draft to a show's queue. From then on only the show can start it.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = NewLot,
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn add(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,
@@ -127,8 +129,7 @@ fn order_schema() -> ArrayBuilder {
 
 /// Reorder a show's queue.
 #[utoipa::path(put, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = LotOrder,
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn reorder(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,
@@ -144,8 +145,7 @@ pub(crate) async fn reorder(
 /// Remove a waiting lot from a show. It becomes an ordinary draft.
 #[utoipa::path(delete, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409>))]
 pub(crate) async fn remove(
     State(state): State<Arc<ShowsState>>,
     LotPath(id, lot): LotPath,
@@ -158,8 +158,7 @@ pub(crate) async fn remove(
 /// Skip a waiting lot. It stays in the queue, but is passed over.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/skip", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409>))]
 pub(crate) async fn skip(
     State(state): State<Arc<ShowsState>>,
     LotPath(id, lot): LotPath,
@@ -172,8 +171,7 @@ pub(crate) async fn skip(
 /// Return a skipped lot to the queue.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/requeue", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409>))]
 pub(crate) async fn requeue(
     State(state): State<Arc<ShowsState>>,
     LotPath(id, lot): LotPath,
@@ -194,8 +192,7 @@ pub(crate) struct Relist {
 /// Queue a closed lot's item again, as a new auction with the same terms. Each lot is relisted at most once.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/relist", tag = "shows", request_body = Relist,
     params(("id" = String, Path), ("lot" = String, Path)),
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn relist(
     State(state): State<Arc<ShowsState>>,
     LotPath(id, lot): LotPath,
@@ -301,9 +298,7 @@ fn parse_after<'de, D: Deserializer<'de>>(from: D) -> Result<After, D::Error> {
 /// Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/next", tag = "shows", request_body = NextLot,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
-        (status = 504, body = Problem)))]
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422, 504>))]
 pub(crate) async fn next(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,

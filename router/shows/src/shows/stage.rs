@@ -4,7 +4,10 @@ use axum::extract::{Path, State};
 use router_auth::{AuthUser, Caller};
 use router_core::{
     dto::ChatSettingsBody,
-    http::{AuctionPath, IdempotencyKey, Json, problem::Problem},
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{Problem, Problems},
+    },
 };
 use router_live::{
     auctions::{AuctionsState, bidders, queries},
@@ -15,8 +18,7 @@ use std::sync::Arc;
 
 /// Create a stream key for a show.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/stream-key", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = stream_key::StreamKeyBody), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = stream_key::StreamKeyBody), Problems<401, 403, 404, 409>))]
 pub(crate) async fn create_stream_key(
     state: State<Arc<VideoState>>,
     show: AuctionPath,
@@ -27,8 +29,7 @@ pub(crate) async fn create_stream_key(
 
 /// Check the encoder settings of a show's stream. For the seller.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/encoder", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = encoder::EncoderBody), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
+    responses((status = 200, body = encoder::EncoderBody), Problems<401, 403, 404, 409>))]
 pub(crate) async fn encoder_status(
     state: State<Arc<VideoState>>,
     show: AuctionPath,
@@ -39,7 +40,7 @@ pub(crate) async fn encoder_status(
 
 /// Get the latest 50 messages of a show's chat.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/chat", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = queries::ChatPage), (status = 404, body = Problem)))]
+    responses((status = 200, body = queries::ChatPage), Problems<404>))]
 pub(crate) async fn chat(
     state: State<Arc<AuctionsState>>,
     show: AuctionPath,
@@ -50,8 +51,7 @@ pub(crate) async fn chat(
 
 /// Get the moderation settings of a show's chat. For its moderators.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/chat/moderation", tag = "shows", params(("id" = String, Path)),
-    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 200, body = ChatSettingsBody), Problems<401, 403, 404>))]
 pub(crate) async fn chat_settings(
     state: State<Arc<ChatService>>,
     show: AuctionPath,
@@ -63,8 +63,7 @@ pub(crate) async fn chat_settings(
 /// Moderate a show's chat.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/chat/moderation", tag = "shows", request_body = api::ModerationAction,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = ChatSettingsBody), Problems<401, 403, 404, 422>))]
 pub(crate) async fn moderate(
     state: State<Arc<ChatService>>,
     show: AuctionPath,
@@ -78,8 +77,7 @@ pub(crate) async fn moderate(
 /// Ban a user from a show's chat and lots, or lift the ban from the next lot on. Approvals apply to single lots only.
 #[utoipa::path(put, path = "/api/v1/shows/{id}/bidders/{who}", tag = "shows", request_body = bidders::StatusRequest,
     params(("id" = String, Path), ("who" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = bidders::BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = bidders::BiddersBody), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn set_bidder_status(
     state: State<Arc<AuctionsState>>,
     path: Path<(String, String)>,

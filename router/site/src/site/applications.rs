@@ -8,7 +8,7 @@ use router_auth::{AuthUser, User};
 use router_core::{
     http::{
         Json,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
         text::{invalid, text_block},
     },
@@ -90,7 +90,7 @@ async fn approval(
 
 /// Get the caller's application to sell, and whether the caller may sell.
 #[utoipa::path(get, path = "/api/v1/me/seller-application", tag = "site",
-    responses((status = 200, body = SellerApproval), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = SellerApproval), Problems<401, 403>))]
 pub(crate) async fn own(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -111,8 +111,7 @@ pub(crate) struct NewSellerApplication {
 
 /// Apply to sell, or replace an application that is not approved. Refused where selling is open.
 #[utoipa::path(put, path = "/api/v1/me/seller-application", tag = "site", request_body = NewSellerApplication,
-    responses((status = 200, body = SellerApproval), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = SellerApproval), Problems<401, 403, 409, 422>))]
 pub(crate) async fn submit(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -150,8 +149,7 @@ pub(crate) struct SellerApplicationPage {
 
 /// List applications to sell. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/seller-applications", tag = "site", params(ApplicationQuery),
-    responses((status = 200, body = SellerApplicationPage), (status = 400, body = Problem),
-        (status = 401, body = Problem), (status = 403, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = SellerApplicationPage), Problems<400, 401, 403, 422>))]
 pub(crate) async fn list(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -194,8 +192,7 @@ pub(crate) struct SellerDecision {
 /// Approve or reject a seller. An account need not have applied. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/seller-applications/{id}", tag = "site", request_body = SellerDecision,
     params(("id" = String, Path)),
-    responses((status = 200, body = ApplicationBody), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = ApplicationBody), Problems<401, 403, 404, 422>))]
 pub(crate) async fn decide(
     State(state): State<Arc<SiteState>>,
     Path(id): Path<String>,

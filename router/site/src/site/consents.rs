@@ -11,7 +11,11 @@ use commerce::site::{
     consents::{self, Consent, Consents},
 };
 use router_auth::AuthUser;
-use router_core::http::{Json, problem::Problem, text::invalid};
+use router_core::http::{
+    Json,
+    problem::{Problem, Problems},
+    text::invalid,
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -58,7 +62,7 @@ async fn respond(state: &SiteState, consents: Consents) -> Result<axum::Json<Con
 
 /// Get what the caller has accepted, and has yet to accept.
 #[utoipa::path(get, path = "/api/v1/me/consents", tag = "site",
-    responses((status = 200, body = ConsentRecord), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = ConsentRecord), Problems<401, 403>))]
 pub(crate) async fn own(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -80,8 +84,7 @@ pub(crate) struct NewConsent {
 
 /// Accept the hosted documents. Fails with `stale` if a version is not the one in force. A repeat changes nothing.
 #[utoipa::path(post, path = "/api/v1/me/consents", tag = "site", request_body = NewConsent,
-    responses((status = 200, body = ConsentRecord), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = ConsentRecord), Problems<401, 403, 409, 422>))]
 pub(crate) async fn accept(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -100,8 +103,7 @@ pub(crate) async fn accept(
 
 /// Get what any user or guest has accepted. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/users/{id}/consents", tag = "site", params(("id" = String, Path)),
-    responses((status = 200, body = ConsentRecord), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 200, body = ConsentRecord), Problems<401, 403, 422>))]
 pub async fn of_user(
     State(state): State<Arc<SiteState>>,
     Path(id): Path<String>,

@@ -15,7 +15,7 @@ use router_auth::AuthUser;
 use router_core::http::{
     Peer,
     extract::json_body,
-    problem::Problem,
+    problem::{Problem, Problems},
     public_json::PublicJson,
     query,
     text::{invalid, text_block},
@@ -73,8 +73,7 @@ async fn load(state: &SiteState, document: Document, version: u64) -> Result<Arc
 /// Get the hosted terms of service or privacy policy.
 #[utoipa::path(get, path = "/api/v1/site/documents/{document}", tag = "site",
     params(("document" = String, Path, pattern = "^(terms|privacy)$"), DocumentQuery),
-    responses((status = 200, body = SiteDocument), (status = 400, body = Problem), (status = 404, body = Problem),
-        (status = 429, body = Problem)))]
+    responses((status = 200, body = SiteDocument), Problems<400, 404, 429>))]
 pub(crate) async fn get(
     State(state): State<Arc<SiteState>>,
     Peer(peer): Peer,
@@ -110,8 +109,7 @@ pub(crate) struct NewDocument {
 /// Publish a new version of a document, unless its text is unchanged. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/documents/{document}", tag = "site", request_body = NewDocument,
     params(("document" = String, Path, pattern = "^(terms|privacy)$")),
-    responses((status = 200, body = SiteSummary), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 413, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = SiteSummary), Problems<401, 403, 404, 413, 422>))]
 pub(crate) async fn publish(
     State(state): State<Arc<SiteState>>,
     Path(name): Path<String>,
@@ -142,8 +140,7 @@ pub(crate) async fn publish(
 /// Stop hosting a document and asking for consent to it. For operators. Recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/site/documents/{document}", tag = "site",
     params(("document" = String, Path, pattern = "^(terms|privacy)$")),
-    responses((status = 200, body = SiteSummary), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 200, body = SiteSummary), Problems<401, 403, 404>))]
 pub(crate) async fn withdraw(
     State(state): State<Arc<SiteState>>,
     Path(name): Path<String>,

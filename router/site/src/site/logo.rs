@@ -14,7 +14,12 @@ use bytes::Bytes;
 use commerce::site::{Logo, LogoRef, SiteEdit};
 use ring::digest::{SHA256, digest};
 use router_auth::AuthUser;
-use router_core::http::{Peer, extract::json_body, problem::Problem, text::invalid};
+use router_core::http::{
+    Peer,
+    extract::json_body,
+    problem::{Problem, Problems},
+    text::invalid,
+};
 use serde::Deserialize;
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 use utoipa::ToSchema;
@@ -67,8 +72,7 @@ fn identify(base64: &str) -> Result<LogoRef, Problem> {
 
 /// Replace the site's logo. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/logo", tag = "site", request_body = NewLogo,
-    responses((status = 200, body = SiteSummary), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 413, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = SiteSummary), Problems<401, 403, 413, 422>))]
 pub(crate) async fn put(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -84,7 +88,7 @@ pub(crate) async fn put(
 
 /// Remove the site's logo. For operators. Recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/site/logo", tag = "site",
-    responses((status = 200, body = SiteSummary), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = SiteSummary), Problems<401, 403>))]
 pub(crate) async fn delete(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -100,8 +104,7 @@ fn no_such_logo() -> Problem {
 
 /// Download the logo. The site's `logo_url` has its id.
 #[utoipa::path(get, path = "/api/v1/site/logos/{id}", tag = "site", params(("id" = String, Path)),
-    responses((status = 200, content_type = "image/png"), (status = 404, body = Problem),
-        (status = 429, body = Problem)))]
+    responses((status = 200, content_type = "image/png"), Problems<404, 429>))]
 pub(crate) async fn get(
     State(state): State<Arc<SiteState>>,
     Peer(peer): Peer,

@@ -74,6 +74,7 @@ impl SiteState {
 }
 
 /// Refreshes this node's copy of the settings until the edge is dropped. After a failed read the copy stays in use.
+#[erased::boxed]
 pub async fn poll(commerce: Weak<Commerce>, interval: Duration) {
     // Without a copy, this node can start no lot while the settings' shard is down, so the first read comes early.
     let mut delay = interval / 10;

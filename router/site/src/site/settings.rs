@@ -17,7 +17,7 @@ use router_auth::AuthUser;
 use router_core::{
     http::{
         Json,
-        problem::Problem,
+        problem::{Problem, Problems},
         text::{invalid, text_line},
     },
     util::currency::is_iso_4217,
@@ -137,7 +137,7 @@ fn categories(inputs: &[SiteCategory]) -> Result<Vec<Category>, Problem> {
 
 /// Get the site's settings. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/site", tag = "site",
-    responses((status = 200, body = SiteSettings), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = SiteSettings), Problems<401, 403>))]
 pub(crate) async fn get(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
@@ -149,8 +149,7 @@ pub(crate) async fn get(
 
 /// Replace the site's settings. Lots that have opened keep their commission. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site", tag = "site", request_body = SiteSettings,
-    responses((status = 200, body = SiteSettings), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 409, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = SiteSettings), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,

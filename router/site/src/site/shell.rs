@@ -24,12 +24,14 @@ const MANIFEST: &str = "/manifest.webmanifest";
 const ICON: &str = "/icon-192.png";
 
 /// The settings, or the defaults if this node cannot get them in time.
+#[erased::boxed]
 pub async fn site_for_page(state: &SiteState) -> Arc<Site> {
     let read = tokio::time::timeout(FIRST_READ_TIMEOUT, commerce::site::current(&state.commerce)).await;
     read.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// Serves a path that no route matches. Scripts and styles never wait for the settings.
+#[erased::boxed]
 pub async fn fallback(state: &SiteState, path: &str, headers: &HeaderMap) -> Response {
     if path.starts_with("/assets/") {
         return state.web_app.page(path, headers);

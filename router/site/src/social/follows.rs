@@ -14,7 +14,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::account::AccountOp;
 use router_auth::AuthUser;
 use router_core::{
-    http::problem::{EdgeCode, Problem},
+    http::problem::{EdgeCode, Problem, Problems},
     record_store::{Page, RecordStore, Stored, Write},
     util::{ids::is_guest, time::wall_ms},
 };
@@ -44,7 +44,7 @@ pub(crate) struct FollowedSellers {
 
 /// List the sellers that the caller follows.
 #[utoipa::path(get, path = "/api/v1/me/following", tag = "follows",
-    responses((status = 200, body = FollowedSellers), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = FollowedSellers), Problems<401, 403>))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
@@ -54,6 +54,7 @@ pub(crate) async fn list(
     Ok(axum::Json(FollowedSellers { items }))
 }
 
+#[erased::boxed]
 pub async fn followed_sellers(state: &Social, user: &Id) -> Result<Vec<FollowedSeller>, Problem> {
     let mut follows = following(&state.records, user).await?;
     follows.sort_by_key(|follow| std::cmp::Reverse(follow.value.since_ms));
@@ -69,8 +70,7 @@ pub async fn followed_sellers(state: &Social, user: &Id) -> Result<Vec<FollowedS
 
 /// Follow a seller, to be notified when they go live. A user can follow 500 sellers.
 #[utoipa::path(put, path = "/api/v1/me/following/{id}", tag = "follows", params(("id" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 422>))]
 pub(crate) async fn follow(
     State(state): State<Arc<Social>>,
     Path(seller): Path<String>,
@@ -99,7 +99,7 @@ pub(crate) async fn follow(
 
 /// Stop following a seller.
 #[utoipa::path(delete, path = "/api/v1/me/following/{id}", tag = "follows", params(("id" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404>))]
 pub(crate) async fn unfollow(
     State(state): State<Arc<Social>>,
     Path(seller): Path<String>,

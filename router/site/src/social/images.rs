@@ -20,7 +20,7 @@ use router_core::{
         Peer,
         etag::etag_matches,
         extract::body,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         range::with_cache_headers,
     },
     record_store::{Erasure, Export, RecordKind, RecordStore, Retention},
@@ -140,8 +140,7 @@ async fn remove(state: &Social, user: &Id, kind: ImageKind) -> Result<(), Proble
 /// Get a seller's photo (256x256) or banner (1280x320). Returns 204 if there is none. It may be 70 seconds old.
 #[utoipa::path(get, path = "/api/v1/sellers/{id}/images/{image}", tag = "profiles",
     params(("id" = String, Path), ("image" = String, Path, pattern = "^(photo|banner)$")),
-    responses((status = 200, content_type = "image/webp"), (status = 204), (status = 304),
-        (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, content_type = "image/webp"), (status = 204), (status = 304), Problems<404, 429, 503>))]
 pub(crate) async fn get(
     State(state): State<Arc<Social>>,
     Peer(peer): Peer,
@@ -189,10 +188,7 @@ fn decode_problem(error: media_store::ProcessError) -> Problem {
 #[utoipa::path(put, path = "/api/v1/me/images/{image}", tag = "profiles",
     params(("image" = String, Path, pattern = "^(photo|banner)$")),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 404, body = Problem), (status = 413, body = Problem),
-        (status = 415, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem),
-        (status = 503, body = Problem)))]
+    responses((status = 204), Problems<400, 401, 403, 404, 413, 415, 422, 429, 503>))]
 pub(crate) async fn set(
     State(state): State<Arc<Social>>,
     Path(image): Path<String>,
@@ -228,8 +224,7 @@ pub(crate) async fn set(
 /// Remove the caller's photo or banner. Idempotent.
 #[utoipa::path(delete, path = "/api/v1/me/images/{image}", tag = "profiles",
     params(("image" = String, Path, pattern = "^(photo|banner)$")),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404>))]
 pub(crate) async fn delete(
     State(state): State<Arc<Social>>,
     Path(image): Path<String>,
@@ -243,8 +238,7 @@ pub(crate) async fn delete(
 /// Remove a user's photo and banner. For moderators and operators. Idempotent, and recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/users/{id}/images", tag = "profiles",
     params(("id" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 503>))]
 pub(crate) async fn take_down(
     State(state): State<Arc<Social>>,
     Path(id): Path<String>,

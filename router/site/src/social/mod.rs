@@ -32,6 +32,7 @@ pub struct Social {
 
 impl Social {
     /// Deletes an account's follows and directory entry. Safe to repeat.
+    #[erased::boxed]
     pub async fn erase(&self, account: &Id) -> Result<(), Problem> {
         if !self.records.is_available() {
             return Ok(());
@@ -41,6 +42,7 @@ impl Social {
     }
 
     /// Erases the report notes of an account and of its claimed guests, so it must run while those are still listed.
+    #[erased::boxed]
     pub async fn erase_report_notes(&self, account: &Id) -> Result<(), Problem> {
         reports::erase_notes(&self.records, &party_ids(&self.commerce, account).await?).await
     }

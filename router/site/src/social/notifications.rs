@@ -16,7 +16,7 @@ use commerce::{
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use router_auth::AuthUser;
 use router_core::{
-    http::problem::Problem,
+    http::problem::{Problem, Problems},
     record_store::{Page, RecordStore, Stored},
     util::time::wall_ms,
 };
@@ -52,7 +52,7 @@ pub(crate) struct Notifications {
 
 /// List the followed sellers who went live in the last 24 hours, and the reminders that were sent.
 #[utoipa::path(get, path = "/api/v1/me/notifications", tag = "notifications",
-    responses((status = 200, body = Notifications), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = Notifications), Problems<401, 403>))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
@@ -99,6 +99,7 @@ async fn announced(state: &Social, user: &Id) -> Result<Vec<(String, LiveNotice)
 }
 
 /// A value that changes with each new [`LiveNotice`] of the user, and with each reminder that is sent.
+#[erased::boxed]
 pub async fn version(records: &RecordStore, user: &Id) -> Result<(u64, usize, Option<u64>), Problem> {
     let (notices, reminders) = tokio::try_join!(notices(records, user), reminders::of_user(records, user))?;
     let latest_notice = notices.iter().map(|notice| notice.version).max().unwrap_or(0);

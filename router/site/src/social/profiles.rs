@@ -12,7 +12,7 @@ use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
         Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         text::text_block,
     },
     record_store::{Erasure, Export, RecordKind, Retention},
@@ -60,7 +60,7 @@ pub struct Seller {
 
 /// Get a seller's profile by account id, guest id or handle.
 #[utoipa::path(get, path = "/api/v1/sellers/{id}", tag = "profiles", params(("id" = String, Path)),
-    responses((status = 200, body = Seller), (status = 404, body = Problem), (status = 429, body = Problem)))]
+    responses((status = 200, body = Seller), Problems<404, 429>))]
 pub(crate) async fn get(
     State(state): State<Arc<Social>>,
     Peer(peer): Peer,
@@ -73,6 +73,7 @@ pub(crate) async fn get(
 }
 
 /// Reads a profile as `viewer` sees it.
+#[erased::boxed]
 pub async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> Result<Seller, Problem> {
     let not_found = || Problem::edge(EdgeCode::NoAccount);
     let id = Id::parse(id_or_handle).ok_or_else(not_found)?;
@@ -109,6 +110,7 @@ pub async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> 
     })
 }
 
+#[erased::boxed]
 pub async fn bio(state: &Social, account: &Id) -> Result<String, Problem> {
     let profile = state.records.get::<Profile>(account, "").await?;
     Ok(profile.map(|profile| profile.value.bio).unwrap_or_default())
@@ -116,7 +118,7 @@ pub async fn bio(state: &Social, account: &Id) -> Result<String, Problem> {
 
 /// Change the caller's public profile.
 #[utoipa::path(put, path = "/api/v1/me/profile", tag = "profiles", request_body = Profile,
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 422>))]
 pub(crate) async fn set(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,

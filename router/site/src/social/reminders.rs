@@ -6,7 +6,10 @@ use axum::{extract::State, http::StatusCode};
 use commerce::shows::reminders::{self, REMINDERS_MAX, Reminder};
 use router_auth::AuthUser;
 use router_core::{
-    http::{AuctionPath, problem::Problem},
+    http::{
+        AuctionPath,
+        problem::{Problem, Problems},
+    },
     record_store::{Page, RecordStore, Stored},
 };
 use serde::Serialize;
@@ -33,6 +36,7 @@ pub(crate) struct LotReminders {
 }
 
 /// A user's reminders, most recently set first.
+#[erased::boxed]
 pub async fn of_user(records: &RecordStore, user: &Id) -> Result<Vec<LotReminder>, Problem> {
     let mut stored = records.list::<Reminder>(user, Page::first(REMINDERS_MAX)).await?;
     stored.sort_by_key(|reminder| Reverse(reminder.value.set_at_ms));
@@ -47,7 +51,7 @@ pub async fn of_user(records: &RecordStore, user: &Id) -> Result<Vec<LotReminder
 
 /// List the caller's reminders for queued lots.
 #[utoipa::path(get, path = "/api/v1/me/reminders", tag = "shows",
-    responses((status = 200, body = LotReminders), (status = 401, body = Problem), (status = 403, body = Problem)))]
+    responses((status = 200, body = LotReminders), Problems<401, 403>))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
@@ -61,8 +65,7 @@ pub(crate) async fn list(
 /// replaces the oldest.
 #[utoipa::path(put, path = "/api/v1/me/reminders/{id}", tag = "shows",
     params(("id" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 409, 503>))]
 pub(crate) async fn set(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
@@ -76,8 +79,7 @@ pub(crate) async fn set(
 /// Delete the caller's reminder for a lot. Idempotent.
 #[utoipa::path(delete, path = "/api/v1/me/reminders/{id}", tag = "shows",
     params(("id" = String, Path)),
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404>))]
 pub(crate) async fn delete(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,

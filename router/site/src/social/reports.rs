@@ -15,7 +15,7 @@ use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     http::{
         Json, Peer,
-        problem::{EdgeCode, Problem},
+        problem::{EdgeCode, Problem, Problems},
         query,
         text::{invalid, text_block},
     },
@@ -171,8 +171,7 @@ pub(crate) struct ReportRequest {
 
 /// Report a user, auction or show to the staff. A repeat replaces the caller's earlier report.
 #[utoipa::path(post, path = "/api/v1/reports", tag = "reports", request_body = ReportRequest,
-    responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 204), Problems<401, 404, 409, 422>))]
 pub(crate) async fn create(
     State(state): State<Arc<Social>>,
     Peer(peer): Peer,
@@ -314,8 +313,7 @@ pub(crate) struct CasePage {
 
 /// List reported users, auctions and shows. For moderators, auditors and operators.
 #[utoipa::path(get, path = "/api/v1/admin/reports", tag = "reports", params(CaseQuery),
-    responses((status = 200, body = CasePage), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = CasePage), Problems<400, 401, 403, 422>))]
 pub(crate) async fn list(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
@@ -415,8 +413,7 @@ async fn end_show(state: &Social, user: &User, case: &Case, outcome: CaseOutcome
 /// in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/reports/{case}/resolve", tag = "reports",
     params(("case" = String, Path)), request_body = ResolveRequest,
-    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
-        (status = 422, body = Problem)))]
+    responses((status = 204), Problems<401, 403, 404, 422>))]
 pub(crate) async fn resolve(
     State(state): State<Arc<Social>>,
     Path(id): Path<String>,

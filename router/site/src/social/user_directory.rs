@@ -10,7 +10,10 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use marketplace::account::Account;
 use router_auth::AuthUser;
 use router_core::{
-    http::{problem::Problem, query},
+    http::{
+        problem::{Problem, Problems},
+        query,
+    },
     record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention},
 };
 use router_services::account_store::handles;
@@ -53,6 +56,7 @@ fn fold(text: &str) -> String {
 }
 
 /// Records an account's current name and handle, and its e-mail address if one is given. Best effort.
+#[erased::boxed]
 pub async fn update(state: &Social, account: &Account, email: Option<&str>) {
     let (true, Ok(partition)) = (state.records.is_available(), site_partition(PARTITION)) else {
         return;
@@ -77,6 +81,7 @@ pub(super) async fn remove(records: &RecordStore, account: &Id) -> Result<(), Pr
 }
 
 /// The stored e-mail address of an account.
+#[erased::boxed]
 pub async fn email(state: &Social, account: &Id) -> Result<Option<String>, Problem> {
     let partition = site_partition(PARTITION)?;
     let entry = state
@@ -113,8 +118,7 @@ pub(crate) struct UserMatches {
 
 /// Search the accounts that have signed in since cluster version 5. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/users", tag = "user_directory", params(UserQuery),
-    responses((status = 200, body = UserMatches), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 422, body = Problem)))]
+    responses((status = 200, body = UserMatches), Problems<400, 401, 403, 422>))]
 pub(crate) async fn search(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,

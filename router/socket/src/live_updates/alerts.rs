@@ -31,7 +31,7 @@ pub(super) fn keep_running(updates: &Arc<LiveUpdates>) -> Arc<DropGuard> {
         let guard = Arc::new(stop.clone().drop_guard());
         *task = Arc::downgrade(&guard);
         let updates = updates.clone();
-        tokio::spawn(async move { stop.run_until_cancelled(run(&updates)).await });
+        erased::spawn(async move { stop.run_until_cancelled(run(&updates)).await });
         guard
     })
 }

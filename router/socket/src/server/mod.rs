@@ -55,6 +55,7 @@ const REFUSALS_MAX: usize = 128;
 /// How long a refused connection has to send its request and read the response.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
+#[erased::boxed]
 pub async fn serve(
     edge: Arc<SocketState>,
     listener: TcpListener,
@@ -94,7 +95,7 @@ pub async fn serve(
         };
         metrics::connection("accepted");
         let (server, watcher) = (server.clone(), graceful.watcher());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let got_request = Arc::new(AtomicBool::new(false));
             tokio::select! {
                 // Fails whenever a client disconnects abruptly, which is not worth logging.
@@ -142,7 +143,7 @@ impl Server {
     /// Waits for a refusal slot, at most `REFUSAL_TIMEOUT`, and sends the 503 response in the background.
     async fn spawn_refusal(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, watcher: Watcher) {
         let (server, slot) = (self.clone(), self.refusals.clone().acquire_owned().await);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let refusing = server.serve_connection(&server.refusing_app, stream, peer, Arc::default(), watcher);
             let _ = time::timeout(REFUSAL_TIMEOUT, refusing).await;
             drop(slot);

@@ -36,7 +36,7 @@ impl Session {
         let (streams, uptime) = (&self.state.streams, &self.state.uptime);
         if let Some(fetch) = streams.fetch_capture_mapping(media) {
             let (replies, media, uptime) = (self.replies.clone(), media.to_owned(), uptime.clone());
-            tokio::spawn(async move {
+            erased::spawn(async move {
                 let mapping = fetch.await;
                 replies.push(capture_frame(&media, mapping, &uptime));
             });

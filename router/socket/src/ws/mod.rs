@@ -422,7 +422,7 @@ impl Session {
         if batch.snapshot {
             metrics::fell_behind();
             let (room, replies, join) = (subscription.room().clone(), self.replies.clone(), entry.join);
-            tokio::spawn(async move {
+            erased::spawn(async move {
                 let start = room.snapshot(0).await;
                 replies.push_reply(Reply::Snapshot {
                     join,

@@ -166,7 +166,7 @@ impl Session {
                 time::sleep(retry_delay()).await;
             }
         };
-        tokio::spawn(async move { pending.run_until_cancelled(retries).await });
+        erased::spawn(async move { pending.run_until_cancelled(retries).await });
     }
 }
 

@@ -45,7 +45,7 @@ impl Upgrade {
         F: Future<Output = ()> + Send + 'static,
     {
         let Upgrade { pending, accept_key } = self;
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let stream = match pending.await {
                 Ok(upgraded) => UpgradedStream::new(upgraded),
                 Err(error) => {

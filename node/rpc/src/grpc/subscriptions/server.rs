@@ -39,7 +39,7 @@ pub(crate) fn serve(
         open: HashMap::new(),
         tasks: JoinSet::new(),
     };
-    tokio::spawn(async move {
+    erased::spawn(async move {
         if let Err(error) = session.run(requests).await {
             tracing::debug!(%error, "a subscription stream ended");
         }

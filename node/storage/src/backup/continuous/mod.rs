@@ -135,6 +135,7 @@ impl BackupStore {
     }
 
     /// The continuous backups of all the clusters that have used this location, the most recent last.
+    #[erased::boxed]
     pub async fn survey_continuous(&self) -> Result<Vec<ClusterSurvey>, BackupError> {
         let mut surveys = Vec::new();
         for cluster in self.subdirectories(CONTINUOUS).await? {
@@ -156,6 +157,7 @@ impl BackupStore {
 
 impl ContinuousStore {
     /// Uploads one segment, and returns its size.
+    #[erased::boxed]
     pub async fn put_segment(&self, node: NodeId, shards: u32, batch: &LogBatch) -> Result<u64, BackupError> {
         let (cluster, recipients, owned) = (self.cluster, self.location.recipients.clone(), batch.clone());
         let encoded = run_blocking(move || segment::encode(cluster, shards, owned, &recipients)).await?;
@@ -169,6 +171,7 @@ impl ContinuousStore {
     }
 
     /// Uploads one snapshot, and returns its size.
+    #[erased::boxed]
     pub async fn put_snapshot(
         &self,
         shard: ShardId,
@@ -193,6 +196,7 @@ impl ContinuousStore {
     }
 
     /// The finished snapshots, in order.
+    #[erased::boxed]
     pub async fn snapshots(&self) -> Result<Vec<SnapshotName>, BackupError> {
         let files = self.snapshot_files().await?.into_iter();
         let finished = files.filter(|(_, files)| files.iter().any(is_manifest));

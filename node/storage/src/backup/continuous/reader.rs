@@ -46,6 +46,7 @@ pub struct LogReader {
 }
 
 impl LogReader {
+    #[erased::boxed]
     pub async fn open(store: ContinuousStore) -> Result<LogReader, BackupError> {
         Ok(LogReader {
             snapshots: store.snapshots().await?,
@@ -63,6 +64,7 @@ impl LogReader {
     }
 
     /// Downloads what `state_at` needs for these shards, and fails unless that is complete.
+    #[erased::boxed]
     pub async fn prepare(&mut self, shards: &[ShardId], at_ms: u64) -> Result<(), BackupError> {
         let bases: Vec<SnapshotName> = shards
             .iter()
@@ -85,6 +87,7 @@ impl LogReader {
     }
 
     /// Downloads everything after the newest snapshots, for `state_at(shard, u64::MAX)`. The log may end anywhere.
+    #[erased::boxed]
     pub async fn prepare_newest(&mut self, shards: &[ShardId]) -> Result<(), BackupError> {
         let bases = shards.iter().filter_map(|shard| self.base(*shard, u64::MAX).ok());
         self.download_after(&bases.collect::<Vec<_>>(), |_| false).await
@@ -98,6 +101,7 @@ impl LogReader {
     }
 
     /// The shard's state after its entries up to a time. If its snapshot is corrupt, an older one is used.
+    #[erased::boxed]
     pub async fn state_at(&mut self, shard: ShardId, at_ms: u64) -> Result<ShardReplay, BackupError> {
         loop {
             let base = self.base(shard, at_ms)?;

@@ -18,6 +18,7 @@ fn needed(snapshots: &[SnapshotName], horizon_ms: u64) -> impl Iterator<Item = &
 
 impl ContinuousStore {
     /// Deletes the snapshots and segments that only times before `horizon_ms` need. A crash leaves the rest restorable.
+    #[erased::boxed]
     pub async fn expire(&self, horizon_ms: u64) -> Result<(), BackupError> {
         let mut files = self.snapshot_files().await?;
         let finished = files.iter().filter(|(_, files)| files.iter().any(is_manifest));

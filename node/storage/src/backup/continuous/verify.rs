@@ -24,6 +24,7 @@ pub struct Verification {
 
 impl ClusterSurvey {
     /// Verifies all shards, or one.
+    #[erased::boxed]
     pub async fn verify(&self, only: Option<ShardId>) -> Result<Verification, BackupError> {
         let mut reader = LogReader::open(self.store.clone()).await?;
         let snapshots = match only {

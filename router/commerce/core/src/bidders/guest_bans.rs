@@ -40,6 +40,7 @@ fn partition() -> Result<Id> {
 }
 
 /// The banned guests, as the leader's replica has them.
+#[erased::boxed]
 pub async fn list(cx: &Context) -> Result<Vec<Id>> {
     if !cx.has_outbox() {
         return Ok(Vec::new());
@@ -50,6 +51,7 @@ pub async fn list(cx: &Context) -> Result<Vec<Id>> {
 }
 
 /// Bans a guest whose tokens last `token_ttl_ms`, or lifts the ban if that is `None`. Returns all banned guests.
+#[erased::boxed]
 pub async fn set(cx: &Context, guest: &Id, token_ttl_ms: Option<u64>) -> Result<Vec<Id>> {
     if !cx.has_outbox() {
         return Err(Error::NeedsVersion(OUTBOX_VERSION));

@@ -110,6 +110,7 @@ pub struct BidderHistory {
 
 impl BidderHistory {
     /// Reads and combines the histories of a person's ids: an account and the guests that it has claimed.
+    #[erased::boxed]
     pub async fn of(cx: &Context, ids: &[Id]) -> Result<BidderHistory> {
         let read = |id| try_join(cx.records.get::<PaidOrders>(id, ""), cx.records.get::<Strikes>(id, ""));
         let reads: Vec<_> = ids.iter().map(read).collect();
@@ -135,6 +136,7 @@ impl BidderHistory {
 }
 
 /// Clears all strikes of these ids. Idempotent.
+#[erased::boxed]
 pub async fn clear_strikes(cx: &Context, ids: &[Id]) -> Result<()> {
     if !cx.has_outbox() {
         return Err(Error::NeedsVersion(OUTBOX_VERSION));

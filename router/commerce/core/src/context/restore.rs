@@ -40,6 +40,7 @@ impl Restore {
 
 impl Context {
     /// The latest restore of a partition's shard. A deposed leader has it too, because a restore replaces all replicas.
+    #[erased::boxed]
     pub async fn last_restore(&self, partition: &Id) -> Result<Option<Restore>> {
         let Some(shard) = shard_partition(self.ports.cluster.shard_number(partition)) else {
             return Ok(None);

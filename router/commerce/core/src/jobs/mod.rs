@@ -81,6 +81,7 @@ pub(crate) fn corrupt_job() -> Error {
 
 /// Whether the job with this record name has work left: it is due, running or being retried. A job that has succeeded
 /// and sleeps until a later time has none.
+#[erased::boxed]
 pub async fn is_pending(cx: &Context, partition: &Id, name: &str) -> Result<bool> {
     /// The node that scheduled the job may have a clock that is ahead.
     const CLOCK_SKEW_MS: u64 = 5_000;

@@ -68,6 +68,7 @@ impl JobRunner {
     }
 
     /// Runs jobs until the future is dropped, which also cancels those in progress.
+    #[erased::boxed]
     pub async fn run(self: Arc<Self>) {
         let mut changes = self.cx.ports.cluster.job_changes();
         let mut tasks: JoinSet<JobId> = JoinSet::new();

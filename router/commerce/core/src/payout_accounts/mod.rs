@@ -35,6 +35,7 @@ impl RecordKind for PayoutAccount {
 
 impl PayoutAccount {
     /// Reads a seller's account.
+    #[erased::boxed]
     pub async fn of(cx: &Context, seller: &Id) -> Result<Option<PayoutAccount>> {
         let stored = cx.records.get::<PayoutAccount>(seller, "").await?;
         Ok(stored.map(|stored| stored.value))

@@ -206,6 +206,7 @@ impl RecordStore {
     }
 
     /// Reads a record without decoding it.
+    #[erased::boxed]
     pub async fn get_raw(&self, kind: &str, partition: &Id, name: &str) -> Result<Option<Record>> {
         let mut reply = self.query(kind, partition, Selection::Name(name.into())).await?;
         Ok(reply.records.pop())
@@ -231,6 +232,7 @@ impl RecordStore {
 
     /// Applies the writes atomically. Returns `false` if a record does not have the expected version. A put must be
     /// conditional on a version that was read, so that it cannot replace a newer format.
+    #[erased::boxed]
     pub async fn commit(&self, partition: &Id, writes: Vec<RecordWrite>) -> Result<bool> {
         let max_bytes = match self.cluster.version() {
             ..RECORDS_VERSION => return Err(Error::NeedsVersion(RECORDS_VERSION)),

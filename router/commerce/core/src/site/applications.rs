@@ -88,12 +88,14 @@ fn entry_name(user: &Id, changed_ms: u64) -> String {
 }
 
 /// Reads a user's application.
+#[erased::boxed]
 pub async fn of(cx: &Context, user: &Id) -> Result<Option<SellerApplication>> {
     let stored = cx.records.get::<SellerApplication>(user, "").await?;
     Ok(stored.map(|stored| stored.value))
 }
 
 /// Submits an application, or replaces one that is not approved.
+#[erased::boxed]
 pub async fn submit(cx: &Context, user: &Id, name: &str, message: &str) -> Result<SellerApplication> {
     if refresh(cx, Consistency::Leader).await?.settings.selling == Selling::Open {
         return Err(Error::WrongState("selling on this site needs no approval".into()));
@@ -112,6 +114,7 @@ pub async fn submit(cx: &Context, user: &Id, name: &str, message: &str) -> Resul
 }
 
 /// Sets the status of a user's application. A user who has not applied needs an account, whose name is `account_name`.
+#[erased::boxed]
 pub async fn decide(
     cx: &Context,
     user: &Id,
@@ -186,6 +189,7 @@ pub struct ApplicationPage {
 }
 
 /// Lists pending applications oldest first, and decided ones newest first.
+#[erased::boxed]
 pub async fn list(cx: &Context, status: ApplicationStatus, after: Option<&str>) -> Result<ApplicationPage> {
     let page = Page {
         after,

@@ -43,6 +43,7 @@ impl RecordKind for Consents {
 
 impl Consents {
     /// Reads a user's acceptances.
+    #[erased::boxed]
     pub async fn of(cx: &Context, user: &Id) -> Result<Consents> {
         let stored = cx.records.get::<Consents>(user, "").await?;
         Ok(stored.map(|stored| stored.value).unwrap_or_default())
@@ -70,6 +71,7 @@ fn are_in_force(site: &Site, versions: &[(Document, u64)]) -> bool {
 }
 
 /// Records that a user accepts these versions, which must be in force.
+#[erased::boxed]
 pub async fn accept(cx: &Context, user: &Id, versions: &[(Document, u64)]) -> Result<Consents> {
     require_upgrade(cx)?;
     let mut site = current(cx).await?;

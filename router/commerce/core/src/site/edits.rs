@@ -168,6 +168,7 @@ async fn publish(
 }
 
 /// Applies an edit. This node uses the result at once, and the others after their next refresh.
+#[erased::boxed]
 pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
     require_upgrade(cx)?;
     let operation = EditSite {
@@ -180,12 +181,14 @@ pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
 }
 
 /// Reads the logo, if it has this id.
+#[erased::boxed]
 pub async fn logo(cx: &Context, id: &Id) -> Result<Option<Logo>> {
     let stored = cx.records.get::<Logo>(&partition()?, id.as_str()).await?;
     Ok(stored.map(|stored| stored.value))
 }
 
 /// Reads a version of a document, which need not be in force.
+#[erased::boxed]
 pub async fn document(cx: &Context, document: Document, version: u64) -> Result<Option<DocumentVersion>> {
     let name = version_name(document, version);
     let stored = cx.records.get::<DocumentVersion>(&partition()?, &name).await?;

@@ -40,6 +40,7 @@ fn require_upgrade(cx: &Context) -> Result<()> {
 }
 
 /// This node's copy of the site. Until it has one, this reads the record, and fails instead of assuming the defaults.
+#[erased::boxed]
 pub async fn current(cx: &Context) -> Result<Arc<Site>> {
     match cx.site.get() {
         Some(site) => Ok(site),
@@ -48,6 +49,7 @@ pub async fn current(cx: &Context) -> Result<Arc<Site>> {
 }
 
 /// Reads the site, and updates this node's copy.
+#[erased::boxed]
 pub async fn refresh(cx: &Context, consistency: Consistency) -> Result<Arc<Site>> {
     if !cx.has_outbox() {
         return Ok(Arc::default());
@@ -60,12 +62,14 @@ pub async fn refresh(cx: &Context, consistency: Consistency) -> Result<Arc<Site>
 }
 
 /// The commission of a lot that opens at `at_ms`: the site's, or else the configured one.
+#[erased::boxed]
 pub async fn commission_bps(cx: &Context, at_ms: u64) -> Result<u32> {
     let site = current(cx).await?;
     Ok(site.commission_at(at_ms).unwrap_or(cx.options.commission_bps))
 }
 
 /// Refuses a currency that the site does not offer.
+#[erased::boxed]
 pub async fn check_currency(cx: &Context, currency: Currency) -> Result<()> {
     let site = current(cx).await?;
     let offered = &site.settings.currencies;
@@ -80,6 +84,7 @@ pub async fn check_currency(cx: &Context, currency: Currency) -> Result<()> {
 }
 
 /// Refuses a category that the site does not have.
+#[erased::boxed]
 pub async fn check_category(cx: &Context, id: &str) -> Result<()> {
     let unknown = || {
         Error::invalid(

@@ -90,6 +90,7 @@ pub fn is_enforced(cx: &Context) -> bool {
 }
 
 /// Counts a new upload. Fails with [`Error::Limit`] if it does not fit in the quota.
+#[erased::boxed]
 pub async fn charge(cx: &Context, seller: &Id, upload: &str, bytes: u64) -> Result<()> {
     if !is_enforced(cx) {
         return Ok(());
@@ -104,6 +105,7 @@ pub async fn charge(cx: &Context, seller: &Id, upload: &str, bytes: u64) -> Resu
 }
 
 /// Returns the bytes of an upload that was deleted before it was processed. Idempotent.
+#[erased::boxed]
 pub async fn refund(cx: &Context, seller: &Id, upload: &str) -> Result<()> {
     if !is_enforced(cx) {
         return Ok(());

@@ -92,6 +92,7 @@ pub enum Unused {
 
 impl Wallet {
     /// Reads a user's wallet.
+    #[erased::boxed]
     pub async fn of(cx: &Context, user: &Id) -> Result<Wallet> {
         let stored = cx.records.get::<Wallet>(user, "").await?;
         Ok(stored.map(|stored| stored.value).unwrap_or_default())

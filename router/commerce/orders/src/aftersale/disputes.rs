@@ -233,6 +233,7 @@ pub struct DisputePage {
 }
 
 /// Lists open disputes. The caller must be staff.
+#[erased::boxed]
 pub async fn list(cx: &Context, after: Option<&str>, limit: usize) -> Result<DisputePage> {
     let page = Page {
         after,

@@ -39,6 +39,7 @@ pub struct NewMessage {
 
 /// Adds a message to an order's thread. A repeat with the same `key` returns the original message and changes nothing,
 /// even if the dispute that it opened has ended.
+#[erased::boxed]
 pub async fn send(
     cx: &Context,
     target: &OrderRef,
@@ -139,6 +140,7 @@ pub struct MessagePage {
 }
 
 /// Reads at most `limit` messages whose numbers are below `before`.
+#[erased::boxed]
 pub async fn list(cx: &Context, target: &OrderRef, caller: &Caller, before: u32, limit: u32) -> Result<MessagePage> {
     let access = Access::new(cx, target, caller).await?;
     let operation = ListMessages { access, before, limit };
@@ -174,6 +176,7 @@ impl Operation for ListMessages {
 }
 
 /// Marks the caller's messages up to a number as read. Staff have no unread state.
+#[erased::boxed]
 pub async fn mark_read(cx: &Context, target: &OrderRef, caller: &Caller, up_to: u32) -> Result<()> {
     let access = Access::new(cx, target, caller).await?;
     let operation = MarkRead { access, up_to };

@@ -215,6 +215,7 @@ impl Operation for ExportOrder {
 }
 
 /// A user's purchases, and their sales that have a thread.
+#[erased::boxed]
 pub async fn orders_to_export(cx: &Context, user: &Id) -> Result<BTreeSet<ExportOrder>> {
     let (mut orders, mut before) = (BTreeSet::new(), None::<String>);
     loop {

@@ -150,6 +150,7 @@ pub(super) fn check_can_rate(access: &Access, view: &OrderView, stored: &OrderRa
 }
 
 /// Gives or changes an order's rating, and returns it with the seller. The caller has validated the comment.
+#[erased::boxed]
 pub async fn rate(
     cx: &Context,
     target: &OrderRef,
@@ -202,6 +203,7 @@ impl Operation for RateOrder {
 }
 
 /// Removes an order's rating for good, and returns the seller. For an operator who is not a party. Idempotent.
+#[erased::boxed]
 pub async fn remove(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Id> {
     let operation = RemoveRating(Access::new(cx, target, caller).await?);
     call(cx, &operation.0, &operation).await

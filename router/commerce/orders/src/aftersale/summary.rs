@@ -41,6 +41,7 @@ pub struct Summary {
 }
 
 /// Reads the summary for an order's buyer, its seller or an operator.
+#[erased::boxed]
 pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Summary> {
     let operation = ReadSummary(Access::new(cx, target, caller).await?);
     call(cx, &operation.0, &operation).await

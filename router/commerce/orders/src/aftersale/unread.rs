@@ -50,6 +50,7 @@ impl RecordKind for UnreadThread {
 }
 
 /// The threads in which a user has unread messages. A job adds a thread moments after its message.
+#[erased::boxed]
 pub async fn list(cx: &Context, user: &Id) -> Result<Vec<UnreadThread>> {
     let (ids, page) = (party_ids(cx, user).await?, Page::last(MAX_LISTED));
     let lists = try_join_all(ids.iter().map(|id| cx.records.list::<UnreadThread>(id, page))).await?;

@@ -23,6 +23,7 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 /// A buyer's checkouts that no order has taken over.
+#[erased::boxed]
 pub async fn checkouts_of(cx: &Context, buyer: &Id) -> Result<Vec<Stored<Fulfillment>>> {
     let (mut found, mut after) = (Vec::new(), None::<String>);
     loop {
@@ -60,6 +61,7 @@ pub(crate) async fn erase_checkouts(cx: &Context, buyer: &Id) -> Result<()> {
 }
 
 /// Erases the expired checkouts whose buyers are in the shards that this node leads.
+#[erased::boxed]
 pub async fn erase_expired(cx: &Context) {
     let cutoff_ms = cx.now_ms().saturating_sub(cx.options.address_retention_ms);
     let mut expired = cx.records.led::<AddressPointer>();

@@ -40,6 +40,7 @@ pub(super) fn register(registry: &mut Registry) {
 /// Whether a scan is due or running, given the shards' own partitions. A page that is being retried does not count.
 ///
 /// Each job schedules its successor before it is deleted, so reading the partitions in that order misses none.
+#[erased::boxed]
 pub async fn is_running(cx: &Context, shards: &[Id]) -> Result<bool> {
     for partitions in [shards, &[fixed_id(CLUSTER_PARTITION)], shards] {
         let reads: Vec<_> = partitions.iter().map(|partition| has_scan_job(cx, partition)).collect();

@@ -53,6 +53,7 @@ pub struct OrderBatch {
 }
 
 /// Reads a batch of the orders that `user` has sold.
+#[erased::boxed]
 pub async fn list(cx: &Context, user: &Id, scope: &ParcelScope, start: Option<ListPosition>) -> Result<OrderBatch> {
     let ids = party_ids(cx, user).await?;
     let (mut sellers, selection) = match scope {

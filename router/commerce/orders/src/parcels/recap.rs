@@ -64,6 +64,7 @@ impl Recap {
 }
 
 /// Sums up a show for its seller. A sale appears moments after its close.
+#[erased::boxed]
 pub async fn recap(cx: &Context, user: &Id, show: &ShowId) -> Result<Recap> {
     let ids = party_ids(cx, user).await?;
     let (seller, lots) = own_show(cx, &ids, show).await?;

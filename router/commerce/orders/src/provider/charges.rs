@@ -230,6 +230,7 @@ pub(crate) async fn close_pages(cx: &Context, order: &mut Order, line: Option<us
 }
 
 /// Makes sure that a payment is compared with the processor soon. Does nothing if there is no such payment.
+#[erased::boxed]
 pub async fn refresh_payment(cx: &Context, payment: &PaymentRef) -> Result<()> {
     cx.call(&RefreshPayment(payment.clone())).await
 }

@@ -43,6 +43,7 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 /// The epoch of the latest restore of a seller's shard, or 0. Fails until the scan after that restore has finished.
+#[erased::boxed]
 pub async fn scanned_epoch(cx: &Context, seller: &Id) -> Result<u64> {
     match cx.last_restore(seller).await? {
         None => Ok(0),

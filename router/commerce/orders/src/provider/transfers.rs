@@ -149,6 +149,7 @@ async fn settle_by_chargeback(cx: &Context, order: &mut Order, payment: usize, t
 }
 
 /// Requests all of a seller's payouts that were waiting for their payout account.
+#[erased::boxed]
 pub async fn release_payouts(cx: &Context, seller: &Id) -> Result<()> {
     sellers::for_each_open_order(cx, seller, |order| async move {
         let seller = seller.clone();

@@ -49,6 +49,7 @@ impl OrdersState {
     }
 
     /// Reads a lot without authorization.
+    #[erased::boxed]
     pub async fn lot(&self, auction: &AuctionId) -> Result<Lot, Problem> {
         let order = self.legacy.execute(auction, None).await?;
         let view = self.routes.find(auction, Freshness::AtLeast(1)).await?;

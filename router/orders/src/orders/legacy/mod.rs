@@ -15,6 +15,7 @@ use commerce::{Commerce, orders::migration::privacy::erase_expired};
 use std::{sync::Weak, time::Duration};
 
 /// Erases expired checkouts until the edge is dropped.
+#[erased::boxed]
 pub async fn sweep_addresses(commerce: Weak<Commerce>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;

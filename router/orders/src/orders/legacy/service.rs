@@ -62,6 +62,7 @@ pub struct OrderService {
 
 impl OrderService {
     /// Reads an order on behalf of one of its parties.
+    #[erased::boxed]
     pub async fn read(&self, auction: &AuctionId, actor: &Actor) -> Result<Arc<Order>, OrderError> {
         let order = self.execute(auction, None).await?;
         order.is_visible_to(actor).then_some(order).ok_or(OrderError::NotSold)
@@ -74,6 +75,7 @@ impl OrderService {
     }
 
     /// Takes a step of the first order API.
+    #[erased::boxed]
     pub async fn advance(
         &self,
         auction: &AuctionId,
@@ -98,6 +100,7 @@ impl OrderService {
     }
 
     /// Reads an auction's order, if it has one. Does no authorization.
+    #[erased::boxed]
     pub async fn find(&self, auction: &AuctionId) -> Result<Option<Arc<Order>>, OrderError> {
         match self.execute(auction, None).await {
             Err(OrderError::NotSold | OrderError::Rejected(Reason::Lost)) => Ok(None),
@@ -224,6 +227,7 @@ impl OrderService {
     }
 
     /// Applies the command, if any, at the shard's leader and returns the order. Does no authorization.
+    #[erased::boxed]
     pub async fn execute(&self, auction: &AuctionId, command: Option<OrderCommand>) -> Result<Arc<Order>, OrderError> {
         let is_visible = |command: &OrderCommand| !matches!(command.action, OrderAction::Clear { .. });
         if command.as_ref().is_some_and(is_visible) {

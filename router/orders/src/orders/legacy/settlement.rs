@@ -16,6 +16,7 @@ use tokio::time;
 const BATCH_SIZE: usize = 16;
 
 /// Retries uncleared orders until the edge is dropped.
+#[erased::boxed]
 pub async fn run(orders: Weak<OrderService>) {
     while let Some(orders) = orders.upgrade() {
         let mut waiting = 0;

@@ -16,7 +16,7 @@ use commerce::orders::{
 use futures_util::future::join_all;
 use router_auth::AuthUser;
 use router_core::http::{
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
 };
 use router_services::{
@@ -144,8 +144,7 @@ fn address_labels(items: &[ParcelDetails]) -> Vec<String> {
 /// List the caller's sales by parcel. By default it lists the current orders: those with a lot that is unshipped,
 /// disputed, due a refund, or on its way for less than 14 days. Reads of addresses are recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/me/parcels", tag = "orders", params(ParcelQuery),
-    responses((status = 200, body = ParcelList), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ParcelList), Problems<400, 401, 403, 404, 503>))]
 pub(crate) async fn list_parcels(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

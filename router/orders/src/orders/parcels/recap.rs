@@ -5,7 +5,10 @@ use crate::orders::{OrdersState, dto::OrderStatus};
 use axum::extract::State;
 use commerce::orders::parcels::{self, Recap};
 use router_auth::AuthUser;
-use router_core::http::{AuctionPath, problem::Problem};
+use router_core::http::{
+    AuctionPath,
+    problem::{Problem, Problems},
+};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -75,8 +78,7 @@ impl From<Recap> for ShowRecap {
 
 /// Sum up a show's orders, during the show or after it. For its seller. A sale appears moments after its close.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/recap", tag = "orders", params(("id" = String, Path)),
-    responses((status = 200, body = ShowRecap), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ShowRecap), Problems<401, 403, 404, 503>))]
 pub(crate) async fn show_recap(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(id): AuctionPath,

@@ -16,7 +16,10 @@ use commerce::orders::{
     parcels::{self, LotGroup, ParcelScope},
 };
 use router_auth::AuthUser;
-use router_core::http::{problem::Problem, query};
+use router_core::http::{
+    problem::{Problem, Problems},
+    query,
+};
 use serde::Deserialize;
 use std::{io, sync::Arc};
 use utoipa::IntoParams;
@@ -94,8 +97,7 @@ fn workbook(rows: &[Row]) -> io::Result<Vec<u8>> {
 #[utoipa::path(get, path = "/api/v1/me/parcels.xlsx", tag = "orders", params(ShippingListQuery),
     responses((status = 200, body = Vec<u8>,
             content_type = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"),
-        (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+        Problems<400, 401, 403, 404, 409, 503>))]
 pub(crate) async fn shipping_list(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

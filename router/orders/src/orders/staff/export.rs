@@ -17,14 +17,16 @@ use axum::{
     response::Response,
 };
 use router_auth::{AuthUser, User};
-use router_core::http::{problem::Problem, query};
+use router_core::http::{
+    problem::{Problem, Problems},
+    query,
+};
 use std::sync::Arc;
 
 /// Export the orders that match a search as CSV, without addresses. For operators and auditors. Recorded in the audit
 /// log. If a read fails, the response is aborted instead of truncated.
 #[utoipa::path(get, path = "/api/v1/admin/orders.csv", tag = "orders", params(OrderSearchQuery),
-    responses((status = 200, body = String, content_type = "text/csv"), (status = 400, body = Problem),
-        (status = 401, body = Problem), (status = 403, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = String, content_type = "text/csv"), Problems<400, 401, 403, 503>))]
 pub(crate) async fn orders_csv(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
@@ -38,8 +40,7 @@ pub(crate) async fn orders_csv(
     responses(
         (status = 200, body = Vec<u8>,
             content_type = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"),
-        (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
-        (status = 503, body = Problem)))]
+        Problems<400, 401, 403, 503>))]
 pub(crate) async fn orders_xlsx(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

@@ -9,7 +9,10 @@ use commerce::orders::{
 };
 use futures_util::future::join_all;
 use router_auth::AuthUser;
-use router_core::http::{problem::Problem, query};
+use router_core::http::{
+    problem::{Problem, Problems},
+    query,
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
@@ -146,8 +149,7 @@ async fn render(state: &OrdersState, period: Period, currency: String, report: C
 /// Get the site's sales by currency, day and seller, from all sellers' ledgers. For operators and auditors. It fails if
 /// a shard is unavailable.
 #[utoipa::path(get, path = "/api/v1/admin/sales", tag = "orders", params(PeriodQuery),
-    responses((status = 200, body = SalesReport), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = SalesReport), Problems<400, 401, 403, 422, 503>))]
 pub(crate) async fn get(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

@@ -17,7 +17,7 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use router_auth::{AuthUser, User};
 use router_core::http::{
     pagination::{PageQuery, decode_cursor, encode_cursor},
-    problem::{EdgeCode, Problem},
+    problem::{EdgeCode, Problem, Problems},
     query,
 };
 use serde::Deserialize;
@@ -209,8 +209,7 @@ impl OrderSearch {
 /// operators, whose reads of addresses are recorded in the audit log, and without addresses, notes and tracking numbers
 /// for auditors.
 #[utoipa::path(get, path = "/api/v1/admin/orders", tag = "orders", params(PageQuery, OrderSearchQuery),
-    responses((status = 200, body = OrderList), (status = 400, body = Problem), (status = 401, body = Problem),
-        (status = 403, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = OrderList), Problems<400, 401, 403, 503>))]
 pub(crate) async fn all_orders(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,

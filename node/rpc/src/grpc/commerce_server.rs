@@ -1,20 +1,20 @@
 //! The `shard.v1.Commerce` gRPC service: runs the operations that edges forward to this node's shards.
 
+use super::server::to_status;
 use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use placement::{NodeId, ShardId};
 use proto::shard::v1::{self as pb, commerce_server::Commerce};
-use router::{
-    Edge,
-    ports::{PortError, ShardClocks},
-};
-use rushroom_rpc::grpc::to_status;
+use router_core::ports::{PortError, ShardClocks};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-pub(crate) struct CommerceService {
-    pub(crate) me: NodeId,
-    pub(crate) leaders: Arc<dyn ShardClocks>,
-    pub(crate) edge: Edge,
+pub struct CommerceService {
+    pub me: NodeId,
+    pub leaders: Arc<dyn ShardClocks>,
+    /// Runs an encoded operation on this node's edge, and returns its encoded result.
+    pub run: Box<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>,
 }
 
 #[async_trait]
@@ -28,7 +28,7 @@ impl Commerce for CommerceService {
         if hint != Some(self.me) {
             return Err(to_status(PortError::NotLeader { hint }));
         }
-        let result = self.edge.run_operation(&operation).await;
+        let result = (self.run)(operation).await;
         Ok(Response::new(pb::OperationReply { result }))
     }
 }

@@ -1,0 +1,72 @@
+//! The gRPC server, and the services that carry bids, sales, Raft and media.
+//!
+//! A service's generic plumbing is compiled in the crate that adds it. These are added here, in a fully optimised crate,
+//! and `rushroom-app` adds the operators' services.
+
+use crate::adapters::ChatAdapter;
+use crate::grpc::{
+    ChatsService, Clocked, CommerceService, GrpcLimits, Metered, PeerMediaService, PeerPool, ShardsService,
+};
+use proto::shard::v1::chats_server::ChatsServer;
+use proto::shard::v1::commerce_server::CommerceServer;
+use proto::shard::v1::peer_media_server::PeerMediaServer;
+use proto::shard::v1::shards_server::ShardsServer;
+use raft_store::Host;
+use rushroom_tls::{AuthzLayer, Incoming};
+use sfu::Media;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tonic::service::RoutesBuilder;
+
+/// HTTP/2 stream window.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+
+/// Adds Raft, replica moves, and the services through which other nodes' edges reach this node's shards and chats.
+pub fn add_shard_services(routes: &mut RoutesBuilder, host: &Host, chats: ChatAdapter, limits: GrpcLimits) {
+    let (max, clock) = (limits.message_max, host.hybrid_clock());
+    let shards = ShardsService::new(chats.local.clone(), limits).with_chats(Arc::new(chats.clone()));
+    let shards = ShardsServer::new(shards).max_decoding_message_size(max);
+    let chats = ChatsServer::new(ChatsService(Arc::new(chats))).max_decoding_message_size(max);
+    routes
+        .add_service(host.raft_service())
+        .add_service(host.moves_service())
+        .add_service(Metered::new(Clocked::server(shards, clock.clone())))
+        .add_service(Metered::new(Clocked::server(chats, clock)));
+}
+
+/// Adds a shard node's service that needs its edge.
+pub fn add_commerce_service(routes: &mut RoutesBuilder, service: CommerceService, peers: &PeerPool) {
+    routes.add_service(Clocked::server(
+        CommerceServer::new(service),
+        peers.hybrid_clock.clone(),
+    ));
+}
+
+/// Adds the media service of every node, and the relay service of an SFU.
+pub fn add_media_services(routes: &mut RoutesBuilder, peer_media: PeerMediaService, media: Option<&Media>) {
+    routes.add_service(PeerMediaServer::new(peer_media));
+    if let Some(media) = media {
+        routes.add_service(media.relay_service());
+    }
+}
+
+/// Serves gRPC until the sender is used or dropped.
+pub fn serve(routes: RoutesBuilder, incoming: Incoming) -> oneshot::Sender<()> {
+    let server = tonic::transport::Server::builder()
+        .layer(AuthzLayer)
+        .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        // Only frees the resources of vanished clients. Clients detect a dead connection with their own keepalive.
+        .http2_keepalive_interval(Some(Duration::from_secs(10)))
+        .http2_keepalive_timeout(Some(Duration::from_secs(5)))
+        .add_routes(routes.routes());
+    let (stop, stopped) = oneshot::channel::<()>();
+    erased::spawn(async move {
+        let stopped = async { stopped.await.unwrap_or_default() };
+        if let Err(error) = server.serve_with_incoming_shutdown(incoming, stopped).await {
+            tracing::error!(%error, "the gRPC server failed");
+        }
+    });
+    stop
+}
