@@ -207,6 +207,9 @@ mod tests {
     fn only_our_own_crates_are_traced() {
         let table = [
             ("rushroom::grpc", true),
+            ("rushroom_rpc::grpc", true),
+            ("router_socket::ws", true),
+            ("routers", false),
             ("router", true),
             ("h2::codec", false),
             ("router_like", false),

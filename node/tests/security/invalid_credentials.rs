@@ -3,7 +3,7 @@
 //! A correct provider never sends most of the invalid responses, so a proxy (`common::tampering_proxy`) changes one thing at a
 //! time. Each group of rows starts with a control case that succeeds, which shows that the change causes the refusal.
 //!
-//! Tested elsewhere: invalid discovery documents, which a node fetches once an hour (`router::auth::login::tests`), and
+//! Tested elsewhere: invalid discovery documents, which a node fetches once an hour (`router_auth::login::tests`), and
 //! links that carry another user's refresh token, which the web app refuses (`router/web/tests/signin.test.mjs`).
 
 use crate::common::{
@@ -263,7 +263,7 @@ fn ago(minutes: u64) -> u64 {
     now.as_millis() as u64 - minutes * 60_000
 }
 
-/// The HMAC of `text` for one purpose, derived from the cluster secret as in `router::auth::signer`.
+/// The HMAC of `text` for one purpose, derived from the cluster secret as in `router_auth::signer`.
 fn derived(purpose: &str, text: &str) -> String {
     let key = |secret: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, secret);
     let master = key(&Secret::of(SECRET.as_bytes()).0);

@@ -2,7 +2,7 @@
 //! message, banned words.
 //!
 //! Chat messages are high-volume and not critical, so they bypass the Raft log. These settings are replicated, so that
-//! a mute survives a change of leader. They last at least until the auction closes. `router::chat` checks them before
+//! a mute survives a change of leader. They last at least until the auction closes. The chat checks them before
 //! it accepts a message.
 //!
 //! The seller, the room's moderators and staff can change the settings. Room moderators cannot appoint or remove

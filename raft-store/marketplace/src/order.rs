@@ -11,7 +11,7 @@
 //! order decides the race.
 //!
 //! An order is stored on its first command. Until then it is derived from the auction, whose result it can never
-//! change. This module moves no money. `hold` is the payment provider's reference (see `router::orders`) for one offer.
+//! change. This module moves no money. `hold` is the payment provider's reference (see `router-orders`) for one offer.
 //! An offer that has ended stays `uncleared` until a node confirms the payout or refund, so a crash cannot lose either.
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};

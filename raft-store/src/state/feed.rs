@@ -1,6 +1,6 @@
 //! The change feed: streams an auction's committed events to subscribers on this replica.
 //!
-//! A subscriber is an edge (`router::room`). An auction's events are numbered from 1 and stay in the state as long as
+//! A subscriber is an edge (`router_live::room`). An auction's events are numbered from 1 and stay in the state as long as
 //! the auction does, so a subscriber needs only a bounded buffer and gap detection.
 //!
 //! ```text

@@ -1,4 +1,5 @@
-//! What a token costs an edge: `cargo bench -p router-auth --bench tokens`. Ends with a line of JSON; medians of five rounds.
+//! What a token costs an edge: `cargo bench -p router-auth --bench tokens`. Ends with a line of JSON; medians of five
+//! rounds.
 
 #![allow(clippy::print_stdout)]
 

@@ -27,7 +27,7 @@ afterEach(async (t) => {
 /** The nodes' log lines about streams and the drain. Each starts with an ISO timestamp, as the timeline's lines do. */
 function nodeLogLines() {
   return (cluster?.nodes() ?? []).flatMap(({ id, log }) => readFileSync(log, 'utf8').split('\n')
-    .filter((line) => /sfu::|rushroom::(app|tasks::stream_)|WARN|ERROR/.test(line))
+    .filter((line) => /sfu::|rushroom_(app|tasks::stream_)|WARN|ERROR/.test(line))
     .map((line) => line.replace(' ', ` node ${id}: `)));
 }
 
