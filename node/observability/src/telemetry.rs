@@ -21,8 +21,15 @@ use tracing_subscriber::layer::{Context, Filter, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, Registry};
 
-/// The crates whose spans are traced. A name also covers the crates that extend it, such as `router_live`.
-const TRACED_CRATES: &[&str] = &["rushroom", "raft_store", "router", "sfu", "client"];
+/// The crates whose spans are traced.
+#[rustfmt::skip]
+const TRACED_CRATES: &[&str] = &[
+    "client", "raft_store", "sfu",
+    "router", "router_accounts", "router_admin", "router_auth", "router_core", "router_live", "router_media",
+    "router_orders", "router_services", "router_shows", "router_site", "router_socket",
+    "rushroom", "rushroom_admin", "rushroom_app", "rushroom_cli", "rushroom_config", "rushroom_metrics",
+    "rushroom_observability", "rushroom_rpc", "rushroom_storage", "rushroom_tasks", "rushroom_tls",
+];
 
 /// Owns the trace exporter, which must be flushed at exit.
 pub struct Telemetry {
@@ -130,11 +137,7 @@ fn is_shutdown_error(message: &str) -> bool {
 
 fn is_traced(target: &str) -> bool {
     let root = target.split("::").next().unwrap_or(target);
-    let is_in_family = |family: &&str| {
-        root.strip_prefix(family)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('_'))
-    };
-    TRACED_CRATES.iter().any(is_in_family)
+    TRACED_CRATES.contains(&root)
 }
 
 fn provider(config: &Config) -> Result<SdkTracerProvider> {
@@ -207,9 +210,6 @@ mod tests {
     fn only_our_own_crates_are_traced() {
         let table = [
             ("rushroom::grpc", true),
-            ("rushroom_rpc::grpc", true),
-            ("router_socket::ws", true),
-            ("routers", false),
             ("router", true),
             ("h2::codec", false),
             ("router_like", false),
@@ -218,5 +218,35 @@ mod tests {
         for (target, expect) in table {
             assert_eq!(is_traced(target), expect, "{target}");
         }
+    }
+
+    #[test]
+    fn every_crate_of_the_edge_and_the_node_is_traced() {
+        let manifest = include_str!("../../../Cargo.toml");
+        let paths = manifest.lines().filter_map(|line| line.split_once(" = { path"));
+        let is_product = |name: &&str| name.starts_with("rushroom-") || name.starts_with("router-");
+        let names = paths.map(|(name, _)| name).filter(is_product);
+        let names: Vec<&str> = names.filter(|name| *name != "router-testkit").collect();
+        assert!(names.len() > 20, "{names:?}");
+        for name in names {
+            assert!(is_traced(&name.replace('-', "_")), "add {name} to TRACED_CRATES");
+        }
+    }
+
+    /// Operators' filters select the edge and the node by these prefixes.
+    #[test]
+    fn a_log_filter_covers_a_family_of_crates() {
+        let logs = subscriber(
+            "info,router=debug,rushroom=debug",
+            LogFormat::Text,
+            Arc::default(),
+            None,
+        )
+        .unwrap();
+        tracing::subscriber::with_default(logs, || {
+            assert!(tracing::enabled!(target: "router_socket::ws", Level::DEBUG));
+            assert!(tracing::enabled!(target: "rushroom_rpc::grpc", Level::DEBUG));
+            assert!(!tracing::enabled!(target: "raft_store", Level::DEBUG));
+        });
     }
 }
