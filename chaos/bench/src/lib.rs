@@ -5,6 +5,7 @@
 mod api;
 mod audience;
 mod availability;
+mod compare;
 mod footprint;
 mod recovery;
 mod resource_usage;
@@ -25,6 +26,7 @@ use availability::{
     maintenance::{DrainOptions, MoveOptions, drain, replica_move},
 };
 use clap::{Args, Subcommand};
+use compare::{CompareOptions, compare};
 use footprint::{
     closed_auctions::{HistoryOptions, closed_auctions},
     idle::{IdleOptions, idle},
@@ -41,6 +43,7 @@ use throughput::{
     baselines::{BaselinesOptions, baselines},
     bids::{BidsOptions, bids},
     hot_auction::{HotAuctionOptions, hot_auction, load::load as hot_auction_load},
+    sales::{SalesOptions, sales},
     state_machine::state_machine,
     wal::{WalOptions, wal},
 };
@@ -92,6 +95,10 @@ enum Benchmark {
     Backup(BackupOptions),
     /// Durable bids per second on a three-node cluster.
     Bids(BidsOptions),
+    /// CPU per sale, from the listing to the payment.
+    Sales(SalesOptions),
+    /// CPU per bid, sale and video viewer, relative to another binary. Run it with `make bench-compare`.
+    Compare(CompareOptions),
     /// Chat delivery latency in a full room.
     Chat(ChatOptions),
     /// Time from a WHEP offer to the first video frame, and frame loss, at the origin and behind a relay.
@@ -159,6 +166,8 @@ pub fn run(options: &Options, print_line: fn(&str)) -> anyhow::Result<Value> {
         Benchmark::Backup(options) => block_on(backup(options)),
         Benchmark::Restore(options) => block_on(restore(options)),
         Benchmark::Bids(options) => block_on(bids(options)),
+        Benchmark::Sales(options) => block_on(sales(options)),
+        Benchmark::Compare(options) => compare(options),
         Benchmark::Chat(options) => block_on(chat(options)),
         Benchmark::Join(options) => block_on(join(options)),
         Benchmark::Media(options) => block_on(fanout(options)),
