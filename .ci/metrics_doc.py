@@ -55,7 +55,8 @@ def metrics_in(path: Path) -> list[Metric]:
 
 
 def main() -> None:
-    paths = [path for crate in ("*", "router/*", "router/commerce/*", "node/*") for path in ROOT.glob(f"{crate}/src/**/metrics.rs")]
+    crates = ("*", "router/*", "router/commerce/*", "node/*")
+    paths = [path for crate in crates for path in ROOT.glob(f"{crate}/src/**/metrics.rs")]
     metrics = sorted(metric for path in paths for metric in metrics_in(path))
     print(HEADER)
     for area, members in groupby(metrics, key=lambda metric: metric.area):

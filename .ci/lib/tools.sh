@@ -30,9 +30,9 @@ npm_ready() {
 
 # conda-forge's binary installs in seconds, and a build takes minutes.
 deny_ready() {
-  command -v cargo-deny >/dev/null || [ -x "$OUT/tools/bin/cargo-deny" ] ||
-    micromamba create -q -y -p "$OUT/tools" -c conda-forge cargo-deny=0.19.0 ||
-    CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$OUT/tools" --target-dir "$OUT/tools/target" cargo-deny@0.20.2 || return 1
+  command -v cargo-deny >/dev/null || [ -x "$OUT/tools/deny/bin/cargo-deny" ] ||
+    micromamba create -q -y -p "$OUT/tools/deny" -c conda-forge cargo-deny=0.19.0 ||
+    CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$OUT/tools/deny" --target-dir "$OUT/tools/target" cargo-deny@0.20.2 || return 1
   rm -rf "$OUT/tools/target"
 }
 
