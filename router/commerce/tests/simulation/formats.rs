@@ -35,7 +35,7 @@ fn source(directory: &Path) -> String {
     let mut text = String::new();
     for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)).unwrap() {
         let path = entry.unwrap().path();
-        if path.file_stem().is_some_and(|stem| stem == "tests") {
+        if path.file_stem().is_some_and(|stem| stem == "tests" || stem == "web") {
             continue;
         } else if path.is_dir() {
             text += &source(&path);
@@ -57,7 +57,8 @@ fn names<'a>(source: &'a str, start: &str, end: char) -> Vec<&'a str> {
 
 #[test]
 fn every_record_kind_is_registered() {
-    for directory in ["src", "../src"] {
+    // The commerce crates, and then all crates under `router/`, some of which declare kinds of their own.
+    for directory in [".", ".."] {
         let source = source(Path::new(directory));
         let declared = names(&source, "RecordKind for ", ' ');
         assert!(declared.len() > 5, "{directory} declares only {declared:?}");
@@ -67,7 +68,7 @@ fn every_record_kind_is_registered() {
         let kinds =
             |commerce: Arc<Commerce>| async move { Vec::from_iter(commerce.registry().kinds().keys().copied()) };
         let registered = world.spawn_on(0, None, kinds).await.unwrap();
-        let source = source(Path::new("src"));
+        let source = source(Path::new("."));
         assert_eq!(registered, names(&source, "const KIND: &'static str = \"", '"'));
     });
 }
