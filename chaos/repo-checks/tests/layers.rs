@@ -5,6 +5,17 @@
 use crate::tidy::{Source, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Modules that are one layer, and may import each other.
+#[rustfmt::skip]
+const SINGLE_LAYERS: &[(&str, &[&str])] = &[
+    // The table of keys generates its parser, and the sources suggest the key that a misspelling is closest to.
+    ("node/config", &["keys", "resolve", "source"]),
+    // A commit of an order schedules jobs, which commit to orders.
+    ("router/commerce/orders", &[
+        "actions", "aftersale", "close", "effects", "handover", "lists", "migration", "provider", "sellers", "store",
+    ]),
+];
+
 /// For each top-level module, the top-level modules that it uses.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
@@ -92,7 +103,12 @@ fn top_level_modules_have_no_import_cycle() {
     assert!(crates.len() > 15, "only {} crates were found", crates.len());
     let mut report = Vec::new();
     for (name, files) in crates {
-        let cyclic = cyclic_imports(&module_graph(&files));
+        let layer = SINGLE_LAYERS
+            .iter()
+            .find(|row| row.0 == name)
+            .map_or(&[][..], |row| row.1);
+        let mut cyclic = cyclic_imports(&module_graph(&files));
+        cyclic.retain(|import| !import.split(" -> ").all(|module| layer.contains(&module)));
         if !cyclic.is_empty() {
             report.push(format!("{name}: {}", cyclic.join(", ")));
         }

@@ -4,14 +4,14 @@
 //! certificate's identity next to the name that the caller claims. Without TLS it has only the claimed name. A node
 //! certificate may request only the node's own join or address change. The edge authorizes admin requests over HTTP.
 
-use super::convert::{decode_change, encode_overview, encode_plan};
-use super::node_admin::{NodeAdmin, TransferOptions};
-use super::rejection::{self, Rejection, RejectionCode};
+use super::convert::encode_overview;
+use super::node_admin::{NodeAdmin, TransferOptions, apply_change};
+use super::rejection::{self, RejectionCode};
 use async_trait::async_trait;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use placement::{MapChange, NodeId, Plan, ShardId};
+use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_server::Admin};
-use raft_store::{ChangeRequest, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _};
+use raft_store::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _};
 use rushroom_metrics as metrics;
 use rushroom_tls::{Caller, Identity};
 use std::{sync::Arc, time::Duration};
@@ -27,25 +27,6 @@ const MAX_BACKUP_BYTES: u64 = 4 << 30;
 
 /// Implements `cluster.v1.Admin`.
 pub struct AdminService(pub Arc<NodeAdmin>);
-
-/// Plans and commits a cluster change. A rejection is part of the reply, not a gRPC error.
-pub(crate) async fn apply_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> pb::ChangeReply {
-    let (dry_run, forced) = (request.dry_run, request.force.is_some());
-    let reply = match submit_change(admin, request).await {
-        Ok(plan) => encode_plan(&plan),
-        Err(why) => pb::ChangeReply {
-            refused: Some(rejection::encode(why)),
-            ..pb::ChangeReply::default()
-        },
-    };
-    let outcome = match &reply.refused {
-        Some(refused) => refused.code.clone(),
-        None if dry_run => "shown".into(),
-        None => "done".into(),
-    };
-    metrics::admin_change(outcome, forced);
-    reply
-}
 
 /// Runs a restore or unsafe recovery on this node. It has its own task, so it completes even if the caller disconnects.
 pub(crate) fn spawn_restore(
@@ -77,33 +58,6 @@ pub(crate) fn spawn_restore(
 /// The `--force` reason, unless it is blank.
 pub(crate) fn force_reason(force: Option<&str>) -> Option<&str> {
     force.filter(|why| !why.trim().is_empty())
-}
-
-async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<Plan, Rejection> {
-    let Some(change) = request.change else {
-        return Err(RejectionCode::Invalid.because("the request names no change"));
-    };
-    let change = decode_change(change, &request.who).map_err(|bad| RejectionCode::Invalid.because(bad.to_string()))?;
-    if let MapChange::Upgrade(to) = change
-        && let Err(why) = admin.hub.check_upgrade(to)
-    {
-        return Err(rejection::from_placement(&why));
-    }
-    let host = &admin.host;
-    let map = host.map().borrow().clone();
-    if let Some(why) = super::wildcard::refusal(&change, &map, host.node()).await {
-        return Err(RejectionCode::Invalid.because(why));
-    }
-    let change_request = ChangeRequest {
-        change,
-        requester: request.who,
-        force: request.force,
-        version: request.version,
-        dry_run: request.dry_run,
-        max_cluster_version: request.max_cluster_version,
-    };
-    let applied = host.apply_change(change_request).await;
-    applied.map_err(|error| rejection::from_change_error(&error))
 }
 
 pub(super) fn caller<T>(request: &Request<T>) -> Option<Identity> {

@@ -18,7 +18,6 @@ mod consistency;
 pub mod convert;
 mod forwarding;
 mod grpc;
-mod leaders;
 mod media_files;
 mod node_admin;
 mod payments;

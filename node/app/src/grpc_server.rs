@@ -20,7 +20,7 @@ use rushroom_admin::{
 };
 use rushroom_config::Config;
 use rushroom_rpc::adapters::{ChatAdapter, ShardAdapter};
-use rushroom_rpc::grpc::{AdminBackend, ClusterService, PeerDirectory, PeerMediaService};
+use rushroom_rpc::grpc::{AdminBackend, ClusterService, CommerceService, PeerDirectory, PeerMediaService};
 use rushroom_rpc::roster::{Membership, RosterHub, RosterService};
 use rushroom_rpc::server;
 use rushroom_tasks::media_backup::MediaBackup;
@@ -62,6 +62,16 @@ pub(super) fn add_common_services(
 ) {
     routes.add_service(ClusterServer::new(ClusterService { me, node }));
     server::add_media_services(routes, peer_media, media);
+}
+
+/// Adds a shard node's service that needs its edge.
+pub(super) fn add_commerce_service(routes: &mut RoutesBuilder, shards: &ShardAdapter, edge: Edge) {
+    let service = CommerceService {
+        me: shards.me,
+        leaders: Arc::new(shards.clone()),
+        run: Box::new(move |operation| edge.run_operation(operation)),
+    };
+    server::add_commerce_service(routes, service, &shards.peers);
 }
 
 /// Adds the operators' services that need no local replica.

@@ -22,7 +22,6 @@ use rushroom_rpc::adapters::{
     ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
     StreamAdapter, aac,
 };
-use rushroom_rpc::grpc::CommerceService;
 use rushroom_rpc::grpc::{
     AdminBackend, ClockEstimates, EstimateOptions, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool,
     SfuBackend, ShardBackend,
@@ -75,11 +74,8 @@ pub(super) async fn build(
     let (membership, dial) = open_membership(config, &own, tls.as_ref()).await?;
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
     let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
-    let recordings = RecordingAdapter::open(
-        config,
-        shards.peers.clone(),
-        media_backup.mirror(Collection::Recordings),
-    )?;
+    let mirror = media_backup.mirror(Collection::Recordings);
+    let recordings = RecordingAdapter::open(config, shards.peers.clone(), mirror)?;
     let mut media = None;
     if config.node_roles.sfu {
         media = Some(start_media(config, tls.clone(), &membership, &shards, &recordings, &mut tasks).await?);
@@ -107,11 +103,7 @@ pub(super) async fn build(
         Membership::Shard(host, hub) => parts.start_shard_role(host, hub, &mut routes, &mut tasks),
         Membership::Stateless(attachment) => parts.start_stateless(attachment, &mut tasks),
     };
-    let local_streams = |media: Media| -> Arc<dyn SfuBackend> { Arc::new(StreamAdapter { media }) };
-    let peer_media = PeerMediaService {
-        streams: parts.media.clone().map(local_streams),
-        recordings: recordings.store.clone(),
-    };
+    let peer_media = parts.peer_media(&recordings);
     grpc_server::add_common_services(&mut routes, parts.shards.me, status, peer_media, parts.media.as_ref());
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
     grpc_server::add_operator_services(&mut routes, parts.activity.clone(), &edge);
@@ -119,9 +111,7 @@ pub(super) async fn build(
     grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
     if config.node_roles.shard {
         tasks.spawn_boxed(edge.copy_audit_entries(membership.map()));
-        let (me, leaders, edge) = (parts.shards.me, Arc::new(parts.shards.clone()), edge.clone());
-        let run = Box::new(move |operation| edge.run_operation(operation));
-        server::add_commerce_service(&mut routes, CommerceService { me, leaders, run }, &parts.shards.peers);
+        grpc_server::add_commerce_service(&mut routes, &parts.shards, edge.clone());
     }
     grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
     let grpc_stop = server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
@@ -209,6 +199,14 @@ impl Parts<'_> {
             activity: self.activity.clone(),
         });
         (admin.clone(), admin, None)
+    }
+
+    fn peer_media(&self, recordings: &RecordingAdapter) -> PeerMediaService {
+        let local_streams = |media: Media| -> Arc<dyn SfuBackend> { Arc::new(StreamAdapter { media }) };
+        PeerMediaService {
+            streams: self.media.clone().map(local_streams),
+            recordings: recordings.store.clone(),
+        }
     }
 
     fn report_load(&self, edge: &Edge) -> impl Future<Output = ()> + Send + use<> {

@@ -4,7 +4,8 @@
 //! apply from the next handshake. Invalid ones are logged, and the current pair stays in use.
 
 use super::error::TlsError;
-use super::load::{LoadedCerts, certificates, expiry, private_key};
+use super::files::{certificates, private_key};
+use super::load::{LoadedCerts, expiry};
 use super::pair::{PairFiles, PairPem};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;

@@ -3,14 +3,13 @@
 //! Each file is replaced atomically, the key before the certificate. A node that reloads in between finds a mismatched
 //! key, keeps its current pair, and retries. An existing CA is never overwritten.
 
+use super::files::{bytes, certificates, private_key, write_atomically};
 use super::identity::Identity;
-use super::load::{bytes, certificates, private_key};
 use anyhow::{Context as _, Result, ensure};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
 };
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
 
@@ -139,22 +138,4 @@ fn common_name(name: &str) -> DistinguishedName {
     let mut common_name = DistinguishedName::new();
     common_name.push(DnType::CommonName, name);
     common_name
-}
-
-/// Writes a file atomically, through a temporary file and a rename.
-pub fn write_atomically(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
-    use std::os::unix::fs::OpenOptionsExt as _;
-    let temporary = path.with_extension(format!("{}.new", std::process::id()));
-    let put = || -> std::io::Result<()> {
-        let mut file = std::fs::OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(mode)
-            .open(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        std::fs::rename(&temporary, path)
-    };
-    put().with_context(|| format!("writing {}", path.display()))
 }

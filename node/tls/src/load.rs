@@ -1,6 +1,7 @@
 //! Loads the CA, certificate and key files, validates them together, and builds the rustls configurations.
 
 use super::error::TlsError;
+use super::files::{bytes, certificates, private_key};
 use super::identity::Identity;
 use super::pair::{PairFiles, PairPem};
 use rushroom_storage::wall_clock::unix_time;
@@ -13,22 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-/// Maximum size of a PEM file.
-const FILE_MAX: u64 = 1 << 20;
-
 /// The paths of the files, and the node id that the certificate must name, if any.
 pub struct TlsFiles {
     pub ca: PathBuf,
     pub(super) pair: PairFiles,
     pub node: Option<u64>,
-}
-
-pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let size = std::fs::metadata(path).map_err(|error| file_error(path, error))?.len();
-    if size > FILE_MAX {
-        return Err(file_error(path, format!("the file is too large ({size} bytes)")));
-    }
-    std::fs::read(path).map_err(|error| file_error(path, error))
 }
 
 /// A validated set of certificates, with the server and client configurations built from it.
@@ -108,18 +98,6 @@ impl LoadedCerts {
         time::OffsetDateTime::from_unix_timestamp(self.not_after)
             .map_or_else(|_| self.not_after.to_string(), |at| at.date().to_string())
     }
-}
-
-pub(super) fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    pem_file::certificates(pem).map_err(|error| file_error(path, error))
-}
-
-pub(super) fn private_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    pem_file::private_key(pem).map_err(|error| file_error(path, error))
-}
-
-pub(super) fn file_error(path: &Path, cause: impl std::fmt::Display) -> TlsError {
-    TlsError::new("tls_file", format!("{}: {cause}", path.display()))
 }
 
 /// A certificate's expiry in Unix seconds.

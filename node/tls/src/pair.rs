@@ -5,8 +5,7 @@
 //! certificate that it supersedes, so installing any other certificate by hand always takes effect.
 
 use super::TlsError;
-use super::issue::write_atomically;
-use super::load::{bytes, certificates, file_error};
+use super::files::{bytes, certificates, file_error, write_atomically};
 use std::fs::{DirBuilder, File};
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;

@@ -8,7 +8,7 @@
 //! As with linked identities, the two records live in different shards, and a handle is owned only if both agree. A
 //! half-finished claim blocks others for at most `CLAIM_GRACE_MS`.
 
-use super::{AccountsState, identities, profile};
+use super::{AccountsState, aliases, profile};
 use auction::{Id, Reason};
 use axum::extract::{Path, State};
 use marketplace::account::{AccountOp, LinkOp};
@@ -88,7 +88,7 @@ pub(crate) async fn take(
         .accounts
         .own_command(&user, AccountOp::Link(LinkOp::SetHandle { handle: requested }))
         .await?;
-    identities::release(&state, &user.id, &before.handle).await;
+    aliases::release(&state, &user.id, &before.handle).await;
     user_directory::update(&state.social, &account, None).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }

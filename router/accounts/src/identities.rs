@@ -1,10 +1,10 @@
 //! Endpoints that link additional login identities to an account and unlink them. See [`router_auth::login::link`] for
 //! the protocol.
 
-use super::{AccountsState, home, profile};
+use super::{AccountsState, aliases, home, profile};
 use auction::Id;
 use axum::extract::{Path, State};
-use marketplace::account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp, is_home_of};
+use marketplace::account::{AccountOp, DEFAULT_RIGHTS, LinkOp, is_home_of};
 use router_auth::{AuthUser, login::link};
 use router_core::{
     http::{
@@ -16,32 +16,6 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
-
-/// A linked login identity.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Identity)]
-pub(crate) struct IdentityBody {
-    id: String,
-    /// The identity provider.
-    issuer: String,
-    /// The user's id at that provider.
-    subject: String,
-    since_ms: u64,
-}
-
-impl IdentityBody {
-    pub(crate) fn all(account: &Account) -> Vec<IdentityBody> {
-        let one = |(id, linked): (&Id, &marketplace::account::LinkedIdentity)| IdentityBody {
-            id: id.into(),
-            issuer: linked.issuer.clone(),
-            subject: linked.subject.clone(),
-            since_ms: linked.since_ms,
-        };
-        // An entry without an issuer was erased and only keeps its link to this account.
-        let known = account.linked.iter().filter(|(_, linked)| !linked.issuer.is_empty());
-        known.map(one).collect()
-    }
-}
 
 /// Authorizes the start of identity linking.
 #[derive(Serialize, ToSchema)]
@@ -127,19 +101,6 @@ pub(crate) async fn remove(
             }),
         )
         .await?;
-    release(&state, &user.id, [&identity]).await;
+    aliases::release(&state, &user.id, [&identity]).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
-}
-
-/// Clears the identities' pointers to an account. A failure is repaired at the identity's next login.
-pub(crate) async fn release(state: &AccountsState, from: &Id, identities: impl IntoIterator<Item = &Id>) {
-    for identity in identities {
-        let from = Some(from.clone());
-        let result = state
-            .accounts
-            .command(identity, AccountOp::Link(LinkOp::SetAlias { to: None, from }));
-        if let Err(problem) = result.await {
-            tracing::warn!(%identity, code = problem.code, "failed to release an identity; its next login repairs it");
-        }
-    }
 }

@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
 
+mod aliases;
 pub mod export;
 pub(crate) mod guest;
 pub(crate) mod handles;

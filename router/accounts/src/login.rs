@@ -284,7 +284,7 @@ async fn sign_in(
         Err(problem) => return Err(failed(problem)),
     }
     // The link is dangling: the account was deleted or does not list this identity.
-    super::identities::release(state, &account, [&identity]).await;
+    super::aliases::release(state, &account, [&identity]).await;
     let found = state.accounts.command(&identity, command).await.map_err(failed)?;
     let own = found.alias_of.is_none().then_some(identity);
     let account = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;

@@ -1,10 +1,6 @@
 //! Account endpoints: read, rename and delete one's own account, look up names, and administer other accounts.
 
-use super::{
-    AccountsState,
-    guest::display_name,
-    identities::{self, IdentityBody},
-};
+use super::{AccountsState, aliases, guest::display_name};
 use auction::{Id, Reason, Rights};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -21,6 +17,32 @@ use router_site::social::user_directory;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
+
+/// A linked login identity.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Identity)]
+struct IdentityBody {
+    id: String,
+    /// The identity provider.
+    issuer: String,
+    /// The user's id at that provider.
+    subject: String,
+    since_ms: u64,
+}
+
+impl IdentityBody {
+    fn all(account: &Account) -> Vec<IdentityBody> {
+        let one = |(id, linked): (&Id, &marketplace::account::LinkedIdentity)| IdentityBody {
+            id: id.into(),
+            issuer: linked.issuer.clone(),
+            subject: linked.subject.clone(),
+            since_ms: linked.since_ms,
+        };
+        // An entry without an issuer was erased and only keeps its link to this account.
+        let known = account.linked.iter().filter(|(_, linked)| !linked.issuer.is_empty());
+        known.map(one).collect()
+    }
+}
 
 /// Maximum ids per name lookup.
 const NAMES_MAX: usize = 50;
@@ -146,7 +168,7 @@ pub(crate) async fn erase(
         .filter(|id| !after.linked.contains_key(*id))
         .chain(&before.handle)
         .collect();
-    identities::release(&state, &user.id, released).await;
+    aliases::release(&state, &user.id, released).await;
     state.accounts.cache_name(&user.id, None);
     state.revoke_tokens(&user.id);
     Ok(StatusCode::NO_CONTENT)

@@ -32,11 +32,11 @@ pub use action::{Action, ActionName, Actor, Authorization, Effect, Event, EventK
 pub use checkout::Quote;
 pub use order::{
     Address, CancelReason, Charge, EarlierCharge, Funding, Line, LineState, MAX_LINES, Order, Parcel, Payment,
-    PaymentMethod, PaymentStatus, SaleTerms,
+    PaymentMethod, PaymentStatus, SaleTerms, Transfer, TransferKind,
 };
 pub use records::FINANCIAL_RECORD;
 pub use restores::RestoreAction;
-pub use transfers::{ExpectedCharge, Transfer, TransferKind};
+pub use transfers::ExpectedCharge;
 
 use auction::Money;
 use commerce_types::{

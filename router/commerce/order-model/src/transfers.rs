@@ -3,72 +3,12 @@
 //! A transfer is not withdrawn unless the provider has refused it, because its request may be in flight. A payout is
 //! therefore created as late as possible, and a later refund adds a reversal.
 
-use super::{Draft, EventKind, Line, LineState, Order, PaymentMethod, order::is_default};
+use super::{Draft, EventKind, Line, LineState, Order, PaymentMethod, Transfer, TransferKind};
 use auction::Money;
 use commerce_types::{
     cards::{ChargeRecord, Chargeback},
     error::{Error, Result},
 };
-use serde::{Deserialize, Serialize};
-
-/// What a transfer does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TransferKind {
-    /// Pays part of a hold to the seller.
-    Payout,
-    /// Returns part of a hold to the buyer.
-    Refund,
-    /// Takes part of a payout back from the seller.
-    Reversal,
-    /// Releases a hold that an older release may have made without recording it.
-    Void,
-}
-
-/// A call that the payment provider must get. Its JSON is a stored format.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Transfer {
-    /// What it does.
-    pub kind: TransferKind,
-    /// The index of its line.
-    pub line: usize,
-    /// The provider's id of the hold. For a void, the idempotency key of the authorization.
-    pub hold: String,
-    /// The amount that leaves the hold, or that a reversal returns to it.
-    pub amount: Money,
-    /// The operator's part of a payout or a reversal.
-    pub commission: Money,
-    /// Whether the provider has confirmed it.
-    pub is_done: bool,
-    /// The seller's account at the card processor, for a payout.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub destination: String,
-    /// The provider has refused this refund. It is still retried, until an operator confirms it.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub is_refused: bool,
-    /// It is done although the provider has moved no money: a refund that a chargeback or an operator has made instead,
-    /// or a refused payout that is no longer owed, with its reversals.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub is_skipped: bool,
-}
-
-impl Transfer {
-    /// A transfer that has not been made.
-    #[must_use]
-    pub fn new(kind: TransferKind, line: usize, hold: &str, amount: Money) -> Transfer {
-        Transfer {
-            kind,
-            line,
-            hold: hold.into(),
-            amount,
-            commission: 0,
-            is_done: false,
-            destination: String::new(),
-            is_refused: false,
-            is_skipped: false,
-        }
-    }
-}
 
 /// What the provider's records must show for a payment that it has received.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

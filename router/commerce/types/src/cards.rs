@@ -4,7 +4,7 @@
 //! commits its id. [`CardProcessor::collect`] then makes that object succeed at most once. No order is therefore charged
 //! twice, even if the processor has forgotten an idempotency key. Card numbers stay on the processor's pages.
 
-use super::payments::PaymentError;
+use crate::error::PaymentError;
 use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
 use serde::{Deserialize, Serialize};

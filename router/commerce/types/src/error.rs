@@ -1,6 +1,6 @@
 //! The errors of all commerce operations. They are serializable, because an operation runs at its shard's leader.
 
-use crate::{ids::ShowId, payments::PaymentError};
+use crate::ids::ShowId;
 use auction::Reason;
 use serde::{Deserialize, Serialize};
 
@@ -91,6 +91,17 @@ pub enum ShowRefusal {
     /// The seller has reached this quota.
     #[error("a seller may have at most {0} shows that have not ended")]
     TooMany(usize),
+}
+
+/// Why a provider call failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PaymentError {
+    /// The payment was declined.
+    #[error("declined")]
+    Declined,
+    /// The outcome is unknown, and the call should be retried.
+    #[error("the payment provider is unavailable")]
+    Unavailable,
 }
 
 impl From<PaymentError> for Error {

@@ -3,6 +3,8 @@
 //! Every call has an idempotency key that the order has committed beforehand, and is repeated until it succeeds. Card
 //! and account details stay on the provider's own pages. [`Direct`] and [`Fake`] are the built-in providers.
 
+pub use crate::error::PaymentError;
+
 use super::cards::CardProcessor;
 use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
@@ -42,17 +44,6 @@ pub struct TransferRequest<'a> {
     pub commission: Money,
     /// The seller's payout account, if the provider is a card processor and the transfer is a payout.
     pub destination: &'a str,
-}
-
-/// Why a provider call failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PaymentError {
-    /// The payment was declined.
-    #[error("declined")]
-    Declined,
-    /// The outcome is unknown, and the call should be retried.
-    #[error("the payment provider is unavailable")]
-    Unavailable,
 }
 
 /// A payment provider.

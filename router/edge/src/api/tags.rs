@@ -56,7 +56,7 @@ const PREVIOUS_TAGS: &[(&str, &str, &str)] = &[
     ("copies", "get", "/api/v1/admin/shards/{id}/backup"),
     ("copies", "post", "/api/v1/admin/shards/{id}/restore"),
     ("copies", "post", "/api/v1/admin/shards/{id}/unsafe-recover"),
-    ("router_media::video::encoder", "get", "/api/v1/auctions/{id}/encoder"),
+    ("crate::video::encoder", "get", "/api/v1/auctions/{id}/encoder"),
     ("goods", "delete", "/api/v1/auctions/{id}/media/{media}"),
     ("goods", "get", "/api/v1/auctions/{id}/media"),
     ("goods", "get", "/item-media/{id}/cover"),

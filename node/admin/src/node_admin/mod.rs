@@ -1,9 +1,13 @@
 //! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
 
+mod changes;
+mod leaders;
+
+pub(crate) use changes::apply_change;
+
+use self::leaders::ReplicaReports;
 use super::ActivityMonitor;
 use super::convert::{ClusterOverview, decode_overview, encode_change};
-use super::grpc::apply_change;
-use super::leaders::ReplicaReports;
 use super::rejection::{self, Rejection, RejectionCode};
 use super::responses;
 use async_trait::async_trait;

@@ -1,0 +1,55 @@
+//! Plans and commits changes of the cluster map.
+
+use super::NodeAdmin;
+use crate::convert::{decode_change, encode_plan};
+use crate::rejection::{self, Rejection, RejectionCode};
+use placement::{MapChange, Plan};
+use proto::cluster::v1 as pb;
+use raft_store::ChangeRequest;
+use rushroom_metrics as metrics;
+
+/// Plans and commits a cluster change. A rejection is part of the reply, not a gRPC error.
+pub(crate) async fn apply_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> pb::ChangeReply {
+    let (dry_run, forced) = (request.dry_run, request.force.is_some());
+    let reply = match submit_change(admin, request).await {
+        Ok(plan) => encode_plan(&plan),
+        Err(why) => pb::ChangeReply {
+            refused: Some(rejection::encode(why)),
+            ..pb::ChangeReply::default()
+        },
+    };
+    let outcome = match &reply.refused {
+        Some(refused) => refused.code.clone(),
+        None if dry_run => "shown".into(),
+        None => "done".into(),
+    };
+    metrics::admin_change(outcome, forced);
+    reply
+}
+
+async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<Plan, Rejection> {
+    let Some(change) = request.change else {
+        return Err(RejectionCode::Invalid.because("the request names no change"));
+    };
+    let change = decode_change(change, &request.who).map_err(|bad| RejectionCode::Invalid.because(bad.to_string()))?;
+    if let MapChange::Upgrade(to) = change
+        && let Err(why) = admin.hub.check_upgrade(to)
+    {
+        return Err(rejection::from_placement(&why));
+    }
+    let host = &admin.host;
+    let map = host.map().borrow().clone();
+    if let Some(why) = crate::wildcard::refusal(&change, &map, host.node()).await {
+        return Err(RejectionCode::Invalid.because(why));
+    }
+    let change_request = ChangeRequest {
+        change,
+        requester: request.who,
+        force: request.force,
+        version: request.version,
+        dry_run: request.dry_run,
+        max_cluster_version: request.max_cluster_version,
+    };
+    let applied = host.apply_change(change_request).await;
+    applied.map_err(|error| rejection::from_change_error(&error))
+}
