@@ -52,8 +52,9 @@ impl Cost {
             .args(arguments.split(' '))
             .env("RUSHROOM_BIN", binary);
         let output = command.stderr(Stdio::inherit()).output()?;
-        ensure!(output.status.success(), "{command:?} failed with {}", output.status);
-        cost_in(&serde_json::from_slice(&output.stdout)?, key).with_context(|| format!("{command:?}"))
+        let printed = String::from_utf8_lossy(&output.stdout);
+        ensure!(output.status.success(), "{command:?} failed: {printed}");
+        cost_in(&serde_json::from_str(&printed)?, key).with_context(|| format!("{command:?}"))
     }
 }
 

@@ -26,8 +26,6 @@ pub(crate) struct SalesOptions {
     shards: u32,
 }
 
-/// Continues the `[limits]` section, because a few clients stand in for many users.
-const SETTINGS: &str = "commands_per_s = 100000\n";
 const BUY_NOW_PRICE: u64 = 1_000;
 /// Time for the jobs that follow a payment, which are part of a sale's cost.
 const JOBS_TIME: Duration = Duration::from_secs(1);
@@ -35,7 +33,7 @@ const JOBS_TIME: Duration = Duration::from_secs(1);
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn sales(options: &SalesOptions) -> Result<Value> {
     let provider = vec![("RUSHROOM_PAYMENTS_PROVIDER".into(), "fake".into())];
-    let (_dir, cluster, api) = start_cluster_with_variables(None, options.shards, SETTINGS, provider).await?;
+    let (_dir, cluster, api) = start_cluster_with_variables(None, options.shards, "", provider).await?;
     let (clients, sales) = (usize::from(options.clients), options.sales as usize);
     let parties = stream::iter(0..clients).map(|n| Parties::new(&api, n));
     let parties: Vec<Parties> = parties.buffered(SETUP_CONCURRENCY).try_collect().await?;
