@@ -23,7 +23,7 @@ impl DepartedNodes {
         Connector::new(move |node, endpoint| {
             let map = map.clone();
             let is_member = move || !map.get().is_some_and(|map| has_left(&map.borrow(), node));
-            tls::member_channel(tls.as_ref(), node.0, endpoint, tcp_timeout, is_member)
+            tls::member_channel(tls.as_ref(), node.0, endpoint, tcp_timeout, Box::new(is_member))
         })
     }
 }

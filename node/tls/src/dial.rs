@@ -35,12 +35,14 @@ pub fn channel(tls: Option<&Tls>, node: Option<u64>, endpoint: &Endpoint) -> Cha
 
 /// A channel to `node` that opens new connections only while `is_member` returns true. `tcp_timeout` limits the part
 /// of the endpoint's connect timeout that precedes TLS.
+///
+/// It must not be generic: the whole HTTP/2 client would be compiled in the caller's crate, which is not optimised.
 pub fn member_channel(
     tls: Option<&Tls>,
     node: u64,
     endpoint: &Endpoint,
     tcp_timeout: Option<Duration>,
-    is_member: impl Fn() -> bool + Send + 'static,
+    is_member: Box<dyn Fn() -> bool + Send>,
 ) -> Channel {
     let check = move || match is_member() {
         true => Ok(()),
