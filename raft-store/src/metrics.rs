@@ -42,6 +42,8 @@ metric_table::declare! {
         "Shard time from an auction's deadline until its close is committed";
     MEDIA_JOBS: Gauge = "rushroom_shard_media_jobs_pending" or "rushroom_shard_undone_goods",
         "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up";
+    READ_INDEX: Counter = "rushroom_raft_read_index_total",
+        "Linearizable reads, each of which confirms the leader with a quorum (ReadIndex)";
     LEADS: Gauge = "rushroom_shard_leads", "1 for each shard that this node leads, otherwise 0";
     OFFLINE_REPLICAS: Gauge = "rushroom_shard_offline_replicas" or "rushroom_shard_shut_replicas",
         "Replicas that are assigned to this node but not open";
@@ -127,6 +129,7 @@ metric_table::declare! {
 /// Initializes series to zero, so that alerts and dashboards see their first increase.
 /// Call it once per process, after installing the recorder.
 pub fn initialize() {
+    counter!(READ_INDEX).increment(0);
     for kind in ["add learner", "promote", "hand over", "remove", "settle"] {
         counter!(MOVE_STEPS, "kind" => kind, "outcome" => "done").increment(0);
     }
@@ -270,6 +273,11 @@ pub fn wall_clock_offset(offset_us: i64, error_us: u64) {
 /// Counts a jump of the local monotonic clock.
 pub fn clock_jumped() {
     counter!(CLOCK_STEPS).increment(1);
+}
+
+/// Counts a quorum read.
+pub fn read_index() {
+    counter!(READ_INDEX).increment(1);
 }
 
 /// Counts a leadership transferred because of clock stalls.

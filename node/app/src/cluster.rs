@@ -9,6 +9,7 @@ use rushroom_rpc::roster::{Attachment, LocalMember, Membership, RosterHub};
 use rushroom_tasks::join;
 use rushroom_tls::Tls;
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// The TCP handshake takes one round trip. Starting over is quicker than waiting for the kernel to resend a SYN.
 const TCP_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -18,11 +19,16 @@ pub(super) async fn open_membership(
     config: &Config,
     own: &LocalMember,
     tls: Option<&Tls>,
+    consensus: &Handle,
 ) -> Result<(Membership, Connector)> {
     let departed = DepartedNodes::default();
     let membership = if config.node_roles.shard {
         let joined = join::ensure_joined(config, tls).await?;
-        let host = Host::open(host_options(config, joined, departed.dial(tls.cloned(), None))).await;
+        let host = Host::open_on(
+            consensus,
+            host_options(config, joined, departed.dial(tls.cloned(), None)),
+        )
+        .await;
         let host = host.map_err(|error| with_remedy(error, config));
         let host = host.context("opening node.dir")?;
         Membership::Shard(host.clone(), RosterHub::new(host))

@@ -12,6 +12,7 @@
 #![allow(missing_docs, reason = "items are public only for the other crates of the node")]
 
 mod cluster;
+mod consensus_runtime;
 mod departed;
 mod drain;
 mod grpc_server;

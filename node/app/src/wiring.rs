@@ -5,9 +5,11 @@
 
 use super::RunningNode;
 use super::cluster::open_membership;
+use super::consensus_runtime;
 use super::grpc_server::{self, PeerServices};
 use super::options::{banned_words, edge_options, grpc_limits, media_options, webhooks};
 use super::services::{OptionalServices, scratch_dir};
+use admission::Controller;
 use anyhow::{Context as _, Result};
 use erased::JoinSetExt as _;
 use placement::{NodeId, ShardId};
@@ -27,7 +29,7 @@ use rushroom_rpc::grpc::{
     SfuBackend, ShardBackend,
 };
 use rushroom_rpc::roster::{Attachment, LocalMember, Membership, RosterHub};
-use rushroom_rpc::server;
+use rushroom_rpc::server::{self, ServerOptions};
 use rushroom_storage::media_backup::Collection;
 use rushroom_tasks::archiver::Archiver;
 use rushroom_tasks::media_backup::MediaBackup;
@@ -35,11 +37,12 @@ use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tasks::stream_sync::StreamSync;
 use rushroom_tasks::{edge_distance, join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
 use rushroom_tls as tls;
-use rushroom_tls::{Certificates, Incoming, Tls};
+use rushroom_tls::{Certificates, Tls};
 use sfu::Media;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::service::RoutesBuilder;
@@ -51,6 +54,7 @@ const LIVENESS_PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The components that nodes of all roles have, and from which the rest are built.
 struct Parts<'a> {
+    admission: Controller,
     web_app: WebApp,
     config: &'a Config,
     tls: Option<Tls>,
@@ -71,7 +75,11 @@ pub(super) async fn build(
     web_app: WebApp,
 ) -> Result<RunningNode> {
     let (tls, own) = (certificates.cluster.clone(), LocalMember::new(config.roster_entry()));
-    let (membership, dial) = open_membership(config, &own, tls.as_ref()).await?;
+    let consensus = match config.node_roles.shard {
+        true => consensus_runtime::start()?,
+        false => Handle::current(),
+    };
+    let (membership, dial) = open_membership(config, &own, tls.as_ref(), &consensus).await?;
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
     let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
     let mirror = media_backup.mirror(Collection::Recordings);
@@ -86,8 +94,17 @@ pub(super) async fn build(
     };
     let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items))?;
     let (host, peers) = (membership.host().cloned(), shards.peers.clone());
+    let admission = start_admission(host.clone(), &mut tasks);
     let parts = Parts {
-        activity: ActivityMonitor::new(shards.me, host, media.clone(), peers, membership.roster()),
+        activity: ActivityMonitor::new(
+            shards.me,
+            host,
+            media.clone(),
+            peers,
+            membership.roster(),
+            admission.clone(),
+        ),
+        admission,
         chats: chat_adapter(config, &shards, &services, &membership),
         settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
         config,
@@ -114,7 +131,7 @@ pub(super) async fn build(
         grpc_server::add_commerce_service(&mut routes, &parts.shards, edge.clone());
     }
     grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
-    let grpc_stop = server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
+    let grpc_stop = server::serve(routes, grpc, parts.server_options(consensus)).context("serving gRPC")?;
     tasks.spawn_boxed(parts.activity.clone().run(edge.clone()));
     tasks.spawn_boxed(parts.report_load(&edge));
     Ok(RunningNode {
@@ -155,7 +172,7 @@ impl Parts<'_> {
         ));
         tasks.spawn_boxed(self.chats.clone().evict_idle(config.chat_cache_bytes as usize));
         tasks.spawn_boxed(stream_reaper::run(host.clone(), shards.clone(), self.media.clone()));
-        tasks.spawn_boxed(Archiver::new(shards.me, host.clone(), archive.clone()).run());
+        tasks.spawn_boxed(Archiver::new(shards.me, host.clone(), archive.clone(), self.admission.clone()).run());
         if let Some(own) = config.own_member() {
             tasks.spawn_boxed(join::update_address(own, self.tls.clone(), host.map()));
         }
@@ -201,6 +218,14 @@ impl Parts<'_> {
         (admin.clone(), admin, None)
     }
 
+    fn server_options(&self, consensus: Handle) -> ServerOptions {
+        ServerOptions {
+            tls: self.tls.clone(),
+            consensus,
+            admission: self.admission.clone(),
+        }
+    }
+
     fn peer_media(&self, recordings: &RecordingAdapter) -> PeerMediaService {
         let local_streams = |media: Media| -> Arc<dyn SfuBackend> { Arc::new(StreamAdapter { media }) };
         PeerMediaService {
@@ -237,6 +262,7 @@ impl Parts<'_> {
         );
         let shards = Arc::new(self.shards.clone());
         Ports {
+            admission: self.admission.clone(),
             redis: self.services.redis.clone(),
             archive: Some(self.services.archive.clone()),
             journal: self.services.outbox.clone(),
@@ -257,6 +283,14 @@ impl Parts<'_> {
             admin,
         }
     }
+}
+
+fn start_admission(host: Option<Host>, tasks: &mut JoinSet<()>) -> Controller {
+    // The sampler sets the slots within milliseconds, before anything is served.
+    let admission = Controller::new(1);
+    let consensus_lag = move || host.as_ref().map_or(Duration::ZERO, Host::scheduler_lag);
+    tasks.spawn_boxed(admission.clone().run(Box::new(consensus_lag)));
+    admission
 }
 
 fn shard_adapter(config: &Config, membership: &Membership, dial: Connector) -> ShardAdapter {

@@ -64,6 +64,7 @@ metric_table::declare! {
 /// The tables of all crates.
 const TABLES: &[&[Metric]] = &[
     TABLE,
+    admission::metrics::TABLE,
     archive::METRICS,
     raft_store::metrics::TABLE,
     router_core::metrics::TABLE,
@@ -106,6 +107,7 @@ pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
     let handle = builder.install_recorder().context("installing the metrics recorder")?;
     describe();
     // The `sfu` crate initializes its series when the media plane starts.
+    admission::metrics::initialize();
     raft_store::metrics::initialize();
     router_core::metrics::initialize();
     ShardTraffic::register().add(0, 0);

@@ -14,6 +14,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+use admission::Controller;
 use archive::Archive;
 use erased::JoinSetExt as _;
 use pass::{Pass, PassError};
@@ -35,11 +36,17 @@ pub struct Archiver {
     me: NodeId,
     host: Host,
     archive: Archive,
+    admission: Controller,
 }
 
 impl Archiver {
-    pub fn new(me: NodeId, host: Host, archive: Archive) -> Archiver {
-        Archiver { me, host, archive }
+    pub fn new(me: NodeId, host: Host, archive: Archive, admission: Controller) -> Archiver {
+        Archiver {
+            me,
+            host,
+            archive,
+            admission,
+        }
     }
 
     /// Runs one task for each shard that this node must archive. Never returns.
@@ -89,7 +96,9 @@ impl Archiver {
                     tracing::info!(shard = shard.0, "archiving resumed");
                 }
             };
-            let Err(end) = Pass::new(shard.0, &source, &self.archive).run(on_caught_up).await;
+            let Err(end) = Pass::new(shard.0, &source, &self.archive, self.admission.clone())
+                .run(on_caught_up)
+                .await;
             match end {
                 PassError::NotHere | PassError::Gone => return,
                 PassError::Replaced => {}

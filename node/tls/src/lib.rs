@@ -41,7 +41,7 @@ mod renewal;
 #[cfg(test)]
 mod tests;
 
-pub use accept::{Caller, Incoming};
+pub use accept::{Caller, Conn, Incoming};
 pub use authz::AuthzLayer;
 pub use certificates::Certificates;
 pub use dial::{channel, connect, connect_over, member_channel};

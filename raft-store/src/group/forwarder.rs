@@ -4,10 +4,14 @@
 //! quiesced shard. The forwarder then sends one heartbeat and waits for a quorum. That costs a round trip and wakes all
 //! replicas. The forwarder applies this rule itself, because openraft's lease is longer (see `stickiness`).
 //!
-//! The forwarder is a single task, so proposals are logged in call order (see `group`). It does not retry: without a
+//! The forwarder is a single task, so entries are logged in queue order (see `group`). It does not retry: without a
 //! quorum the proposal is rejected, and the client retries.
 
-use super::{Proposal, RaftHandle, distance::member_allowance_ms};
+use super::{
+    RaftHandle,
+    distance::member_allowance_ms,
+    proposal_queue::{Proposal, WaitingProposals},
+};
 use crate::{
     clock::cluster_time::ClusterTime,
     group::quiescence::Quiescence,
@@ -25,7 +29,6 @@ use openraft::{
     vote::RaftLeaderId,
 };
 use std::{sync::Arc, time::Duration};
-use tokio::sync::mpsc;
 
 /// Wakes a quiesced leader and renews its lease, so that it may propose.
 #[derive(Clone)]
@@ -115,7 +118,7 @@ pub(super) async fn forward_proposals(
     lease_keeper: LeaseKeeper,
     time: Arc<ClusterTime>,
     id: u64,
-    mut waiting: mpsc::Receiver<Proposal>,
+    mut waiting: WaitingProposals,
 ) {
     let raft = lease_keeper.raft.clone();
     while let Some(Proposal {
@@ -123,7 +126,7 @@ pub(super) async fn forward_proposals(
         payload,
         commands,
         accepted,
-    }) = waiting.recv().await
+    }) = waiting.next().await
     {
         let has_lease = lease_keeper.renew().await;
         let (responder, outcome) = ProgressResponder::complete_only();

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! `propose` must fix an entry's log position when it is *called*, but openraft fixes it when its future is *polled*.
-//! So one forwarder task submits proposals in call order, without waiting for results.
+//! So one forwarder task submits proposals in call order, without waiting for results. Entries of the shard clock
+//! overtake the others (`proposal_queue`).
 //!
 //! `with_leader` fences a proposal with the proposer's term. openraft checks it before appending, so an entry from an
 //! old term is rejected instead of being logged in a newer one. Never use `client_write*`, which has no such fence.
@@ -30,6 +31,7 @@ mod local_replica;
 pub(crate) mod membership;
 mod network;
 pub(crate) mod pager;
+mod proposal_queue;
 pub(crate) mod quiescence;
 mod registry;
 pub(crate) mod shard_upgrade;
@@ -75,38 +77,25 @@ use openraft::{
     async_runtime::watch::WatchReceiver,
     errors::ClientWriteError,
     metrics::RaftServerMetrics,
-    raft::{ClientWriteResult, ReadPolicy, linearizable_read::LinearizerOption},
-    type_config::alias::OneshotReceiverOf,
+    raft::{ReadPolicy, linearizable_read::LinearizerOption},
 };
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
+use proposal_queue::{Proposal, ProposalQueue};
 use std::{
     collections::BTreeMap,
     io,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
-const PROPOSALS_MAX: usize = 1024;
 /// Commit timeout of `write_with_timeout`. It is shorter than a remote caller's RPC timeout.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A group's openraft handle.
 pub(crate) type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
-
-type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
-
-struct Proposal {
-    term: u64,
-    payload: Payload,
-    /// The encodings of the payload's commands, if the proposer has them.
-    commands: Vec<Bytes>,
-    /// Receives the outcome channel once openraft has accepted the proposal. Dropped if it never does.
-    accepted: oneshot::Sender<WriteReceiver>,
-}
 
 /// Resources shared by all groups of a node.
 #[derive(Clone)]
@@ -152,7 +141,7 @@ pub(crate) struct Group {
     pub(crate) snapshots: SnapshotDir,
     pub(crate) low_water_bytes: u64,
     leadership: watch::Sender<Leadership>,
-    proposals: mpsc::Sender<Proposal>,
+    proposals: ProposalQueue,
     lease_keeper: LeaseKeeper,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) peers: Arc<PeerConnections>,
@@ -220,7 +209,7 @@ impl Group {
         };
         let started = RaftHandle::new(id, config, network, log.clone(), machine).await;
         let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
-        let (proposals, waiting) = mpsc::channel(PROPOSALS_MAX);
+        let (proposals, waiting) = ProposalQueue::new();
         let leadership = watch::channel(Leadership::default()).0;
         let lease_keeper = LeaseKeeper {
             raft: raft.clone(),
@@ -319,27 +308,20 @@ impl Group {
     }
 
     /// Proposes one payload; see `ReplicatedLog::propose`.
-    pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
-        self.write_spliced(term, payload, Vec::new())
-    }
-
-    fn write_spliced(
+    fn write(
         &self,
         term: u64,
         payload: Payload,
         commands: Vec<Bytes>,
     ) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
         let (accepted, outcome) = oneshot::channel();
-        if self
-            .proposals
-            .try_send(Proposal {
-                term,
-                payload,
-                commands,
-                accepted,
-            })
-            .is_err()
-        {
+        let proposal = Proposal {
+            term,
+            payload,
+            commands,
+            accepted,
+        };
+        if !self.proposals.push(proposal) {
             let refused = ProposeError::NotLeader {
                 hint: None,
                 term: self.leadership.borrow().term,
@@ -362,7 +344,10 @@ impl Group {
 
     /// Proposes a payload that is safe to retry, with a timeout: a leader without a quorum would never respond.
     pub(crate) async fn write_with_timeout(&self, term: u64, payload: Payload) -> Result<ApplyResponse, ProposeError> {
-        let written = tokio::time::timeout(WRITE_TIMEOUT, self.write(term, payload));
+        let written = tokio::time::timeout(WRITE_TIMEOUT, async {
+            let _place = self.proposals.untimed_window.acquire().await;
+            self.write(term, payload, Vec::new()).await
+        });
         written.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
@@ -434,7 +419,7 @@ impl ReplicatedLog for Group {
         payload: Payload,
         commands: Vec<Bytes>,
     ) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
-        let written = self.write_spliced(term, payload, commands);
+        let written = self.write(term, payload, commands);
         Box::pin(async move {
             match written.await? {
                 ApplyResponse::Entry(applied) => Ok(applied),

@@ -43,7 +43,7 @@ use crate::{
     server::RaftService,
     state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
     storage::{env::IoEnv, log_store::RecoveredLog, run_blocking},
-    transport::peers::MESSAGE_MAX,
+    transport::{peers::MESSAGE_MAX, runtime},
 };
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, Verdict};
 use futures_util::{
@@ -63,7 +63,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{runtime::Handle, sync::watch, task::JoinSet};
 use tracing::Instrument as _;
 
 /// How long a read waits for a quorum, or for the requested version, on a LAN.
@@ -114,6 +114,7 @@ impl HostInner {
 
 /// `ReadIndex` barrier: confirms that this replica leads and has applied every entry committed before the call.
 async fn read_barrier(group: &Group) -> Result<(), ReadError> {
+    crate::metrics::read_index();
     group.read_index(READ_TIMEOUT).await.map_err(|hint| match hint {
         Some(hint) => ReadError::NotLeader { hint: Some(hint) },
         None => ReadError::Unavailable,
@@ -158,6 +159,15 @@ impl Host {
         Host::open_in(options, IoEnv::real()).await
     }
 
+    /// Like `open`, but all of the host's tasks and peer connections run on `runtime` instead of the caller's.
+    ///
+    /// # Errors
+    /// If the data directory is locked, unreadable or corrupt.
+    #[erased::boxed]
+    pub async fn open_on(runtime: &Handle, options: Options) -> Result<Host, OpenError> {
+        runtime::within(runtime, Host::open(options)).await
+    }
+
     /// Like `open`, in a real or simulated environment.
     ///
     /// # Errors
@@ -199,6 +209,12 @@ impl Host {
     #[must_use]
     pub fn health_problems(&self) -> watch::Receiver<BTreeSet<HealthProblem>> {
         self.inner.health.subscribe()
+    }
+
+    /// How long the host's runnable tasks currently wait for a thread.
+    #[must_use]
+    pub fn scheduler_lag(&self) -> Duration {
+        self.inner.liveness.scheduler_lag()
     }
 
     /// This node's clock skew relative to its peers.

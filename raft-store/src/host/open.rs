@@ -43,7 +43,7 @@ use crate::{
         snapshot::SnapshotDir,
         wal::{self, RecordVisitor, Wal, WalError},
     },
-    transport::peers::PeerConnections,
+    transport::{peers::PeerConnections, runtime},
     types::ReplicaNode,
 };
 use erased::JoinSetExt as _;
@@ -407,12 +407,14 @@ fn bootstrap_error(inner: &HostInner, source: io::Error) -> OpenError {
     OpenError::Io { what, source }
 }
 
+/// Opens a restored replica of shard 0. An operator's request calls this, from another runtime.
+pub(super) async fn reopen_meta(inner: &Arc<HostInner>, me: u64) -> Result<(), OpenError> {
+    let opening = Box::pin(open_meta(inner, me, BTreeMap::new()));
+    runtime::within(&inner.context.peers.runtime, opening).await
+}
+
 /// Opens the replica of shard 0 and starts the tasks that depend on it.
-pub(super) async fn open_meta(
-    inner: &Arc<HostInner>,
-    me: u64,
-    members: BTreeMap<u64, ReplicaNode>,
-) -> Result<(), OpenError> {
+async fn open_meta(inner: &Arc<HostInner>, me: u64, members: BTreeMap<u64, ReplicaNode>) -> Result<(), OpenError> {
     let options = &inner.options;
     if let Some(reason) = inner.wal_corruption(ShardId::META, ReplicaId(me)) {
         return Err(OpenError::Corrupt(format!(

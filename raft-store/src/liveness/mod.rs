@@ -32,8 +32,9 @@
 //!
 //! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
 //!
-//! Sans-IO modules decide: `failure_detector`, `election_timer` and `leader_balancer`.
+//! Sans-IO modules decide: `failure_detector`, `election_timer`, `leader_balancer` and `delay`.
 
+mod delay;
 pub(crate) mod election_timer;
 pub(crate) mod failure_detector;
 mod leader_balancer;
@@ -48,8 +49,10 @@ use crate::{
     metrics,
     proposer::ProposerHandle,
     state::cluster_version::{self, ClusterVersion},
+    storage::wal::Wal,
     transport::{peers::PeerConnections, round_trips::Distance},
 };
+use delay::DelayMeter;
 use election_timer::TimerOptions;
 use failure_detector::{FailureDetector, HeartbeatStatus, PeerLiveness};
 use leader_balancer::BalancerOptions;
@@ -94,6 +97,10 @@ pub(crate) struct NodeLiveness {
     /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
     next_ms: AtomicU32,
     wakeups: watch::Sender<u64>,
+    wal: Wal,
+    delay: Mutex<DelayMeter>,
+    /// The delay in each peer's latest heartbeat.
+    peer_delays_ms: Mutex<BTreeMap<NodeId, u32>>,
 }
 
 impl NodeLiveness {
@@ -120,6 +127,9 @@ impl NodeLiveness {
             leaving: AtomicBool::new(false),
             next_ms: AtomicU32::new(0),
             wakeups: context.wakeups.clone(),
+            wal: context.wal.clone(),
+            delay: Mutex::default(),
+            peer_delays_ms: Mutex::default(),
         }
     }
 
@@ -163,6 +173,22 @@ impl NodeLiveness {
             && matches!(detector.liveness(self.now(), node), PeerLiveness::Alive { .. })
     }
 
+    /// How long the host's runnable tasks currently wait for a thread.
+    pub(crate) fn scheduler_lag(&self) -> Duration {
+        self.delay.lock().scheduler_lag
+    }
+
+    /// Compares a peer's delay with this node's.
+    fn compare_delays(&self, node: NodeId, compare: fn(u32, u32) -> bool) -> bool {
+        let peer_ms = self.peer_delays_ms.lock().get(&node).copied().unwrap_or(0);
+        compare(peer_ms, self.delay.lock().delay_ms())
+    }
+
+    /// Whether a shard whose clock stalls here should move to `node`.
+    fn is_better_leader(&self, node: NodeId) -> bool {
+        self.can_lead(node) && self.compare_delays(node, delay::is_better)
+    }
+
     /// Whether the failure detector considers `node` alive.
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         matches!(
@@ -187,6 +213,7 @@ impl NodeLiveness {
             max_cluster_version: cluster_version::MAX_CLUSTER_VERSION,
             unhealthy: !self.is_healthy(),
             next_ms: self.next_ms.load(Ordering::Relaxed),
+            delay_ms: self.delay.lock().delay_ms(),
             ..pb::NodeHeartbeat::default()
         }
     }
@@ -275,6 +302,7 @@ impl NodeLiveness {
         {
             self.record_round_trip(node, sample_ms);
         }
+        self.peer_delays_ms.lock().insert(node, heartbeat.delay_ms);
         let status = HeartbeatStatus {
             incarnation: heartbeat.incarnation,
             leaving: heartbeat.leaving,

@@ -16,7 +16,7 @@
 //! `leader_balancer`.
 
 use super::{
-    NodeLiveness, Outbox,
+    NodeLiveness, Outbox, delay,
     election_timer::{ElectionTimer, TimerAction, TimerOptions},
     failure_detector::PeerLiveness,
     leader_balancer::{LeaderBalancer, MisplacedLeader},
@@ -124,8 +124,11 @@ pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Optio
             (false, true) => heartbeat * ANNOUNCING_MULTIPLIER,
             (false, false) => heartbeat / 2,
         };
+        let due = tokio::time::Instant::now() + interval;
         tokio::select! {
-            () = tokio::time::sleep(interval) => {}
+            () = tokio::time::sleep_until(due) => {
+                liveness.delay.lock().record(interval, due.elapsed(), liveness.wal.stall_duration());
+            }
             () = liveness.peers.ticker_wakeup().notified() => {}
             _ = wakeups.changed(), if ticker.quiesced => {}
         }
@@ -385,8 +388,8 @@ impl Ticker {
         }
     }
 
-    /// Transfers the leadership of shards whose clock stalls too often (see `clock::ClockOptions`).
-    /// `host::health_monitor` handles problems of the whole node.
+    /// Transfers the leadership of shards whose clock stalls too often (see `clock::ClockOptions`), if a better node
+    /// exists. `host::health_monitor` handles problems of the whole node.
     fn transfer_stalling_shards(&mut self, now: u64) {
         for tracked in self.replicas.values_mut() {
             let stalling = tracked
@@ -400,6 +403,13 @@ impl Ticker {
             if !stalling || in_backoff || !tracked.local.group.current_leadership().leading {
                 continue;
             }
+            if !tracked
+                .local
+                .group
+                .has_eligible_voter(|node| self.liveness.is_better_leader(node))
+            {
+                continue;
+            }
             tracked.last_stall_transfer = Some(now);
             tracing::info!(
                 shard = tracked.local.group.shard.0,
@@ -408,7 +418,7 @@ impl Ticker {
             let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
             erased::spawn(async move {
                 if local
-                    .transfer_leadership(None, |node| liveness.can_lead(node))
+                    .transfer_leadership(None, |node| liveness.is_better_leader(node))
                     .await
                     .is_ok()
                 {
@@ -454,6 +464,10 @@ impl Ticker {
             return;
         };
         if !tracked.local.group.current_leadership().leading || !liveness.can_lead(preferred) {
+            return;
+        }
+        // An operator's drain does not wait for the preferred node to recover.
+        if map.node_state(liveness.me) == NodeState::Active && liveness.compare_delays(preferred, delay::is_worse) {
             return;
         }
         let idle = liveness.is_idle(&tracked.local, wall);

@@ -3,3 +3,4 @@
 pub mod connector;
 pub(crate) mod peers;
 pub(crate) mod round_trips;
+pub(crate) mod runtime;

@@ -43,7 +43,10 @@ use std::{
     sync::atomic::AtomicU64,
     time::{Duration, Instant},
 };
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, mpsc, oneshot},
+};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
 
@@ -119,6 +122,8 @@ struct CachedChannel {
 pub(crate) struct PeerConnections {
     options: RaftOptions,
     connector: Connector,
+    /// The host's runtime, which runs every link and connection.
+    pub(crate) runtime: Handle,
     /// The rate limiter for all outgoing snapshots.
     pub(crate) snapshot_limiter: SnapshotRateLimiter,
     pub(crate) round_trips: RoundTrips,
@@ -141,6 +146,7 @@ impl PeerConnections {
             snapshot_limiter: SnapshotRateLimiter::new(options.snapshot_bytes_per_s),
             options,
             connector,
+            runtime: Handle::current(),
             round_trips: RoundTrips::default(),
             edge_round_trip_ms: AtomicU64::new(0),
             addresses: RwLock::default(),
@@ -248,6 +254,7 @@ impl PeerConnections {
         let mut heartbeats = self.heartbeats.lock();
         let link = heartbeats.entry(node).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
+            let _entered = self.runtime.enter();
             erased::spawn(run_heartbeat_stream(std::sync::Arc::downgrade(self), node, rx));
             tx
         });
@@ -258,6 +265,7 @@ impl PeerConnections {
         let mut links = self.links.lock();
         let link = links.entry((node, class)).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(self.options.link_queue.max(1));
+            let _entered = self.runtime.enter();
             // The task holds a weak reference, so it ends when the host drops `PeerConnections`.
             erased::spawn(run_link(std::sync::Arc::downgrade(self), node, class, rx));
             tx
@@ -284,6 +292,7 @@ impl PeerConnections {
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(keep_alive_timeout(distance))
             .keep_alive_while_idle(true);
+        let _entered = self.runtime.enter();
         let channel = self.connector.channel(node, &endpoint);
         let cached = CachedChannel {
             address,

@@ -1,1 +1,29 @@
-//! Admission control.
+//! Admission control for a node's requests, forwarded calls and jobs (`docs/design/overload.md`).
+//!
+//! ```text
+//!   HTTP request, WebSocket join, job --> local gate  --.   both have the number of slots that keeps
+//!   another node's call ----------------> remote gate --'   the scheduler lag at its target (`Controller`)
+//! ```
+//!
+//! A [`Gate`] gives its free slots to the highest [`Class`] first, and refuses a request that has waited too long. An
+//! admitted request runs as a [`Work`], which carries its class and deadline to other nodes. It can be refused there
+//! too, but only until its first write, so a refusal never has an effect.
+
+mod class;
+mod controller;
+mod fair_share;
+mod gate;
+mod keyed;
+pub mod metrics;
+mod retry_budget;
+mod scheduler;
+mod slot_limit;
+pub mod work;
+
+pub use class::Class;
+pub use controller::Controller;
+pub use fair_share::{FairShare, SharePermit};
+pub use gate::{Busy, Gate, Permit};
+pub use keyed::{KeyedGates, KeyedPermit};
+pub use retry_budget::RetryBudget;
+pub use work::Work;

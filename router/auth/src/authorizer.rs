@@ -263,7 +263,7 @@ impl Authorizer {
         let shard = self.routes.shard_of(id);
         let read = |node| self.accounts.account_command(node, shard, id, AccountOp::Read);
         // Boxed, so that the retry loop does not enlarge the future of every request.
-        let stored = Box::pin(self.routes.at_leader(shard, read)).await;
+        let stored = Box::pin(self.routes.read_at_leader(shard, read)).await;
         Ok(match stored.map_err(|_| unreadable_account())? {
             Ok(account) if account.ban_reason.is_some() => AccountStatus::Banned,
             // An erased account leaves a record without an issuer if it had lost a default role.

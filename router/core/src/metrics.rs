@@ -8,6 +8,10 @@ pub use commerce_core::metrics::TABLE as COMMERCE_TABLE;
 metric_table::declare! {
     pub const TABLE;
 
+    LEADER_CALLS: Counter = "rushroom_edge_leader_calls_total",
+        "Reads and writes at a shard's leader, other than auction commands";
+    LEADER_CALL_ATTEMPTS: Counter = "rushroom_edge_leader_call_attempts_total",
+        "Attempts of those calls, including redirects and retries";
     SOCKETS: Gauge = "rushroom_edge_sockets", "WebSockets open at this edge";
     CONNECTIONS: Counter = "rushroom_edge_connections_total",
         "HTTP connections by outcome (fate): accepted, turned_away (limit reached) or silent (no request in time)";
@@ -182,4 +186,12 @@ pub fn hls_overflow() {
 
 pub fn limited(kind: &'static str) {
     counter!(LIMITED, "kind" => kind).increment(1);
+}
+
+pub(crate) fn leader_call() {
+    counter!(LEADER_CALLS).increment(1);
+}
+
+pub(crate) fn leader_call_attempt() {
+    counter!(LEADER_CALL_ATTEMPTS).increment(1);
 }

@@ -2,6 +2,7 @@
 //!
 //! A handler names only its own feature's state, which `api::routes` passes to the handler's crate.
 
+use admission::Controller;
 use commerce::{Commerce, ports::Payments};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
@@ -87,6 +88,8 @@ use tokio::sync::{Semaphore, watch};
 /// The edge's dependencies.
 #[derive(Clone)]
 pub struct Ports {
+    /// The node's admission control.
+    pub admission: Controller,
     /// Replicated auctions.
     pub auctions: Arc<dyn Auctions>,
     /// Replicated accounts.
@@ -142,6 +145,7 @@ macro_rules! wire {
 
 /// The services that several features share.
 pub(crate) struct Services {
+    pub(crate) admission: Controller,
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) limits: Arc<RateLimits>,
@@ -223,6 +227,7 @@ impl Services {
         let verifier = ApiTokenVerifier::new(records.clone(), Box::new(move |peer| attempts.check_api_token(peer)));
         let tokens = Arc::new(Tokens::new(&options));
         Services {
+            admission: ports.admission.clone(),
             authorizer: wire!(Authorizer from ports(accounts): options, routes, tokens; api_tokens: verifier),
             tokens,
             providers: Arc::new(login::providers(&options.providers)),
@@ -305,7 +310,12 @@ fn public_pages_state(search: &Arc<SearchState>, show_directory: &Arc<ShowDirect
 
 fn video_state(services: &Services, ports: &Ports) -> Arc<VideoState> {
     wire!(VideoState from services(options, routes, limits, tokens, signer, authorizer, rooms) from ports(streams);
-        ice_servers: Arc::new(services.options.ice_servers.clone()).into())
+        ice_servers: Arc::new(services.options.ice_servers.clone()).into(), reserve: Default::default())
+}
+
+fn hls_state(services: &Services, ports: &Ports) -> Arc<HlsState> {
+    let (limits, rooms) = (services.limits.clone(), services.rooms.clone());
+    Arc::new(HlsState::new(&services.options, limits, rooms, ports.streams.clone()))
 }
 
 fn after_sale_state(services: &Services) -> Arc<AfterSaleState> {
@@ -332,7 +342,7 @@ fn socket_state(services: &Services, ports: &Ports, show_directory: &Arc<ShowDir
     let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
     wire!(SocketState
         from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, draining)
-        from ports(streams): live_updates, show_feeds;
+        from ports(streams, admission): live_updates, show_feeds;
         sockets: AtomicUsize::new(0), address_sockets: Mutex::default(),
         refusal_log: RateLimiter::new(6, 6, 1, false),
         bids: BidDispatcher::new(services.submitter.clone()))
@@ -369,11 +379,7 @@ impl AppState {
             export: wire!(ExportState from services(options, routes, accounts, auction_lists):
                 orders, search, history, social),
             extractors: extractor_state(&services),
-            hls: Arc::new(HlsState::new(
-                &services.options,
-                services.rooms.clone(),
-                ports.streams.clone(),
-            )),
+            hls: hls_state(&services, &ports),
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
@@ -421,7 +427,8 @@ impl AppState {
             Arc::downgrade(&services.commerce),
             sweep_interval,
         ));
-        let (jobs, mut draining) = (services.commerce.run_jobs(), services.draining.subscribe());
+        let jobs = services.commerce.run_jobs(services.admission.clone());
+        let mut draining = services.draining.subscribe();
         erased::spawn(async move {
             // Jobs continue while the edge drains. The channel closes when it is dropped.
             let dropped = async { while draining.changed().await.is_ok() {} };

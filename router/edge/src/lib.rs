@@ -22,6 +22,7 @@ mod edge;
 
 pub use self::api::{asyncapi, openapi};
 pub use ::api::BidderLevel;
+pub use admission;
 pub use app_state::Ports;
 pub use commerce::{Options as OrderOptions, ids::RoomId, ports::payments};
 pub use edge::{Edge, ServiceSecrets};

@@ -8,4 +8,5 @@ mod bad_input;
 mod deprecated_names;
 mod http;
 mod http_semantics;
+mod overload;
 mod proxies;

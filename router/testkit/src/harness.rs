@@ -65,6 +65,8 @@ impl TestEdge {
         let port = Arc::new(fake.clone());
         let recordings = FakeRecordings::default();
         let ports = Ports {
+            // Without the sampler, a slow machine does not change what a test sees.
+            admission: router::admission::Controller::new(100_000),
             payments: Arc::new(router::payments::Fake),
             webhooks: router::WebhookConfig::default(),
             redis: router::RedisState::default(),

@@ -1,5 +1,6 @@
 //! One node's ring of activity samples.
 
+use admission::Class;
 use placement::ShardId;
 use proto::cluster::v1 as pb;
 use router::BidStats;
@@ -17,6 +18,7 @@ pub(super) struct Reading {
     pub(super) bids: BidStats,
     pub(super) sockets: u64,
     pub(super) viewers: u64,
+    pub(super) refused: Vec<(Class, u64)>,
     /// The running total of each local replica.
     pub(super) stall_totals_ms: BTreeMap<ShardId, u64>,
 }
@@ -31,6 +33,7 @@ struct ShardSample {
 pub(super) struct History {
     samples: VecDeque<pb::ActivitySample>,
     shard_samples: VecDeque<ShardSample>,
+    refusals: VecDeque<Vec<(Class, u64)>>,
     stall_totals_ms: BTreeMap<ShardId, u64>,
 }
 
@@ -57,11 +60,13 @@ impl History {
         });
         let bids = reading.bids.by_shard;
         self.shard_samples.push_back(ShardSample { bids, stalls_ms });
+        self.refusals.push_back(reading.refused);
         if self.samples.len() > CAPACITY {
             self.samples.pop_front();
         }
         if self.shard_samples.len() > WINDOW {
             self.shard_samples.pop_front();
+            self.refusals.pop_front();
         }
     }
 
@@ -69,6 +74,15 @@ impl History {
     pub(super) fn latest(&self, count: usize) -> Vec<pb::ActivitySample> {
         let older = self.samples.len().saturating_sub(count);
         self.samples.iter().skip(older).cloned().collect()
+    }
+
+    /// The refusals over the window, by the name of their class.
+    pub(super) fn refused(&self) -> BTreeMap<String, u64> {
+        let mut totals = BTreeMap::new();
+        for (class, count) in self.refusals.iter().flatten() {
+            *totals.entry(class.name().to_owned()).or_default() += count;
+        }
+        totals
     }
 
     /// Each active shard's totals over the window. `live` counts the live auctions of the shards that this node leads.

@@ -7,6 +7,7 @@
 mod history;
 mod summary;
 
+use admission::Controller;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use history::{History, Reading};
@@ -35,6 +36,7 @@ pub struct ActivityMonitor {
     media: Option<Media>,
     peers: Arc<PeerPool>,
     roster: watch::Receiver<Arc<Roster>>,
+    admission: Controller,
     history: Mutex<History>,
 }
 
@@ -45,6 +47,7 @@ impl ActivityMonitor {
         media: Option<Media>,
         peers: Arc<PeerPool>,
         roster: watch::Receiver<Arc<Roster>>,
+        admission: Controller,
     ) -> Arc<ActivityMonitor> {
         Arc::new(ActivityMonitor {
             me,
@@ -52,6 +55,7 @@ impl ActivityMonitor {
             media,
             peers,
             roster,
+            admission,
             history: Mutex::default(),
         })
     }
@@ -66,6 +70,7 @@ impl ActivityMonitor {
                 bids: BidStats::take(),
                 sockets: edge.sockets() as u64,
                 viewers: self.media.as_ref().map_or(0, |media| media.viewer_load().used),
+                refused: admission::metrics::take_refusals(),
                 stall_totals_ms: self.host.as_ref().map(Host::stall_totals_ms).unwrap_or_default(),
             };
             self.history.lock().push(reading);
@@ -94,6 +99,8 @@ impl ActivityMonitor {
             samples: history.latest(seconds as usize),
             shards: history.shards(led.map(|group| (group.shard, group.live))),
             streams,
+            refused: history.refused().into_iter().collect(),
+            scheduler_lag_us: self.admission.scheduler_lag().as_micros() as u64,
         }
     }
 

@@ -64,9 +64,14 @@ fn per_second(count: u64) -> f64 {
 
 fn node(report: &pb::ActivityReport) -> api::NodeActivity {
     let bids: u64 = report.shards.iter().map(|shard| shard.bids).sum();
+    let refused = report.refused.iter();
     api::NodeActivity {
         id: report.node,
         bids_per_s: per_second(bids),
+        scheduler_lag_ms: report.scheduler_lag_us as f64 / 1_000.0,
+        refused_per_s: refused
+            .map(|(class, count)| (class.clone(), per_second(*count)))
+            .collect(),
     }
 }
 

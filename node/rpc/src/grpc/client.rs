@@ -2,7 +2,7 @@
 
 use super::clock::{ClockClient, PeerHealth};
 use super::command_stream::CommandStream;
-use super::propagation::clock::Clocked;
+use super::propagation::{clock::Clocked, priority};
 use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, convert};
 use archive::{Cursor, ListEntry, Record};
@@ -107,9 +107,7 @@ impl PeerClient {
     }
 
     pub(super) fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
-        request.set_timeout(self.limits.deadline);
-        request
+        priority::request(message, self.limits.deadline)
     }
 
     pub(super) fn port_error(&self, status: &Status) -> PortError {
@@ -124,6 +122,7 @@ impl PeerClient {
                 PortError::NotLeader { hint: hint.map(NodeId) }
             }
             Code::InvalidArgument | Code::ResourceExhausted | Code::PermissionDenied => {
+                priority::note_refusal(status);
                 PortError::Refused(Refusal::decode(status.message()))
             }
             _ => PortError::Unreachable(self.node.0),

@@ -26,7 +26,7 @@ mod hls;
 mod metered;
 mod peer_media;
 mod pool;
-mod propagation;
+pub(crate) mod propagation;
 mod server;
 mod subscriptions;
 #[cfg(test)]

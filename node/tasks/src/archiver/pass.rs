@@ -3,6 +3,7 @@
 //! An auction that is corrupt or that the archive rejects is skipped and retried periodically. The skipped ids are stored
 //! before each checkpoint, so the checkpoint advances and the next leader or process still retries them.
 
+use admission::{Class, Controller};
 use archive::{
     Archive, ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, INDEX_VERSION, Phase, Record, report_skipped,
     write_isolating,
@@ -85,6 +86,7 @@ pub(super) struct Pass<'a> {
     shard: u32,
     source: &'a dyn ShardSource,
     archive: &'a Archive,
+    admission: Controller,
     /// Cached copies of the archive's summaries.
     summaries: Cache<AuctionId, AuctionSummary>,
     /// Auctions whose latest state could not be archived.
@@ -103,11 +105,17 @@ fn checkpoint((epoch, settled): (u64, u64), at_ms: u64) -> Checkpoint {
 }
 
 impl<'a> Pass<'a> {
-    pub(super) fn new(shard: u32, source: &'a dyn ShardSource, archive: &'a Archive) -> Pass<'a> {
+    pub(super) fn new(
+        shard: u32,
+        source: &'a dyn ShardSource,
+        archive: &'a Archive,
+        admission: Controller,
+    ) -> Pass<'a> {
         Pass {
             shard,
             source,
             archive,
+            admission,
             summaries: Cache::new(MAX_CACHED_SUMMARIES),
             skipped: BTreeSet::new(),
             skipped_record: Record {
@@ -210,6 +218,7 @@ impl<'a> Pass<'a> {
         for some in auctions.chunks(CONCURRENT_AUCTIONS) {
             let mut left: Vec<AuctionId> = some.to_vec();
             while !left.is_empty() {
+                let _slot = self.admission.admit_job(Class::Background).await;
                 left = self.write_pages(left).await?;
             }
         }

@@ -88,7 +88,10 @@ impl FakeShard {
     }
 
     async fn pass(&self) -> PassError {
-        Pass::new(SHARD, self, &self.archive).run(|| ()).await.unwrap_err()
+        Pass::new(SHARD, self, &self.archive, admission::Controller::new(1))
+            .run(|| ())
+            .await
+            .unwrap_err()
     }
 
     /// Runs a new pass for as long as `script` takes. The paused clock advances only while the pass is idle.

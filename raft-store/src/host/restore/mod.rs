@@ -40,7 +40,6 @@ use crate::{
     },
     state::{LostAuctions, ReplicatedState, cluster_version},
     storage::{log_store::RecoveredLog, run_blocking},
-    types::ReplicaNode,
 };
 use bytes::Bytes;
 use error::io;
@@ -490,7 +489,7 @@ impl Host {
         let log = done.as_ref().map_or(before, |(log, _)| log.clone());
         inner.closed_logs.lock().insert(ShardId::META.0, log);
         // Reopen in either case: the new replica on success, otherwise the old one.
-        open::open_meta(inner, replica.0, BTreeMap::<u64, ReplicaNode>::new())
+        open::reopen_meta(inner, replica.0)
             .await
             .map_err(|error| RecoveryError::Disk(error.to_string()))?;
         done?;

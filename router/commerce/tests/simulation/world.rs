@@ -369,7 +369,9 @@ impl World {
             ..Options::default()
         };
         self.state().nodes[node].commerce = Some(Arc::new(Commerce::new(options, ports, |_| {})));
-        self.spawn_on(node, None, |commerce| commerce.run_jobs());
+        self.spawn_on(node, None, |commerce| {
+            commerce.run_jobs(admission::Controller::new(1_000))
+        });
     }
 
     /// Runs a task that ends if the node crashes.

@@ -2,7 +2,7 @@
 
 use crate::{
     ports::{Accounts, Freshness, Orders, Records},
-    routing::{RouteError, ShardRouter},
+    routing::{RouteError, ShardRouter, account_effect},
 };
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, Id, Reason, Verdict};
@@ -48,7 +48,9 @@ impl RoutedCluster {
 
     async fn record_request(&self, shard: ShardId, request: RecordRequest) -> Result<RecordReply> {
         let call = |node| self.records.record_request(node, shard, request.clone());
-        self.routes.at_leader(shard, call).await.map_err(to_error)
+        let has_effect: fn(&RecordReply) -> bool = |reply| reply.committed;
+        let has_effect = matches!(request, RecordRequest::Commit(_)).then_some(has_effect);
+        self.routes.call_leader(shard, has_effect, call).await.map_err(to_error)
     }
 }
 
@@ -80,7 +82,9 @@ impl Cluster for RoutedCluster {
     async fn forward(&self, partition: &Id, request: Bytes) -> Result<Option<Bytes>> {
         let shard = self.shard_of(partition);
         let call = |node| self.records.forward_operation(node, shard, request.clone());
-        self.routes.at_leader(shard, call).await.map_err(to_error)
+        // Without a response, this node leads and has yet to run the operation.
+        let response = self.routes.call_leader(shard, Some(Option::is_some), call);
+        response.await.map_err(to_error)
     }
 
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
@@ -131,7 +135,7 @@ impl Cluster for RoutedCluster {
     async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>> {
         let shard = ShardId(shard);
         let call = |node| self.routes.auctions.closed_ids(node, shard, after, limit);
-        self.routes.at_leader(shard, call).await.map_err(to_error)
+        self.routes.read_at_leader(shard, call).await.map_err(to_error)
     }
 
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
@@ -142,7 +146,7 @@ impl Cluster for RoutedCluster {
     async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult> {
         let shard = self.routes.shard_of(auction);
         let call = |node| self.orders.order_command(node, shard, auction, None);
-        self.routes.at_leader(shard, call).await.map_err(to_error)
+        self.routes.read_at_leader(shard, call).await.map_err(to_error)
     }
 
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>> {
@@ -171,6 +175,7 @@ impl Cluster for RoutedCluster {
     async fn account(&self, account: &Id, op: AccountOp) -> Result<AccountResult> {
         let shard = self.routes.shard_of(account);
         let call = |node| self.accounts.account_command(node, shard, account, op.clone());
-        self.routes.at_leader(shard, call).await.map_err(to_error)
+        let response = self.routes.call_leader(shard, account_effect(&op), call);
+        response.await.map_err(to_error)
     }
 }

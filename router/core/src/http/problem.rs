@@ -148,6 +148,16 @@ impl From<&Verdict> for Problem {
     }
 }
 
+impl From<admission::Busy> for Problem {
+    fn from(busy: admission::Busy) -> Problem {
+        Problem {
+            retry_after_ms: Some(busy.retry_after_ms),
+            retry_after_s: Some(busy.retry_after_ms.div_ceil(1000)),
+            ..Problem::edge(EdgeCode::Busy)
+        }
+    }
+}
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         crate::metrics::problem(self.code);

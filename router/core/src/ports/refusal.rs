@@ -18,6 +18,9 @@ pub enum Refusal {
     /// The chat message contains a banned word.
     #[error("word")]
     BannedWord,
+    /// The node's admission control refused the call, which had no effect.
+    #[error("overloaded")]
+    Overloaded,
     /// An SFU refused, with a description for the client.
     #[error("{code}: {detail}", code = .kind.code())]
     Media {
@@ -86,7 +89,12 @@ impl Refusal {
         }
         let reasons = Reason::ALL.iter().copied().map(Refusal::Reason);
         reasons
-            .chain([Refusal::SlowMode, Refusal::Muted, Refusal::BannedWord])
+            .chain([
+                Refusal::SlowMode,
+                Refusal::Muted,
+                Refusal::BannedWord,
+                Refusal::Overloaded,
+            ])
             .find(|known| known.to_string() == text)
             .unwrap_or_else(|| Refusal::Other(text.to_owned()))
     }

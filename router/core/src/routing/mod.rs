@@ -14,10 +14,11 @@
 //!      '--deadline--> Timeout if it may have been applied, otherwise Unavailable
 //! ```
 
-pub mod admission;
+pub mod bid_queue;
 pub mod changes;
 mod distance;
 mod edges;
+mod leader_calls;
 mod retry;
 
 use crate::{
@@ -25,7 +26,9 @@ use crate::{
     metrics,
     ports::{Auctions, ClusterMapSource, Freshness, OutgoingCommand, PortError, Refusal, ShardClocks},
 };
+use admission::RetryBudget;
 use auction::{AuctionId, AuctionView, Command, Event, Reason, Reply, Verdict};
+pub use leader_calls::account_effect;
 use parking_lot::RwLock;
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 pub use retry::RouteError;
@@ -67,6 +70,7 @@ pub struct ShardRouter {
     pub request_timeout: Duration,
     deadline: Duration,
     leaders: RwLock<BTreeMap<ShardId, CachedLeader>>,
+    retry_budget: RetryBudget,
 }
 
 /// The node that last served a shard, and the leader that the port reported at that time. A different report is newer
@@ -94,6 +98,7 @@ impl ShardRouter {
             request_timeout,
             deadline,
             leaders: RwLock::default(),
+            retry_budget: RetryBudget::default(),
         }
     }
 
@@ -198,9 +203,10 @@ impl ShardRouter {
         first_reply: Option<Reply>,
         command: &OutgoingCommand,
     ) -> Result<Verdict, RouteError> {
+        admission::work::stop_shedding();
         let shard = route.shard;
         let verdict = self
-            .run_with_retries(route, first_reply, |node, epoch| {
+            .run_with_retries(route, RequestKind::Command, first_reply, |node, epoch| {
                 let command = command.clone();
                 async move {
                     Attempt::<std::convert::Infallible>::Reply(self.auctions.submit(node, shard, epoch, command).await)
@@ -239,7 +245,7 @@ impl ShardRouter {
                 }
             }
         }
-        self.at_leader(shard, |node| {
+        self.read_at_leader(shard, |node| {
             self.auctions.read(node, shard, auction, Freshness::Linearizable)
         })
         .await
@@ -296,48 +302,14 @@ impl ShardRouter {
     #[erased::boxed]
     pub async fn standing(&self, auction: &AuctionId, bidder: &auction::Id) -> Result<auction::Standing, RouteError> {
         let shard = self.shard_of(auction);
-        self.at_leader(shard, |node| self.auctions.standing(node, shard, auction, bidder))
+        self.read_at_leader(shard, |node| self.auctions.standing(node, shard, auction, bidder))
             .await
-    }
-
-    /// Sends a request to the shard's leader, retrying until the deadline.
-    pub async fn at_leader<T, F, Fut>(&self, shard: ShardId, request: F) -> Result<T, RouteError>
-    where
-        F: Fn(NodeId) -> Fut,
-        Fut: Future<Output = Result<T, PortError>>,
-    {
-        let outcome = self
-            .run_with_retries(self.route(shard)?, None, |node, _| {
-                let response = request(node);
-                async move {
-                    match response.await {
-                        Ok(value) => Attempt::Final(Ok(value)),
-                        Err(PortError::NotLeader { hint }) => Attempt::Reply(Reply::NotLeader {
-                            hint: hint.map(|h| h.0),
-                            term: 0,
-                        }),
-                        Err(PortError::Unreachable(_)) => Attempt::Reply(Reply::Unknown),
-                        Err(PortError::NotFound) => Attempt::Final(Err(RouteError::NotFound)),
-                        Err(PortError::Refused(Refusal::Reason(Reason::Lost))) => Attempt::Final(Err(RouteError::Lost)),
-                        // A transient refusal, such as no quorum or an index not yet applied.
-                        Err(PortError::Refused(why)) => {
-                            tracing::debug!(node = node.0, %why, "the leader refused a request");
-                            Attempt::Reply(Reply::NotExecuted)
-                        }
-                    }
-                }
-            })
-            .await;
-        match outcome {
-            Ok(Outcome::Other(response)) => response,
-            // These requests have no verdict, so an unknown outcome is reported as unavailable.
-            Ok(Outcome::Verdict(_)) | Err(_) => Err(RouteError::Unavailable),
-        }
     }
 
     async fn run_with_retries<T, F, Fut>(
         &self,
         route: Route,
+        kind: RequestKind,
         mut first_reply: Option<Reply>,
         request: F,
     ) -> Result<Outcome<T>, RouteError>
@@ -350,7 +322,7 @@ impl ShardRouter {
         loop {
             let attempt = match first_reply.take() {
                 Some(reply) => Attempt::Reply(reply),
-                None => self.attempt(shard, node, request(node, epoch)).await,
+                None => self.attempt(shard, node, kind, request(node, epoch)).await,
             };
             let reply = match attempt {
                 Attempt::Final(response) => {
@@ -373,9 +345,13 @@ impl ShardRouter {
                 epoch = map.epoch;
                 retry.replicas(replicas(&map, shard));
             }
+            let is_redirect = matches!(reply, Reply::NotLeader { .. });
             match retry.next(reply, self.clocks.leader(shard), started.elapsed().as_millis() as u64) {
                 Step::Done(verdict) => return Ok(Outcome::Verdict(verdict)),
                 Step::GiveUp(why) => return Err(why),
+                Step::Send { .. } if kind == RequestKind::Call && !is_redirect && !self.may_retry(shard, node) => {
+                    return Err(RouteError::Unavailable);
+                }
                 Step::Send { node: next, after_ms } => {
                     node = next;
                     if after_ms > 0
@@ -392,13 +368,24 @@ impl ShardRouter {
 
     /// Waits for one response. Gives up on timeout or when another leader is known, because a frozen node never
     /// responds while the auction's clock runs on at the new leader.
-    async fn attempt<T>(&self, shard: ShardId, node: NodeId, response: impl Future<Output = Attempt<T>>) -> Attempt<T> {
+    async fn attempt<T>(
+        &self,
+        shard: ShardId,
+        node: NodeId,
+        kind: RequestKind,
+        response: impl Future<Output = Attempt<T>>,
+    ) -> Attempt<T> {
         let before = self.clocks.leader(shard);
         let began = Instant::now();
         tokio::pin!(response);
         loop {
             match time::timeout(ATTEMPT_CHECK_INTERVAL.min(self.request_timeout), &mut response).await {
                 Ok(response) => return response,
+                // A retry would only join the back of the same queue.
+                Err(_)
+                    if kind == RequestKind::Call
+                        && began.elapsed() < self.deadline
+                        && self.is_live_leader(shard, node) => {}
                 Err(_) if self.should_give_up(shard, node, before, began.elapsed()) => {
                     return Attempt::Reply(Reply::Unknown);
                 }
@@ -440,6 +427,14 @@ impl ShardRouter {
         let newer = map.wait_for(|m| m.epoch >= epoch);
         let _ = time::timeout(Duration::from_millis(200), newer).await;
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestKind {
+    /// An auction command. The leader recognizes a retry, which keeps the original's place.
+    Command,
+    /// Any other request, which the leader executes again.
+    Call,
 }
 
 enum Attempt<T> {

@@ -1,12 +1,14 @@
-//! Builds the router from the route table, and holds the middleware common to all routes: request timeout, rate limit
-//! headers, CORS and security headers.
+//! Builds the router from the route table, and holds the middleware common to all routes: admission control, request
+//! timeout, rate limit headers, CORS and security headers.
 //!
 //! Responses allow any origin. This is safe because only bearer tokens authorize requests, never cookies. It lets a
 //! page served by one node fail over to another.
 
+mod admit;
 mod asyncapi;
 mod deprecated;
 mod openapi;
+mod priorities;
 mod problem_catalog;
 mod routes;
 mod tags;
@@ -62,7 +64,8 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .layer(middleware::from_fn_with_state(state.clone(), request_timeout))
         .layer(middleware::from_fn(rate_limit_headers))
         .merge(untimed)
-        .layer(middleware::from_fn_with_state(state, common_headers))
+        .layer(middleware::from_fn_with_state(state.clone(), common_headers))
+        .layer(middleware::from_fn_with_state(state, admit::admit))
 }
 
 /// Routes that are not API operations: the descriptions themselves, the site's stylesheet, and the pages whose links

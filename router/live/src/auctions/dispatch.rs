@@ -21,7 +21,7 @@ use router_core::{
     ports::OutgoingCommand,
     routing::{
         ATTEMPT_CHECK_INTERVAL, Route,
-        admission::{Admission, Permit, QueuedBid},
+        bid_queue::{Admission, Permit, QueuedBid},
     },
 };
 use std::{

@@ -5,6 +5,7 @@
 //! `dispatch` runs the same steps for a WebSocket's bids, without a future.
 
 use crate::room::Rooms;
+use admission::Busy;
 use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict, rules::RULES_V3};
 use placement::ShardId;
 use router_core::{
@@ -14,7 +15,7 @@ use router_core::{
     options::Options,
     routing::{
         ShardRouter,
-        admission::{Admission, AdmissionControl, Busy},
+        bid_queue::{Admission, AdmissionControl},
     },
 };
 use router_services::{account_store::AccountStore, webhooks::Webhooks};
@@ -197,7 +198,7 @@ impl CommandSubmitter {
         }
     }
 
-    /// Runs admission control for a bid. See [`router_core::routing::admission`].
+    /// Runs admission control for a bid. See [`router_core::routing::bid_queue`].
     pub(super) fn admit(&self, shard: ShardId, bid: &Command) -> Result<Admission, Problem> {
         let credit = match self.routes.auctions.admission_credit(shard) {
             Some(granted) => {
@@ -209,7 +210,9 @@ impl CommandSubmitter {
         };
         let amount = bid_amount(&bid.action).unwrap_or(0);
         let rank = || self.admission.rank(&bid.auction, &bid.actor.id, amount, Instant::now());
-        self.admission.enter(shard, &bid.auction, rank, credit).map_err(shed)
+        self.admission
+            .enter(shard, &bid.auction, &bid.actor.id, rank, credit)
+            .map_err(shed)
     }
 
     /// The shard time at which a command's id was first sent: the client's value capped at the current time, or the

@@ -3,6 +3,7 @@
 //! Unlike `SharedCache`, it fetches in a task of its own, because an origin holds a request for seconds and the client
 //! that started it may leave. It also never evicts a fetch in flight.
 
+use admission::{FairShare, SharePermit};
 use auction::AuctionId;
 use futures_util::{
     FutureExt,
@@ -16,14 +17,12 @@ use router_core::{
 };
 use std::{
     collections::{BTreeSet, HashMap},
+    net::IpAddr,
     panic::AssertUnwindSafe,
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 /// Longer than the 10 s for which an origin may hold a request.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(12);
@@ -75,14 +74,14 @@ enum Lookup {
     Cached(HlsFile),
     /// The fetch's task holds the permit.
     Started(Flight),
-    Joined(Flight, OwnedSemaphorePermit),
+    Joined(Flight, SharePermit),
 }
 
 pub(super) struct FileCache {
     entries: Mutex<Entries>,
     bytes_max: usize,
     /// One permit for each fetch, and one for each further request that waits for it.
-    held: Arc<Semaphore>,
+    held: FairShare,
 }
 
 impl FileCache {
@@ -90,19 +89,24 @@ impl FileCache {
         FileCache {
             entries: Mutex::default(),
             bytes_max,
-            held: Arc::new(Semaphore::new(held_max)),
+            held: FairShare::new(held_max),
         }
     }
 
     /// Returns a file from the cache, from a fetch in flight, or from `fetch`. Errors are shared but not cached.
-    /// Returns `Busy` instead of waiting if too many requests are held.
-    pub(super) async fn get<F>(self: &Arc<Self>, key: &FileKey, fetch: impl Fn() -> F) -> FetchResult
+    /// Returns `Busy` instead of waiting if too many requests are held, in all or for `client`.
+    pub(super) async fn get<F>(
+        self: &Arc<Self>,
+        key: &FileKey,
+        client: Option<IpAddr>,
+        fetch: impl Fn() -> F,
+    ) -> FetchResult
     where
         F: Future<Output = FetchResult> + Send + 'static,
     {
         let mut may_predate_request = true;
         loop {
-            let (source, result) = match self.look_up(key, &fetch) {
+            let (source, result) = match self.look_up(key, client, &fetch) {
                 Some(Lookup::Cached(file)) => ("cache", Ok(file)),
                 Some(Lookup::Started(flight)) => ("origin", flight.await),
                 Some(Lookup::Joined(flight, _permit)) => match flight.await {
@@ -121,7 +125,7 @@ impl FileCache {
     }
 
     /// `None` if the request would have to wait, and no permit is free.
-    fn look_up<F>(self: &Arc<Self>, key: &FileKey, fetch: impl FnOnce() -> F) -> Option<Lookup>
+    fn look_up<F>(self: &Arc<Self>, key: &FileKey, client: Option<IpAddr>, fetch: impl FnOnce() -> F) -> Option<Lookup>
     where
         F: Future<Output = FetchResult> + Send + 'static,
     {
@@ -130,7 +134,7 @@ impl FileCache {
         if let Some(file) = entries.files.get(key) {
             return Some(Lookup::Cached(file.clone()));
         }
-        let permit = self.held.clone().try_acquire_owned().ok()?;
+        let permit = self.held.try_acquire(client)?;
         if let Some(flight) = entries.flights.get(key) {
             return Some(Lookup::Joined(flight.clone(), permit));
         }
@@ -198,6 +202,10 @@ mod tests {
 
         /// The number of the fetch that served the request.
         async fn get(&self, file: &str) -> Result<u8, HlsError> {
+            self.get_as(None, file).await
+        }
+
+        async fn get_as(&self, client: Option<IpAddr>, file: &str) -> Result<u8, HlsError> {
             let key = FileKey {
                 auction: Id::parse("tea").unwrap(),
                 origin: NodeId(2),
@@ -212,7 +220,7 @@ mod tests {
                 let result = self.outcome.clone().map(|max_age| HlsFile { body, max_age });
                 sleep(self.delay).map(move |()| result)
             };
-            self.cache.get(&key, fetch).await.map(|file| file.body[0])
+            self.cache.get(&key, client, fetch).await.map(|file| file.body[0])
         }
 
         async fn get_all(&self, files: &[&str]) -> Vec<Result<u8, HlsError>> {
@@ -278,6 +286,16 @@ mod tests {
         let results = setup.get_all(&["a", "a", "a", "b", "cached"]).await;
         assert_eq!(results, [Ok(2), Ok(2), Err(HlsError::Busy), Err(HlsError::Busy), Ok(1)]);
         assert_eq!(setup.get_all(&["b", "c"]).await, [Ok(3), Ok(4)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_address_cannot_take_all_held_requests() {
+        let setup = Setup::new(8, 8);
+        let [greedy, other] = [1, 2].map(|n| Some(IpAddr::from([192, 0, 2, n])));
+        // It leaves at once, so that only its fetches hold the permits.
+        let shed = (0..20).filter_map(|n| setup.get_as(greedy, &n.to_string()).now_or_never());
+        assert_eq!(shed.count(), 16);
+        assert_eq!(setup.get_as(other, "a").await, Ok(5));
     }
 
     #[tokio::test(start_paused = true)]

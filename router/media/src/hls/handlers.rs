@@ -9,14 +9,14 @@ use axum::{
 };
 use router_core::{
     http::{
-        AuctionPath,
+        AuctionPath, Peer,
         problem::{EdgeCode, Problem, Problems},
         query,
     },
     metrics,
     ports::{HlsError, HlsFile, HlsRequest},
 };
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 /// Maximum length of a generation's or a file's name.
 const NAME_MAX: usize = 64;
@@ -82,6 +82,7 @@ fn is_playlist(name: &str) -> bool {
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), Problems<404, 409, 503>))]
 pub(crate) async fn index(
     State(state): State<Arc<HlsState>>,
+    Peer(peer): Peer,
     AuctionPath(auction): AuctionPath,
 ) -> Result<Response, Problem> {
     let request = HlsRequest {
@@ -89,7 +90,7 @@ pub(crate) async fn index(
         msn: None,
         part: None,
     };
-    serve(&state, auction, request).await
+    serve(&state, peer, auction, request).await
 }
 
 /// Get a media playlist, an initialization segment, a segment or a part of a live stream.
@@ -101,14 +102,16 @@ pub(crate) async fn index(
         Problems<400, 404, 409, 503>))]
 pub(crate) async fn file(
     State(state): State<Arc<HlsState>>,
+    Peer(peer): Peer,
     FileRequest(auction, request): FileRequest,
 ) -> Result<Response, Problem> {
-    serve(&state, auction, request).await
+    serve(&state, peer, auction, request).await
 }
 
 /// A denial is returned as a `Problem`, which like every response is `no-store` by default.
-async fn serve(state: &HlsState, auction: AuctionId, request: HlsRequest) -> Result<Response, Problem> {
-    let Ok(permit) = state.lookups.try_acquire() else {
+async fn serve(state: &HlsState, peer: IpAddr, auction: AuctionId, request: HlsRequest) -> Result<Response, Problem> {
+    let client = state.limits.rate_limit_key(peer);
+    let Some(permit) = state.lookups.try_acquire(client) else {
         metrics::hls_request("shed");
         return Ok(error_response(&HlsError::Busy));
     };
@@ -127,7 +130,7 @@ async fn serve(state: &HlsState, auction: AuctionId, request: HlsRequest) -> Res
         let (streams, key) = (state.streams.clone(), key.clone());
         async move { streams.hls(&key.auction, key.origin, key.request).await }
     };
-    Ok(match state.files.get(&key, fetch).await {
+    Ok(match state.files.get(&key, client, fetch).await {
         Ok(found) => file_response(&key.request.file, found),
         Err(error) => error_response(&error),
     })

@@ -1,19 +1,21 @@
 //! Serves Low-Latency HLS (`docs/design/hls.md`) from a stream's origin, to players or to a CDN.
 //!
 //! No request is authenticated, so every response may be shared, and only public streams are served. There is no rate
-//! limit per address, because a CDN sends everything from a few. The `cache` bounds the work instead.
+//! limit per address, because a CDN sends everything from a few. The `cache` bounds the work instead, and one
+//! address may hold at most half of the requests that wait.
 
 mod cache;
 pub(crate) mod handlers;
 
 use crate::video::whip_whep::authorize;
+use admission::FairShare;
 use auction::{AuctionId, AuctionView, rules::phase::Access};
 use cache::FileCache;
 use placement::NodeId;
+use router_auth::rate_limits::RateLimits;
 use router_core::{http::problem::Problem, options::Options, ports::Streams, util::shared_cache::SharedCache};
 use router_live::room::Rooms;
 use std::{sync::Arc, time::Duration};
-use tokio::sync::Semaphore;
 
 const CACHE_BYTES: usize = 64 << 20;
 /// Streams whose origin an edge remembers.
@@ -27,24 +29,26 @@ type StreamLookup = Result<Option<NodeId>, Problem>;
 
 /// State of the HLS endpoints.
 pub struct HlsState {
+    limits: Arc<RateLimits>,
     rooms: Arc<Rooms>,
     streams: Arc<dyn Streams>,
     origins: SharedCache<AuctionId, StreamLookup, Problem>,
     origin_ttl: Duration,
     /// One permit for each request in `public_origin`, which may wait for a shard's leader.
-    lookups: Semaphore,
+    lookups: FairShare,
     files: Arc<FileCache>,
 }
 
 impl HlsState {
-    pub fn new(options: &Options, rooms: Arc<Rooms>, streams: Arc<dyn Streams>) -> HlsState {
+    pub fn new(options: &Options, limits: Arc<RateLimits>, rooms: Arc<Rooms>, streams: Arc<dyn Streams>) -> HlsState {
         let held_max = options.connections_max.div_ceil(CONNECTIONS_PER_HELD_REQUEST);
         HlsState {
+            limits,
             rooms,
             streams,
             origins: SharedCache::new(ORIGINS_CAPACITY),
             origin_ttl: Duration::from_millis(options.list_cache_ms),
-            lookups: Semaphore::new(held_max),
+            lookups: FairShare::new(held_max),
             files: Arc::new(FileCache::new(CACHE_BYTES, held_max)),
         }
     }

@@ -3,6 +3,7 @@
 pub mod encoder;
 pub(crate) mod gateway;
 pub(crate) mod ice_session;
+pub mod reserve;
 pub mod stream_key;
 pub mod whip_whep;
 
@@ -26,6 +27,7 @@ pub struct VideoState {
     pub authorizer: Arc<Authorizer>,
     pub rooms: Arc<Rooms>,
     pub streams: Arc<dyn Streams>,
+    pub reserve: reserve::ReserveSessions,
     /// `options.ice_servers`, with the current secret.
     pub ice_servers: ArcSwap<IceServers>,
 }

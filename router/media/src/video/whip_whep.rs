@@ -6,7 +6,7 @@
 //!
 //! A spectator who can play HLS is refused when the SFUs near capacity, which reserves the rest for bidders.
 
-use super::{VideoState, ice_session};
+use super::{VideoState, ice_session, reserve::Client};
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
     rules::phase::{Access, check_access},
@@ -32,9 +32,10 @@ use router_core::{
     },
     metrics,
     ports::{Freshness, LayerLimit, MediaAnswer, MediaRefusal, PortError, Refusal},
-    util::time::wall_ms,
+    util::{ids::is_guest, time::wall_ms},
 };
 use std::{net::IpAddr, sync::Arc};
+use tokio::sync::OwnedMutexGuard;
 use tracing::{Instrument as _, field::Empty};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
@@ -156,21 +157,56 @@ async fn negotiate(
         streams.publish(auction, region.as_deref(), sdp).await
     } else {
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
-        let is_spectator = fallback.is_some() && user.is_none_or(|user| user.id != view.definition.seller);
-        if is_spectator && origin.is_some() && !streams.has_spare_capacity(region.as_deref()) {
-            metrics::hls_overflow();
-            return Err(Problem {
-                retry_after_s: Some(1),
-                ..Problem::edge(EdgeCode::Busy).with_detail("the remaining capacity is reserved for bidders; play HLS")
-            });
+        let is_seller = user.is_some_and(|user| user.id == view.definition.seller);
+        let mut reserved = None;
+        if !is_seller && !streams.has_spare_capacity(region.as_deref()) {
+            reserved = enter_reserve(state, user, peer, fallback.is_some() && origin.is_some()).await?;
         }
-        streams.watch(auction, origin, region.as_deref(), sdp).await
+        let answer = streams.watch(auction, origin, region.as_deref(), sdp).await;
+        if let (Ok(answer), Some(mut sessions)) = (&answer, reserved) {
+            sessions.push(answer.session.clone());
+        }
+        answer
     };
     let who = user.map_or("anyone", |user| user.id.as_str());
     let links = state.ice_servers.load().links(who, wall_ms() / 1_000);
     let mut response = answer(result.map_err(to_problem)?, links);
     response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
     Ok(response)
+}
+
+/// Decides whether a viewer may use the reserve. Returns their sessions in it, unless their address is exempt.
+async fn enter_reserve(
+    state: &VideoState,
+    user: Option<&User>,
+    peer: IpAddr,
+    can_play_hls: bool,
+) -> Result<Option<OwnedMutexGuard<Vec<String>>>, Problem> {
+    let refusal = || {
+        metrics::hls_overflow();
+        Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Busy).with_detail("the remaining capacity is reserved for bidders; play HLS")
+        }
+    };
+    if can_play_hls {
+        return Err(refusal());
+    }
+    let Some(address) = state.limits.rate_limit_key(peer) else {
+        return Ok(None);
+    };
+    let account = user.filter(|user| !is_guest(&user.id));
+    let client = account.map_or(Client::Address(address), |user| Client::Account(user.id.clone()));
+    let is_open = |session: String| async move {
+        let probe = state.streams.patch(&session, ice_session::probe_fragment("none")).await;
+        matches!(probe, Ok(_) | Err(PortError::Refused(_)))
+    };
+    state
+        .reserve
+        .claim(&client, is_open)
+        .await
+        .map(Some)
+        .ok_or_else(refusal)
 }
 
 /// Reads a non-empty, size-limited text body of the given content type.
@@ -217,11 +253,11 @@ pub(super) fn to_problem(error: PortError) -> Problem {
                 ..Problem::edge(code).with_detail(refusal.to_string())
             }
         }
-        PortError::Refused(refusal) => Problem::edge(EdgeCode::BadRequest).with_detail(refusal.to_string()),
-        PortError::Unreachable(_) | PortError::NotLeader { .. } => Problem {
+        PortError::Unreachable(_) | PortError::NotLeader { .. } | PortError::Refused(Refusal::Overloaded) => Problem {
             retry_after_s: Some(1),
             ..Problem::edge(EdgeCode::Unavailable)
         },
+        PortError::Refused(refusal) => Problem::edge(EdgeCode::BadRequest).with_detail(refusal.to_string()),
     }
 }
 

@@ -13,7 +13,7 @@ use router_auth::{User, rate_limits::RateLimits};
 use router_core::{
     http::problem::{EdgeCode, Problem},
     ports::Accounts,
-    routing::ShardRouter,
+    routing::{ShardRouter, account_effect},
 };
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl AccountStore {
     #[erased::boxed]
     pub async fn command(&self, account: &Id, command: account::AccountOp) -> Result<Arc<account::Account>, Problem> {
         let shard = self.routes.shard_of(account);
-        let response = self.routes.at_leader(shard, |node| {
+        let response = self.routes.call_leader(shard, account_effect(&command), |node| {
             let command = command.clone();
             async move { self.port.account_command(node, shard, account, command).await }
         });

@@ -1,7 +1,9 @@
 //! Accepts WebSocket connections: the origin check, connection limits and the upgrade.
 
 use super::{SocketState, serve, upgrade::Upgrade};
+use admission::Permit;
 use axum::{
+    Extension,
     body::Body,
     extract::{State, ws::rejection::WebSocketUpgradeRejection},
     http::{HeaderMap, HeaderValue, header},
@@ -35,6 +37,7 @@ struct Refusal<'a> {
 pub(crate) async fn connect(
     State(state): State<Arc<SocketState>>,
     Peer(peer): Peer,
+    slot: Option<Extension<Arc<Permit>>>,
     headers: HeaderMap,
     upgrade: Result<Upgrade, WebSocketUpgradeRejection>,
 ) -> Response {
@@ -57,7 +60,7 @@ pub(crate) async fn connect(
         return state.refusal("this edge has reached limits.sockets");
     }
     match upgrade {
-        Ok(upgrade) => accept(state, peer, upgrade),
+        Ok(upgrade) => accept(state, peer, upgrade, slot.map(|slot| slot.0)),
         Err(why) => Problem::edge(EdgeCode::BadRequest)
             .with_detail(why.body_text())
             .into_response(),
@@ -124,13 +127,13 @@ impl SocketState {
 }
 
 /// Upgrades to a WebSocket if the address's connection limit allows it.
-fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: Upgrade) -> Response {
+fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: Upgrade, slot: Option<Arc<Permit>>) -> Response {
     let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
         metrics::limited("socket");
         return Problem::rate(RETRY_AFTER_MS).into_response();
     };
     upgrade.on_upgrade(move |stream| async move {
-        serve(state, peer, stream).await;
+        serve(state, peer, stream, slot).await;
         drop(guard);
     })
 }

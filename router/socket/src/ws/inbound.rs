@@ -6,6 +6,7 @@ use super::{
     reply_queue::{InFlightGuard, Reply, ReplyQueue},
     shows::{self, JoinRole},
 };
+use admission::Class;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Reason, Verdict};
 use axum::extract::ws::Utf8Bytes;
 use commerce::ids::RoomId;
@@ -149,7 +150,15 @@ impl Session {
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let user = self.user.clone();
         let resume = lot.zip(from);
+        let upgrade_slot = self.upgrade_slot.take();
         tokio::spawn(async move {
+            let _slot = match upgrade_slot {
+                Some(slot) => slot,
+                None => match state.admission.admit(Class::Read).await {
+                    Ok(slot) => Arc::new(slot),
+                    Err(busy) => return refuse_join(&state, &replies, join, &a, busy.into()).await,
+                },
+            };
             let entered = if wants_show {
                 Box::pin(shows::enter_show(&state, &replies, join, &a, resume, accepts_deltas)).await
             } else {
@@ -314,11 +323,14 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
     tokio::spawn(async move {
         while let Some(QueuedChat { room, sender, message }) = waiting.recv().await {
             let id = message.id.clone();
-            if let Err(problem) = state
-                .chat
-                .post(&room, message, authorize_chat(&state, &room, sender))
-                .await
-            {
+            let post = async {
+                let _slot = state.admission.admit(Class::Read).await?;
+                state
+                    .chat
+                    .post(&room, message, authorize_chat(&state, &room, sender))
+                    .await
+            };
+            if let Err(problem) = post.await {
                 replies.push(encode(&ServerFrame::Problem {
                     problem,
                     a: Some(room.as_str()),

@@ -68,6 +68,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 /// State shared by all WebSocket sessions.
 pub struct SocketState {
+    pub admission: admission::Controller,
     pub options: Arc<Options>,
     pub routes: Arc<ShardRouter>,
     pub limits: Arc<RateLimits>,
@@ -133,8 +134,9 @@ enum Flow {
     Gone,
 }
 
-async fn serve(state: Arc<SocketState>, peer: IpAddr, stream: UpgradedStream) {
+async fn serve(state: Arc<SocketState>, peer: IpAddr, stream: UpgradedStream, slot: Option<Arc<admission::Permit>>) {
     let mut session = Session::new(state, peer, stream);
+    session.upgrade_slot = slot;
     session.greet();
     if let Some(close) = session.run().await {
         metrics::closed(close as u16);
@@ -172,6 +174,8 @@ struct Session {
     replies: Arc<ReplyQueue>,
     joined: Vec<Joined>,
     joins: u64,
+    /// The slot with which the upgrade was admitted. It also covers the first join.
+    upgrade_slot: Option<Arc<admission::Permit>>,
     watches: Vec<Watch>,
     /// Queue of the chat task, which is spawned on first use.
     chat_sender: Option<mpsc::Sender<inbound::QueuedChat>>,
@@ -203,6 +207,7 @@ impl Session {
             replies,
             joined: Vec::new(),
             joins: 0,
+            upgrade_slot: None,
             watches: Vec::new(),
             chat_sender: None,
             strikes: 0,

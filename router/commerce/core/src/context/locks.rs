@@ -1,9 +1,16 @@
 //! Queues a node's transactions by partition, so that they do not conflict with each other.
 
+use admission::{Busy, work};
 use auction::Id;
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, sync::Arc};
-use tokio::sync::OwnedMutexGuard;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{sync::OwnedMutexGuard, time::timeout};
+
+/// How long a request that has had no effect waits for its turn. Each node limits its own writers, so this is reached
+/// only when many nodes write to one partition.
+const WAIT_MAX: Duration = Duration::from_millis(800);
+/// The period over which the retries of refused requests are spread.
+const RETRY_SPREAD: Duration = Duration::from_secs(4);
 
 /// One lock for each partition that has a transaction running or waiting.
 #[derive(Default)]
@@ -17,7 +24,8 @@ pub(super) struct Turn<'a> {
 }
 
 impl PartitionLocks {
-    pub(super) async fn lock<'a>(&'a self, partition: &'a Id) -> Turn<'a> {
+    /// Waits for the partition. Nothing refuses the holder's calls, which would waste the wait of everyone behind it.
+    pub(super) async fn lock<'a>(&'a self, partition: &'a Id) -> Result<Turn<'a>, Busy> {
         // Created first, so that a cancelled wait cleans up too.
         let mut turn = Turn {
             locks: self,
@@ -25,8 +33,14 @@ impl PartitionLocks {
             guard: None,
         };
         let lock = self.0.lock().entry(partition.clone()).or_default().clone();
-        turn.guard = Some(lock.lock_owned().await);
-        turn
+        turn.guard = Some(match work::sheddable_class() {
+            Some(class) => timeout(WAIT_MAX, lock.lock_owned())
+                .await
+                .map_err(|_| Busy::new(class, RETRY_SPREAD))?,
+            None => lock.lock_owned().await,
+        });
+        work::stop_shedding();
+        Ok(turn)
     }
 }
 

@@ -19,6 +19,7 @@ use crate::{
     ports::Ports,
     records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
 };
+use admission::{Busy, KeyedGates, work};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
@@ -28,6 +29,10 @@ use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 use site::SiteCopy;
+
+/// The writes that one node's clients may have in flight to one partition. The leader runs them one at a time, so the
+/// rest wait here, where refusing them costs the leader nothing.
+const WRITES_PER_PARTITION: usize = 8;
 
 /// A transaction on one partition. Its JSON and that of its output cross between nodes, which may run different
 /// releases, so a new field needs a default. Register each operation in its feature's `register`.
@@ -75,6 +80,7 @@ pub struct Context {
     /// This node's copy of the site's settings.
     pub site: SiteCopy,
     locks: PartitionLocks,
+    writers: KeyedGates,
 }
 
 impl Context {
@@ -93,6 +99,7 @@ impl Context {
             erasure_hook,
             site: SiteCopy::default(),
             locks: PartitionLocks::default(),
+            writers: KeyedGates::new(WRITES_PER_PARTITION),
         }
     }
 
@@ -110,6 +117,15 @@ impl Context {
 
     /// Runs an operation at the leader of its partition. After a transient error it may or may not have committed.
     pub async fn call<O: Operation>(&self, operation: &O) -> Result<O::Output> {
+        let _slot = match work::sheddable_class().filter(|_| !O::IS_READ_ONLY) {
+            Some(class) => Some(
+                self.writers
+                    .admit(operation.partition().as_str(), class)
+                    .await
+                    .map_err(shed)?,
+            ),
+            None => None,
+        };
         if self.has_outbox() {
             let request = serde_json::value::to_raw_value(operation).and_then(|input| {
                 let name = O::NAME.into();
@@ -130,7 +146,7 @@ impl Context {
             // A read queues only after a conflict, so that a stream of writes cannot starve it.
             let _turn = match (O::IS_READ_ONLY, attempt) {
                 (true, 0) => None,
-                _ => Some(self.locks.lock(partition).await),
+                _ => Some(self.locks.lock(partition).await.map_err(shed)?),
             };
             let mut tx = Transaction::begin(self, partition).await?;
             let result = operation.apply(&mut tx).await;
@@ -146,6 +162,12 @@ impl Context {
         }
         Err(contention())
     }
+}
+
+/// Reports a refusal to the request's admission control, which turns this error into a `busy` response.
+fn shed(busy: Busy) -> Error {
+    work::note_refusal(busy);
+    Error::Unavailable("too many transactions are waiting for this partition".into())
 }
 
 /// The error of a node that meets the work of cluster version 6 before it has learned of that version.

@@ -5,11 +5,12 @@
 
 use super::{JobAttempt, JobBody, JobOutcome};
 use crate::{context::Context, records::write};
+use admission::{Class, Controller};
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use marketplace::{
-    outbox::{JOB_KIND, due_and_body, queue_and_type},
+    outbox::{AUCTION_QUEUE, JOB_KIND, SHOW_PUBLISH_QUEUE, SHOW_STEP_QUEUE, due_and_body, queue_and_type},
     record::{Change, Record},
 };
 use parking_lot::Mutex;
@@ -38,6 +39,15 @@ pub type JobHandler = for<'a> fn(&'a Context, &'a str, JobAttempt<'a>) -> BoxFut
 
 /// A job's partition and record name.
 type JobId = (Id, String);
+
+/// The priority of a queue's jobs: that of the users who wait for them.
+fn class_of(queue: &str) -> Class {
+    match queue {
+        SHOW_STEP_QUEUE | SHOW_PUBLISH_QUEUE => Class::Command,
+        AUCTION_QUEUE | "orders" | "charges" => Class::Order,
+        _ => Class::Background,
+    }
+}
 
 /// Runs the due jobs of the shards that this node leads.
 pub struct JobRunner {
@@ -69,7 +79,7 @@ impl JobRunner {
 
     /// Runs jobs until the future is dropped, which also cancels those in progress.
     #[erased::boxed]
-    pub async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>, admission: Controller) {
         let mut changes = self.cx.ports.cluster.job_changes();
         let mut tasks: JoinSet<JobId> = JoinSet::new();
         let mut running: BTreeMap<String, BTreeSet<JobId>> = BTreeMap::new();
@@ -82,7 +92,7 @@ impl JobRunner {
             for job in due.jobs {
                 let queue = running.entry(queue_and_type(&job.name).0.into()).or_default();
                 if queue.len() < QUEUE_CONCURRENCY && queue.insert((job.partition.clone(), job.name.clone())) {
-                    tasks.spawn(self.clone().run_job(job));
+                    tasks.spawn(self.clone().run_job(job, admission.clone()));
                 }
             }
             let wait_ms = due.next_due_ms.map(|due_ms| due_ms.saturating_sub(now_ms));
@@ -103,12 +113,13 @@ impl JobRunner {
         }
     }
 
-    async fn run_job(self: Arc<Self>, job: Record) -> JobId {
+    async fn run_job(self: Arc<Self>, job: Record, admission: Controller) -> JobId {
         // A shard's outbox can be on before its leader learns the cluster version. Until then, the job's transactions
         // would drop the jobs that they schedule.
         while !self.cx.has_outbox() {
             sleep(VERSION_RECHECK).await;
         }
+        let permit = admission.admit_job(class_of(queue_and_type(&job.name).0)).await;
         let body: JobBody = serde_json::from_slice(due_and_body(&job.value).1).unwrap_or_default();
         let outcome = match self.attempt(&job, &body).await {
             Ok(outcome) => {
@@ -119,6 +130,7 @@ impl JobRunner {
         };
         if let Err(error) = self.store_outcome(&job, body, outcome).await {
             tracing::debug!(job = job.name, %error, "cannot store a job's outcome; it will run again");
+            drop(permit);
             sleep(UNRECORDED_PAUSE).await;
         }
         (job.partition, job.name)

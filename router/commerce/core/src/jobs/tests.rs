@@ -77,7 +77,11 @@ fn start(cluster: &Arc<MemoryCluster>) -> (Arc<Context>, Arc<JobRunner>, JoinHan
     let (cx, mut registry) = (cluster.context(), Registry::default());
     registry.job::<TestJob>();
     let runner = JobRunner::new(cx.clone(), registry.jobs);
-    (cx, runner.clone(), tokio::spawn(runner.run()))
+    (
+        cx,
+        runner.clone(),
+        tokio::spawn(runner.run(admission::Controller::new(1_000))),
+    )
 }
 
 /// The jobs that start within the next `ms` milliseconds, or have started since the last call.

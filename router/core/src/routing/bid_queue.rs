@@ -16,7 +16,8 @@
 //!
 //! **The highest amount goes first** within an auction, and displaces the lowest from a full queue, so that a crowd of
 //! lower bids cannot keep out the one that would win. Equal amounts keep their order of arrival. An amount
-//! that the shard will not accept costs nothing to send, so such a bid ranks last (`rank`).
+//! that the shard will not accept costs nothing to send, so such a bid ranks last (`rank`). So does any bid beyond a
+//! bidder's first two in the queue, which bounds what a bidder can displace before the shard has rejected them.
 //!
 //! **The retry delay grows with the rejection rate**, so that retries arrive at about `RETRIES_PER_S` however many
 //! bidders there are.
@@ -24,10 +25,8 @@
 //! Other commands bypass admission, so that a seller's pause never waits behind bids. A bid keeps its permit across
 //! retries.
 
-use crate::{
-    http::problem::{EdgeCode, Problem},
-    metrics,
-};
+use crate::metrics;
+use admission::{Busy, Class};
 use auction::{AuctionId, Id, Money, Reason, money::MONEY_MAX};
 use parking_lot::{Mutex, RwLock};
 use placement::ShardId;
@@ -48,14 +47,10 @@ const RETRIES_PER_S: f64 = 2_000.0;
 const RETRY_MS: (f64, f64) = (40.0, 2_000.0);
 /// How long a bidder ranks last in an auction after a rejection that a higher amount would not have avoided.
 const DEMOTION_TTL: Duration = Duration::from_secs(10);
+/// A bidder's waiting bids in one auction that rank by their amount. The second lets them raise the first.
+const RANKED_PER_BIDDER: usize = 2;
 /// Maximum remembered demotions.
 const DEMOTIONS_MAX: usize = 16_384;
-
-/// The bid was shed and was definitely not applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Busy {
-    pub retry_after_ms: u32,
-}
 
 /// Admission control for all shards.
 pub struct AdmissionControl {
@@ -98,6 +93,7 @@ impl AdmissionControl {
         &self,
         shard: ShardId,
         auction: &AuctionId,
+        bidder: &Id,
         rank: impl FnOnce() -> Money,
         credit: usize,
     ) -> Result<Admission, Busy> {
@@ -112,11 +108,12 @@ impl AdmissionControl {
                 metrics::admission_wait(Duration::ZERO);
                 return Ok(Admission::Granted(Permit { gate: Some(gate) }));
             }
-            let amount = rank();
+            let waiting = state.queues.get(auction).map_or(0, |queue| queue.count_of(bidder));
+            let amount = if waiting < RANKED_PER_BIDDER { rank() } else { 0 };
             if !state.has_room(auction) && !state.displace_lower(auction, amount) {
                 return Err(state.reject(Instant::now()));
             }
-            state.push(auction, amount)
+            state.push(auction, bidder, amount)
         };
         // The credit may have grown since the last dispatch.
         gate.dispatch();
@@ -155,8 +152,26 @@ struct ShardGate {
     state: Mutex<GateState>,
 }
 
-/// Waiting bids by amount and order of arrival. The first is sent next.
-type BidQueue = BTreeMap<(Reverse<Money>, u64), oneshot::Sender<Permit>>;
+/// One auction's waiting bids.
+#[derive(Default)]
+struct BidQueue {
+    /// By amount and order of arrival. The first is sent next.
+    bids: BTreeMap<(Reverse<Money>, u64), (Id, oneshot::Sender<Permit>)>,
+    counts: HashMap<Id, usize>,
+}
+
+impl BidQueue {
+    fn count_of(&self, bidder: &Id) -> usize {
+        self.counts.get(bidder).copied().unwrap_or(0)
+    }
+
+    fn uncount(&mut self, bidder: Id) {
+        match self.count_of(&bidder) {
+            0 | 1 => self.counts.remove(&bidder),
+            count => self.counts.insert(bidder, count - 1),
+        };
+    }
+}
 
 #[derive(Default)]
 struct GateState {
@@ -176,30 +191,40 @@ impl GateState {
     /// Queue space equals the credit, so a bid waits for about two round trips at most.
     fn has_room(&self, auction: &AuctionId) -> bool {
         let free = self.credit.saturating_sub(self.waiting).max(1);
-        let depth = self.queues.get(auction).map_or(0, BidQueue::len);
+        let depth = self.queues.get(auction).map_or(0, |queue| queue.bids.len());
         // The second condition bounds the total when many auctions each use their guaranteed slot.
         depth < free && self.waiting < self.credit * 2
     }
 
     /// Drops the auction's lowest waiting bid if it is below `amount`. The caller must then `push`.
     fn displace_lower(&mut self, auction: &AuctionId, amount: Money) -> bool {
-        let lowest = self.queues.get_mut(auction).and_then(BidQueue::last_entry);
-        let Some(lowest) = lowest.filter(|lowest| lowest.key().0 > Reverse(amount)) else {
+        let Some(queue) = self.queues.get_mut(auction) else {
             return false;
         };
-        lowest.remove();
+        let Some(lowest) = queue
+            .bids
+            .last_entry()
+            .filter(|lowest| lowest.key().0 > Reverse(amount))
+        else {
+            return false;
+        };
+        let (bidder, _) = lowest.remove();
+        queue.uncount(bidder);
         self.waiting -= 1;
         true
     }
 
-    fn push(&mut self, auction: &AuctionId, amount: Money) -> oneshot::Receiver<Permit> {
+    fn push(&mut self, auction: &AuctionId, bidder: &Id, amount: Money) -> oneshot::Receiver<Permit> {
         let (permit, waiter) = oneshot::channel();
         if !self.queues.contains_key(auction) {
             self.round_robin.push_back(auction.clone());
         }
         self.arrivals += 1;
         let queue = self.queues.entry(auction.clone()).or_default();
-        queue.insert((Reverse(amount), self.arrivals), permit);
+        queue
+            .bids
+            .insert((Reverse(amount), self.arrivals), (bidder.clone(), permit));
+        *queue.counts.entry(bidder.clone()).or_default() += 1;
         self.waiting += 1;
         waiter
     }
@@ -211,8 +236,11 @@ impl GateState {
         }
         let auction = self.round_robin.pop_front()?;
         let queue = self.queues.get_mut(&auction)?;
-        let next = queue.pop_first().map(|(_, waiter)| waiter);
-        if queue.is_empty() {
+        let next = queue.bids.pop_first().map(|(_, (bidder, waiter))| {
+            queue.uncount(bidder);
+            waiter
+        });
+        if queue.bids.is_empty() {
             self.queues.remove(&auction);
         } else {
             self.round_robin.push_back(auction);
@@ -229,6 +257,7 @@ impl GateState {
         self.rejections = self.rejections * (-elapsed.as_secs_f64()).exp() + 1.0;
         self.rejected_at = Some(now);
         let wait = (self.rejections / RETRIES_PER_S * 1e3).clamp(RETRY_MS.0, RETRY_MS.1);
+        admission::metrics::refused(Class::Bid);
         Busy {
             retry_after_ms: wait as u32,
         }
@@ -265,16 +294,6 @@ impl Drop for Permit {
     }
 }
 
-impl From<Busy> for Problem {
-    fn from(busy: Busy) -> Problem {
-        Problem {
-            retry_after_ms: Some(busy.retry_after_ms),
-            retry_after_s: Some(busy.retry_after_ms.div_ceil(1000)),
-            ..Problem::edge(EdgeCode::Busy)
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -295,7 +314,8 @@ mod tests {
             amount: Money,
             credit: usize,
         ) -> Result<Permit, Busy> {
-            match self.enter(shard, auction, || amount, credit)? {
+            let new_bidder = id(&format!("bidder-{}", rand::random::<u64>()));
+            match self.enter(shard, auction, &new_bidder, || amount, credit)? {
                 Admission::Granted(permit) => Ok(permit),
                 Admission::Queued(queued) => queued.wait().await,
             }
@@ -325,6 +345,21 @@ mod tests {
         assert!(waiter.as_mut().now_or_never().is_none());
         in_flight.pop();
         assert!(waiter.as_mut().now_or_never().unwrap().is_ok(), "a permit was released");
+    }
+
+    #[test]
+    fn one_bidders_high_bids_displace_at_most_two_others() {
+        let (gates, a) = (AdmissionControl::default(), id("a"));
+        let enter = |bidder: &str, amount: Money| gates.enter(SHARD, &a, &id(bidder), || amount, 20);
+        let _in_flight: Vec<_> = (0..20).map(|_| enter("early", 50)).collect();
+        let queued = |admission| match admission {
+            Ok(Admission::Queued(queued)) => Some(queued),
+            _ => None,
+        };
+        let honest: Vec<QueuedBid> = (0..).map_while(|n| queued(enter(&format!("b{n}"), 100))).collect();
+        let barred: Vec<QueuedBid> = (0..50).filter_map(|n| queued(enter("barred", 9_000 + n))).collect();
+        let displaced = honest.into_iter().filter_map(|bid| bid.wait().now_or_never());
+        assert_eq!((displaced.count(), barred.len()), (2, 2));
     }
 
     #[test]

@@ -3,6 +3,13 @@
 //! A service's generic plumbing is compiled in the crate that adds it. These are added here, in a fully optimised crate,
 //! and `rushroom-app` adds the operators' services.
 
+mod calls;
+mod connections;
+#[cfg(test)]
+mod tests;
+
+pub use connections::{ServerOptions, serve};
+
 use crate::adapters::ChatAdapter;
 use crate::grpc::{
     ChatsService, Clocked, CommerceService, GrpcLimits, Metered, PeerMediaService, PeerPool, ShardsService,
@@ -12,15 +19,9 @@ use proto::shard::v1::commerce_server::CommerceServer;
 use proto::shard::v1::peer_media_server::PeerMediaServer;
 use proto::shard::v1::shards_server::ShardsServer;
 use raft_store::Host;
-use rushroom_tls::{AuthzLayer, Incoming};
 use sfu::Media;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::oneshot;
 use tonic::service::RoutesBuilder;
-
-/// HTTP/2 stream window.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 
 /// Adds Raft, replica moves, and the services through which other nodes' edges reach this node's shards and chats.
 pub fn add_shard_services(routes: &mut RoutesBuilder, host: &Host, chats: ChatAdapter, limits: GrpcLimits) {
@@ -49,24 +50,4 @@ pub fn add_media_services(routes: &mut RoutesBuilder, peer_media: PeerMediaServi
     if let Some(media) = media {
         routes.add_service(media.relay_service());
     }
-}
-
-/// Serves gRPC until the sender is used or dropped.
-pub fn serve(routes: RoutesBuilder, incoming: Incoming) -> oneshot::Sender<()> {
-    let server = tonic::transport::Server::builder()
-        .layer(AuthzLayer)
-        .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        // Only frees the resources of vanished clients. Clients detect a dead connection with their own keepalive.
-        .http2_keepalive_interval(Some(Duration::from_secs(10)))
-        .http2_keepalive_timeout(Some(Duration::from_secs(5)))
-        .add_routes(routes.routes());
-    let (stop, stopped) = oneshot::channel::<()>();
-    erased::spawn(async move {
-        let stopped = async { stopped.await.unwrap_or_default() };
-        if let Err(error) = server.serve_with_incoming_shutdown(incoming, stopped).await {
-            tracing::error!(%error, "the gRPC server failed");
-        }
-    });
-    stop
 }

@@ -1,15 +1,18 @@
-//! Accepts gRPC connections, performs the TLS handshake, and passes them to tonic with the client's identity.
+//! Accepts gRPC connections, performs the TLS handshake, and passes them to the server with the client's identity.
 //!
 //! ```text
-//!   listener --accept--> handshake (at most `MAX_HANDSHAKES`, each within `HANDSHAKE_TIMEOUT`) --> queue --> tonic
+//!   listener --accept--> handshake (at most `MAX_HANDSHAKES`, each within `HANDSHAKE_TIMEOUT`) --> queue --> server
 //! ```
 //!
 //! Each handshake has its own task, so that a silent client does not block others. At the concurrency limit, new
 //! connections wait in the kernel's accept backlog.
 
+mod socket;
+
 use super::error::{self, TlsError};
 use super::lifetime::ConnectionDeadline;
 use super::{Identity, Tls};
+use socket::{MovableSocket, RuntimeSwitch};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -43,11 +46,12 @@ pub struct Caller {
 pub struct Conn {
     io: Io,
     caller: Caller,
+    pub switch: RuntimeSwitch,
 }
 
 enum Io {
-    Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>, ConnectionDeadline),
+    Plain(MovableSocket),
+    Tls(Box<TlsStream<MovableSocket>>, ConnectionDeadline),
 }
 
 impl Connected for Conn {
@@ -108,12 +112,15 @@ async fn establish(
     out: mpsc::Sender<Conn>,
     permit: OwnedSemaphorePermit,
 ) {
+    let switch = RuntimeSwitch::default();
+    let stream = MovableSocket::new(stream, switch.clone());
     let established = match tls {
         None => Ok(Conn {
             io: Io::Plain(stream),
             caller: Caller { identity: None },
+            switch,
         }),
-        Some(tls) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &tls)).await {
+        Some(tls) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, switch, &tls)).await {
             Ok(result) => result,
             Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "the handshake timed out")),
         },
@@ -134,7 +141,7 @@ async fn establish(
     drop(permit);
 }
 
-async fn handshake(stream: TcpStream, tls: &Tls) -> io::Result<Conn> {
+async fn handshake(stream: MovableSocket, switch: RuntimeSwitch, tls: &Tls) -> io::Result<Conn> {
     let ours = tls.current();
     let acceptor = TlsAcceptor::from(ours.server.clone());
     let stream = acceptor.accept(stream).await?;
@@ -148,6 +155,7 @@ async fn handshake(stream: TcpStream, tls: &Tls) -> io::Result<Conn> {
         caller: Caller {
             identity: Some(identity),
         },
+        switch,
     })
 }
 

@@ -1,0 +1,192 @@
+//! A gate: a semaphore with priorities, whose queues are bounded by waiting time. `scheduler` holds its policy.
+
+use crate::{
+    Class, metrics,
+    scheduler::{Kind, Scheduler, Slot, Ticket},
+};
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout},
+};
+
+/// The shortest retry delay, as a fraction of the longest.
+const RETRY_JITTER_MIN: f64 = 0.25;
+
+/// A refusal. The work has had no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Busy {
+    /// How long the client should wait before it retries.
+    pub retry_after_ms: u32,
+}
+
+impl Busy {
+    /// Counts a refusal, and chooses a random retry delay of at most `spread`.
+    #[must_use]
+    pub fn new(class: Class, spread: Duration) -> Busy {
+        metrics::refused(class);
+        let delay = spread.mul_f64(rand::random_range(RETRY_JITTER_MIN..=1.0));
+        Busy {
+            retry_after_ms: delay.as_millis() as u32,
+        }
+    }
+}
+
+/// A cheaply cloneable handle to a gate.
+#[derive(Clone)]
+pub struct Gate(Arc<Mutex<Scheduler<oneshot::Sender<Permit>>>>);
+
+/// A slot of a gate. Dropping it admits the next waiter.
+pub struct Permit {
+    gate: Gate,
+    slot: Slot,
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.gate.update(|scheduler| scheduler.release(self.slot));
+    }
+}
+
+/// A place in a queue, which is given up on drop.
+struct Waiter<'a> {
+    gate: &'a Gate,
+    ticket: Ticket,
+    granted: oneshot::Receiver<Permit>,
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.gate.0.lock().cancel(self.ticket);
+    }
+}
+
+enum Entry<'a> {
+    Admitted(Permit),
+    /// With the longest that a request may wait.
+    Queued(Waiter<'a>, Option<Duration>),
+}
+
+impl Gate {
+    /// A gate with this many slots.
+    #[must_use]
+    pub fn new(slots: usize) -> Gate {
+        Gate(Arc::new(Mutex::new(Scheduler::new(slots, Instant::now()))))
+    }
+
+    /// Waits for a slot for a request.
+    ///
+    /// # Errors
+    /// If none becomes free in time.
+    #[erased::boxed]
+    pub async fn admit(&self, class: Class) -> Result<Permit, Busy> {
+        let (mut waiter, wait_max) = match self.enter(class, Kind::Request) {
+            Entry::Admitted(permit) => return Ok(permit),
+            Entry::Queued(waiter, wait_max) => (waiter, wait_max),
+        };
+        if let Some(wait_max) = wait_max
+            && let Ok(Ok(permit)) = timeout(wait_max, &mut waiter.granted).await
+        {
+            return Ok(permit);
+        }
+        let spread = self.0.lock().refuse(class, Instant::now());
+        Err(Busy::new(class, spread))
+    }
+
+    /// Waits for a slot for a job, for as long as it takes. The caller must bound the number of jobs that wait.
+    #[erased::boxed]
+    pub async fn admit_job(&self, class: Class) -> Permit {
+        loop {
+            match self.enter(class, Kind::Job) {
+                Entry::Admitted(permit) => break permit,
+                Entry::Queued(mut waiter, _) => {
+                    if let Ok(permit) = (&mut waiter.granted).await {
+                        break permit;
+                    }
+                }
+            }
+        }
+    }
+
+    fn enter(&self, class: Class, kind: Kind) -> Entry<'_> {
+        let (now, mut scheduler) = (Instant::now(), self.0.lock());
+        if let Some(slot) = scheduler.try_acquire(class, kind, now) {
+            let gate = self.clone();
+            return Entry::Admitted(Permit { gate, slot });
+        }
+        let (wait_max, (sender, granted)) = (scheduler.wait_max(class, now), oneshot::channel());
+        let waiter = Waiter {
+            gate: self,
+            ticket: scheduler.enqueue(class, kind, sender),
+            granted,
+        };
+        Entry::Queued(waiter, wait_max)
+    }
+
+    /// Changes the scheduler, and then wakes every waiter that has a slot.
+    pub(crate) fn update<R>(&self, change: impl FnOnce(&mut Scheduler<oneshot::Sender<Permit>>) -> R) -> R {
+        let (now, mut scheduler) = (Instant::now(), self.0.lock());
+        let result = change(&mut scheduler);
+        let granted: Vec<_> = std::iter::from_fn(|| scheduler.next(now)).collect();
+        // A waiter that has just left returns its permit, whose drop takes the lock.
+        drop(scheduler);
+        for (waiter, slot) in granted {
+            let gate = self.clone();
+            drop(waiter.send(Permit { gate, slot }));
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::sleep;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_burst_that_fits_in_the_wait_is_served_whole() {
+        let gate = Gate::new(2);
+        let mut requests = tokio::task::JoinSet::new();
+        for _ in 0..100 {
+            let gate = gate.clone();
+            requests.spawn(async move {
+                let _permit = gate.admit(Class::Read).await?;
+                sleep(Duration::from_millis(10)).await;
+                Ok::<_, Busy>(())
+            });
+        }
+        assert!(requests.join_all().await.iter().all(Result::is_ok));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refusals_are_quick_and_jittered_once_a_request_has_timed_out() {
+        let gate = Gate::new(1);
+        let held = gate.admit(Class::Read).await.unwrap();
+        assert!(gate.admit(Class::Read).await.is_err());
+        let (began, mut delays) = (Instant::now(), std::collections::BTreeSet::new());
+        for _ in 0..10 {
+            delays.insert(gate.admit(Class::Read).await.err().unwrap().retry_after_ms);
+        }
+        assert!(began.elapsed() <= Duration::from_millis(10 * 51));
+        assert!(delays.len() > 5, "{delays:?}");
+        assert!(delays.iter().all(|ms| (250..=10_000).contains(ms)), "{delays:?}");
+        drop(held);
+        assert!(gate.admit(Class::Read).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_cancelled_waiter_leaks_neither_its_place_nor_a_slot() {
+        let gate = Gate::new(1);
+        let held = gate.admit(Class::Read).await.unwrap();
+        let (mut early, mut late) = (gate.admit(Class::Bid), gate.admit(Class::Bid));
+        assert!(timeout(Duration::ZERO, &mut early).await.is_err());
+        assert!(timeout(Duration::ZERO, &mut late).await.is_err());
+        drop(early);
+        // The slot goes to `late`, which leaves without taking it.
+        drop(held);
+        drop(late);
+        let state = gate.update(|scheduler| (scheduler.in_use(), scheduler.has_waiters()));
+        assert_eq!(state, (0, false));
+    }
+}

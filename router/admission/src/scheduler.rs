@@ -1,0 +1,339 @@
+//! The policy of a gate: which waiter gets a free slot, and how long a request may wait. It does no I/O.
+//!
+//! Priorities are strict, except that jobs keep a share of the slots. Each class queues first in, first out, until a
+//! request times out. The class is then *congested*: requests wait only briefly, and the newest goes first. This is
+//! CoDel with adaptive LIFO, as in "Fail at Scale" (Maurer, 2015), except that a standing queue is not congestion by
+//! itself. A burst that the node can serve within the longer wait is never refused.
+
+use crate::Class;
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::Instant;
+
+/// How long a request may wait in a class that is not congested.
+const WAIT_MAX: Duration = Duration::from_millis(800);
+/// How long a request may wait in a congested class.
+const CONGESTED_WAIT_MAX: Duration = Duration::from_millis(50);
+/// A class is congested for this long after a refusal.
+const CONGESTION_HOLD: Duration = Duration::from_millis(500);
+/// Bounds the memory of a class's waiters, whatever the arrival rate.
+const WAITERS_MAX: usize = 8_192;
+/// Jobs are guaranteed one in this many slots, and at least one.
+const SLOTS_PER_JOB_SLOT: usize = 4;
+/// The counts of admissions and refusals halve at this interval.
+const COUNTS_HALF_LIFE: Duration = Duration::from_secs(1);
+/// Bounds of the longest retry delay, in seconds.
+const RETRY_SPREAD_S: (f64, f64) = (1.0, 10.0);
+
+/// Whether a waiter can be refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Request,
+    /// Waits without a limit. Its runner bounds how many do.
+    Job,
+}
+
+/// A granted slot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Slot {
+    kind: Kind,
+    generation: u64,
+}
+
+/// Identifies a waiter.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Ticket {
+    class: Class,
+    arrival: u64,
+}
+
+/// The slots granted in one generation that are still held.
+#[derive(Clone, Copy, Default)]
+struct Held {
+    all: usize,
+    jobs: usize,
+}
+
+struct ClassQueue<T> {
+    /// By order of arrival.
+    requests: BTreeMap<u64, T>,
+    jobs: BTreeMap<u64, T>,
+    congested_until: Instant,
+    admitted: u32,
+    refused: u32,
+    halved_at: Instant,
+}
+
+impl<T> ClassQueue<T> {
+    fn is_empty(&self) -> bool {
+        self.requests.is_empty() && self.jobs.is_empty()
+    }
+
+    fn age_counts(&mut self, now: Instant) {
+        let halvings = (now - self.halved_at).as_millis() / COUNTS_HALF_LIFE.as_millis();
+        if halvings > 0 {
+            let shift = halvings.min(31) as u32;
+            (self.admitted, self.refused, self.halved_at) = (self.admitted >> shift, self.refused >> shift, now);
+        }
+    }
+
+    fn count_admission(&mut self, now: Instant) {
+        self.age_counts(now);
+        self.admitted += 1;
+    }
+
+    /// A job goes in its order of arrival even in a congested class, where newer requests would starve it.
+    fn pop(&mut self, now: Instant) -> Option<(Kind, T)> {
+        let oldest_request = self.requests.keys().next().copied().unwrap_or(u64::MAX);
+        if let Some(job) = self.jobs.first_entry().filter(|job| *job.key() < oldest_request) {
+            return Some((Kind::Job, job.remove()));
+        }
+        let (_, request) = if now < self.congested_until {
+            self.requests.pop_last()?
+        } else {
+            self.requests.pop_first()?
+        };
+        Some((Kind::Request, request))
+    }
+}
+
+/// The slots and the waiters of one gate. `T` wakes a waiter.
+pub(crate) struct Scheduler<T> {
+    pub(crate) slots: usize,
+    generation: u64,
+    current: Held,
+    previous: Held,
+    arrivals: u64,
+    queues: [ClassQueue<T>; Class::ALL.len()],
+}
+
+impl<T> Scheduler<T> {
+    pub(crate) fn new(slots: usize, now: Instant) -> Scheduler<T> {
+        Scheduler {
+            slots,
+            generation: 0,
+            current: Held::default(),
+            previous: Held::default(),
+            arrivals: 0,
+            queues: Class::ALL.map(|_| ClassQueue {
+                requests: BTreeMap::new(),
+                jobs: BTreeMap::new(),
+                congested_until: now,
+                admitted: 0,
+                refused: 0,
+                halved_at: now,
+            }),
+        }
+    }
+
+    pub(crate) fn in_use(&self) -> usize {
+        self.current.all + self.previous.all
+    }
+
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.queues.iter().any(|queue| !queue.is_empty())
+    }
+
+    fn is_below_job_share(&self) -> bool {
+        self.current.jobs + self.previous.jobs < (self.slots / SLOTS_PER_JOB_SLOT).max(1)
+    }
+
+    fn grant(&mut self, class: Class, kind: Kind, now: Instant) -> Slot {
+        self.queues[class as usize].count_admission(now);
+        self.current.all += 1;
+        self.current.jobs += usize::from(kind == Kind::Job);
+        let generation = self.generation;
+        Slot { kind, generation }
+    }
+
+    /// Takes a free slot. None is free while anyone waits, because the caller drains `next` after each change.
+    pub(crate) fn try_acquire(&mut self, class: Class, kind: Kind, now: Instant) -> Option<Slot> {
+        let is_free = self.in_use() < self.slots || kind == Kind::Job && self.is_below_job_share();
+        is_free.then(|| self.grant(class, kind, now))
+    }
+
+    /// How long a request that arrives now may wait, or `None` if its queue is full.
+    pub(crate) fn wait_max(&self, class: Class, now: Instant) -> Option<Duration> {
+        let queue = &self.queues[class as usize];
+        let is_congested = now < queue.congested_until;
+        (queue.requests.len() < WAITERS_MAX).then_some(if is_congested { CONGESTED_WAIT_MAX } else { WAIT_MAX })
+    }
+
+    pub(crate) fn enqueue(&mut self, class: Class, kind: Kind, waiter: T) -> Ticket {
+        self.arrivals += 1;
+        let (queue, arrival) = (&mut self.queues[class as usize], self.arrivals);
+        match kind {
+            Kind::Request => queue.requests.insert(arrival, waiter),
+            Kind::Job => queue.jobs.insert(arrival, waiter),
+        };
+        Ticket { class, arrival }
+    }
+
+    /// Removes a waiter. Returns `None` if it has been granted a slot.
+    pub(crate) fn cancel(&mut self, ticket: Ticket) -> Option<T> {
+        let queue = &mut self.queues[ticket.class as usize];
+        let request = queue.requests.remove(&ticket.arrival);
+        request.or_else(|| queue.jobs.remove(&ticket.arrival))
+    }
+
+    /// Records a refusal, and returns the period over which retries should be spread. It grows with the ratio of
+    /// refusals to admissions, so that a larger crowd does not retry more often in total.
+    pub(crate) fn refuse(&mut self, class: Class, now: Instant) -> Duration {
+        let queue = &mut self.queues[class as usize];
+        queue.age_counts(now);
+        queue.refused += 1;
+        queue.congested_until = now + CONGESTION_HOLD;
+        let ratio = f64::from(queue.refused) / f64::from(queue.admitted.max(1));
+        Duration::from_secs_f64(ratio.clamp(RETRY_SPREAD_S.0, RETRY_SPREAD_S.1))
+    }
+
+    /// Grants a slot to the next waiter, if one may have it.
+    pub(crate) fn next(&mut self, now: Instant) -> Option<(T, Slot)> {
+        if self.is_below_job_share() {
+            let oldest = |class: Class| Some((*self.queues[class as usize].jobs.keys().next()?, class));
+            if let Some((arrival, class)) = Class::ALL.into_iter().filter_map(oldest).min() {
+                let job = self.queues[class as usize].jobs.remove(&arrival)?;
+                return Some((job, self.grant(class, Kind::Job, now)));
+            }
+        }
+        if self.in_use() >= self.slots {
+            return None;
+        }
+        let waits = |class: &Class| !self.queues[*class as usize].is_empty();
+        let class = Class::ALL.into_iter().find(waits)?;
+        let (kind, waiter) = self.queues[class as usize].pop(now)?;
+        Some((waiter, self.grant(class, kind, now)))
+    }
+
+    pub(crate) fn release(&mut self, slot: Slot) {
+        let held = match self.generation - slot.generation {
+            0 => &mut self.current,
+            1 => &mut self.previous,
+            _ => return,
+        };
+        held.all -= 1;
+        held.jobs -= usize::from(slot.kind == Kind::Job);
+    }
+
+    /// Frees the slots that were granted before the previous call. Their holders are waiting for something other than
+    /// the CPU, such as a payment provider or a slow client.
+    pub(crate) fn expire_leases(&mut self) {
+        self.generation += 1;
+        self.previous = std::mem::take(&mut self.current);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A scheduler whose slots are all held by reads.
+    fn full(slots: usize, now: Instant) -> (Scheduler<&'static str>, Vec<Slot>) {
+        let mut scheduler = Scheduler::new(slots, now);
+        let held: Vec<Slot> = std::iter::from_fn(|| scheduler.try_acquire(Class::Read, Kind::Request, now)).collect();
+        assert_eq!(held.len(), slots);
+        (scheduler, held)
+    }
+
+    /// The order in which the waiters are served, one at a time.
+    fn serve_all(scheduler: &mut Scheduler<&'static str>, mut held: Slot, now: Instant) -> Vec<&'static str> {
+        let serve = || {
+            scheduler.release(held);
+            let (waiter, slot) = scheduler.next(now)?;
+            held = slot;
+            Some(waiter)
+        };
+        std::iter::from_fn(serve).collect()
+    }
+
+    #[test]
+    fn higher_classes_go_first_whenever_they_arrive() {
+        let now = Instant::now();
+        let (mut scheduler, held) = full(1, now);
+        for class in Class::ALL.into_iter().rev() {
+            scheduler.enqueue(class, Kind::Request, class.name());
+        }
+        assert!(scheduler.next(now).is_none());
+        assert_eq!(serve_all(&mut scheduler, held[0], now), Class::ALL.map(Class::name));
+    }
+
+    #[test]
+    fn a_congested_class_serves_the_newest_first_until_the_refusals_stop() {
+        let began = Instant::now();
+        for (now, wait, order) in [
+            (began, CONGESTED_WAIT_MAX, ["new", "old"]),
+            (began + CONGESTION_HOLD, WAIT_MAX, ["old", "new"]),
+        ] {
+            let (mut scheduler, held) = full(1, began);
+            scheduler.refuse(Class::Read, began);
+            assert_eq!(scheduler.wait_max(Class::Read, now), Some(wait));
+            assert_eq!(scheduler.wait_max(Class::Order, now), Some(WAIT_MAX));
+            scheduler.enqueue(Class::Read, Kind::Request, "old");
+            scheduler.enqueue(Class::Read, Kind::Request, "new");
+            assert_eq!(serve_all(&mut scheduler, held[0], now), order);
+        }
+    }
+
+    #[test]
+    fn jobs_keep_their_share_under_a_flood_of_commands() {
+        let now = Instant::now();
+        let (mut scheduler, held) = full(8, now);
+        for _ in 0..5 {
+            scheduler.enqueue(Class::Command, Kind::Request, "command");
+            scheduler.enqueue(Class::Background, Kind::Job, "job");
+        }
+        let (first, second) = (scheduler.next(now).unwrap(), scheduler.next(now).unwrap());
+        assert_eq!([first.0, second.0], ["job", "job"]);
+        assert!(scheduler.next(now).is_none());
+        scheduler.release(first.1);
+        assert_eq!(scheduler.next(now).unwrap().0, "job");
+        held[..3].iter().for_each(|slot| scheduler.release(*slot));
+        assert_eq!(scheduler.next(now).unwrap().0, "command");
+    }
+
+    #[test]
+    fn newer_requests_do_not_starve_a_job_of_their_class() {
+        let now = Instant::now();
+        let mut scheduler = Scheduler::new(2, now);
+        scheduler.try_acquire(Class::Background, Kind::Job, now).unwrap();
+        let held = scheduler.try_acquire(Class::Order, Kind::Request, now).unwrap();
+        scheduler.refuse(Class::Order, now);
+        scheduler.enqueue(Class::Order, Kind::Job, "job");
+        scheduler.enqueue(Class::Order, Kind::Request, "request");
+        assert_eq!(serve_all(&mut scheduler, held, now), ["job", "request"]);
+    }
+
+    #[test]
+    fn a_slot_that_is_held_for_long_is_freed_once() {
+        let (mut scheduler, held) = full(2, Instant::now());
+        scheduler.expire_leases();
+        scheduler.release(held[0]);
+        assert_eq!(scheduler.in_use(), 1);
+        scheduler.expire_leases();
+        assert_eq!(scheduler.in_use(), 0);
+        scheduler.release(held[1]);
+        assert_eq!(scheduler.in_use(), 0);
+    }
+
+    #[test]
+    fn retries_spread_further_as_the_crowd_grows() {
+        let now = Instant::now();
+        let (mut scheduler, _) = full(10, now);
+        let spreads: Vec<u64> = (0..1_000)
+            .map(|_| scheduler.refuse(Class::Read, now).as_secs())
+            .collect();
+        assert_eq!([spreads[0], spreads[29], spreads[999]], [1, 3, 10]);
+        let later = now + Duration::from_secs(60);
+        assert_eq!(scheduler.refuse(Class::Read, later).as_secs(), 1);
+    }
+
+    #[test]
+    fn a_full_queue_takes_no_more_requests() {
+        let now = Instant::now();
+        let (mut scheduler, _) = full(1, now);
+        let enqueue = |_| scheduler.enqueue(Class::Read, Kind::Request, "");
+        let tickets: Vec<Ticket> = (0..WAITERS_MAX).map(enqueue).collect();
+        assert_eq!(scheduler.wait_max(Class::Read, now), None);
+        assert!(scheduler.cancel(tickets[7]).is_some());
+        assert_eq!(scheduler.wait_max(Class::Read, now), Some(WAIT_MAX));
+    }
+}

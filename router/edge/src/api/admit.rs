@@ -1,0 +1,71 @@
+//! The outermost middleware: every request passes the node's admission control before anything else is spent on it.
+
+use super::{
+    CORS,
+    priorities::{Priority, Slot, priority_of},
+};
+use crate::app_state::AppState;
+use admission::{Busy, Work, work};
+use axum::{
+    extract::{MatchedPath, Request, State},
+    http::{HeaderValue, header},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use router_core::http::problem::Problem;
+use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
+
+pub(super) async fn admit(State(state): State<AppState>, mut request: Request, next: Next) -> Response {
+    let route = request.extensions().get().map_or("", MatchedPath::as_str);
+    let Some(Priority {
+        class,
+        slot,
+        is_sheddable,
+    }) = priority_of(request.method(), route)
+    else {
+        return next.run(request).await;
+    };
+    let permit = match state.services.admission.admit(class).await {
+        Ok(permit) => permit,
+        Err(busy) => return refusal(busy),
+    };
+    let _held = match slot {
+        Slot::UntilResponse => Some(permit),
+        Slot::Released => {
+            drop(permit);
+            None
+        }
+        Slot::PassedOn => {
+            request.extensions_mut().insert(Arc::new(permit));
+            None
+        }
+    };
+    let timeout = Duration::from_millis(state.services.options.request_timeout_ms);
+    let deadline = (slot == Slot::UntilResponse).then(|| Instant::now() + timeout);
+    let handler = async move {
+        if !is_sheddable {
+            work::stop_shedding();
+        }
+        next.run(request).await
+    };
+    match Work::new(class, deadline).run(handler).await {
+        (response, Some(busy)) if response.status().is_server_error() => refusal(busy),
+        (response, _) => response,
+    }
+}
+
+/// It has only the headers that a page needs to read it, because an overloaded node sends many.
+fn refusal(busy: Busy) -> Response {
+    let mut response = Problem::from(busy).into_response();
+    let [allow_origin, ..] = CORS;
+    for (name, value) in [
+        allow_origin,
+        (header::ACCESS_CONTROL_EXPOSE_HEADERS, "retry-after"),
+        (header::CACHE_CONTROL, "no-store"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
