@@ -7,6 +7,7 @@ mod audience;
 mod availability;
 mod compare;
 mod footprint;
+mod overload;
 mod recovery;
 mod resource_usage;
 mod setup;
@@ -33,6 +34,7 @@ use footprint::{
     memory::{MemoryOptions, memory},
 };
 use harness::block_on;
+use overload::{OverloadOptions, overload};
 use recovery::{
     backup::{BackupOptions, backup},
     restore::{RestoreOptions, restore},
@@ -53,7 +55,7 @@ use video::{
 };
 
 /// The results that count violated guarantees.
-const VIOLATION_COUNTERS: [&str; 7] = [
+const VIOLATION_COUNTERS: [&str; 8] = [
     "acked_lost",
     "g5_broken",
     "never_listed",
@@ -61,6 +63,7 @@ const VIOLATION_COUNTERS: [&str; 7] = [
     "felt",
     "viewer_gaps",
     "wrong_results",
+    "targets_missed",
 ];
 
 /// Options of `chaos bench`.
@@ -135,6 +138,11 @@ enum Benchmark {
     /// Bid throughput compared with etcd and BullMQ. Run it with `make bench-peers`.
     #[command(alias = "peers")]
     Baselines(BaselinesOptions),
+    /// Goodput, refusals and close lateness of CPU-limited nodes at a multiple of their peak. Needs root for cgroups.
+    ///
+    /// Each load gets a new cluster. A closed loop finds its peak, and an open loop then offers a multiple of it,
+    /// followed by 30% of it. A summary of each load goes to stderr. Exits with 1 if a target is missed.
+    Overload(OverloadOptions),
     /// Latency of auction, list and event reads at a fixed rate.
     Reads(ReadsOptions),
     /// Time and peak memory of `admin restore --all` with 10,000 and 100,000 finished auctions. Needs age-keygen.
@@ -179,6 +187,7 @@ pub fn run(options: &Options, print_line: fn(&str)) -> anyhow::Result<Value> {
         Benchmark::Idle(options) => block_on(idle(options)),
         Benchmark::Memory(options) => block_on(memory(options)),
         Benchmark::Baselines(options) => block_on(baselines(options)),
+        Benchmark::Overload(options) => block_on(overload(options)),
         Benchmark::Reads(options) => block_on(reads(options)),
         Benchmark::DependencyOutage(options) => block_on(dependency_outage(options)),
         Benchmark::Wal(options) => block_on(wal(options)),

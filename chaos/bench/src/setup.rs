@@ -7,6 +7,7 @@ use client::{
 };
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use harness::cluster::{self, Cluster};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::{
     path::Path,
     time::{Duration, Instant},
@@ -24,6 +25,14 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let upper = values.get(values.len() / 2)?;
     Some(upper.midpoint(values[(values.len() - 1) / 2]))
+}
+
+/// Raises this process's limit of open files to the hard limit, and returns it.
+pub(crate) fn raise_open_file_limit() -> Result<u64> {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit)?;
+    Ok(limit.current.unwrap_or(u64::MAX))
 }
 
 /// Starts a cluster in a temporary directory and waits until it is ready.
@@ -53,6 +62,18 @@ pub(crate) async fn start_cluster_with_variables(
     more: &str,
     variables: Vec<(String, String)>,
 ) -> Result<(tempfile::TempDir, Cluster, Api)> {
+    start_limited_cluster(parent, shards, more, variables, None).await
+}
+
+/// Like [`start_cluster_with_variables`], with nodes that size themselves for a CPU quota of `cores`. The quota is
+/// lifted once they are ready, so that the setup is quick. [`Cluster::limit_cpu`] applies it again.
+pub(crate) async fn start_limited_cluster(
+    parent: Option<&Path>,
+    shards: u32,
+    more: &str,
+    variables: Vec<(String, String)>,
+    cores: Option<f64>,
+) -> Result<(tempfile::TempDir, Cluster, Api)> {
     let binary = cluster::binary()?;
     let mut dir = parent.map_or_else(tempfile::tempdir, tempfile::tempdir_in)?;
     if std::env::var_os("CHAOS_KEEP").is_some() {
@@ -67,11 +88,12 @@ pub(crate) async fn start_cluster_with_variables(
         // Raise the per-user rate limits, because a few benchmark clients stand in for many users.
         extra_config: format!("\n[limits]\nbids_per_s = 100000\nframes_per_s = 250000\n{more}"),
     };
-    let mut cluster = Cluster::start_with_variables(&binary, &options, variables)?;
+    let mut cluster = Cluster::start_limited(&binary, &options, variables, cores)?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
     for node in 1..=3 {
         cluster.ready(node, READY_TIMEOUT).await?;
     }
+    cluster.limit_cpu(None)?;
     Ok((dir, cluster, api))
 }
 

@@ -4,6 +4,7 @@
 //! `local_cluster` runs the processes. This module adds the harness's configuration and addresses nodes by id. A panic
 //! in a node's log fails the run.
 
+use crate::cpu_quota::CpuQuota;
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, ApiOptions};
 use local_cluster::{INITIAL_MEMBERS, Member, Node, NodeConfig, Ports, Signal};
@@ -44,6 +45,8 @@ pub struct Cluster {
     variables: Vec<(String, String)>,
     /// The shard nodes, followed by the stateless ones.
     nodes: Vec<Node>,
+    /// The cgroups of the initial members, if they are limited. Declared last, so that the nodes exit first.
+    quotas: Vec<CpuQuota>,
 }
 
 impl Cluster {
@@ -54,6 +57,18 @@ impl Cluster {
 
     /// Like [`Cluster::start`], with environment variables for every node.
     pub fn start_with_variables(binary: &Path, options: &Options, variables: Vec<(String, String)>) -> Result<Cluster> {
+        Cluster::start_limited(binary, options, variables, None)
+    }
+
+    /// Like [`Cluster::start_with_variables`], with each initial member limited to `cores` of CPU time.
+    pub fn start_limited(
+        binary: &Path,
+        options: &Options,
+        variables: Vec<(String, String)>,
+        cores: Option<f64>,
+    ) -> Result<Cluster> {
+        let quotas = INITIAL_MEMBERS.iter().filter_map(|_| cores.map(CpuQuota::create));
+        let quotas = quotas.collect::<Result<_>>()?;
         let ports = Ports::random(INITIAL_MEMBERS.len(), PORT_RANGE)?;
         let mut advertised = ports.clone();
         if let Some((id, proxy_port)) = options.proxy_port {
@@ -74,6 +89,7 @@ impl Cluster {
             secret: format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()),
             variables,
             nodes: Vec::new(),
+            quotas,
         };
         for (member, ports) in INITIAL_MEMBERS.into_iter().zip(ports) {
             let home = Node::home_in(&options.dir, member.id);
@@ -138,6 +154,11 @@ impl Cluster {
         Ok(())
     }
 
+    /// Changes the limit of a cluster from [`Cluster::start_limited`]. `None` lifts it.
+    pub fn limit_cpu(&self, cores: Option<f64>) -> Result<()> {
+        self.quotas.iter().try_for_each(|quota| quota.set(cores))
+    }
+
     /// Sets the binary for subsequent starts.
     pub fn use_binary(&mut self, binary: &Path) {
         self.binary = binary.into();
@@ -191,7 +212,11 @@ impl Cluster {
 
     /// Starts a stopped node. Call it on the main thread: the parent-death signal is tied to the spawning thread.
     pub fn spawn(&mut self, id: u64) -> Result<()> {
-        let mut command = Command::new(&self.binary);
+        let mut quotas = INITIAL_MEMBERS.iter().zip(&self.quotas);
+        let mut command = match quotas.find(|(member, _)| member.id == id) {
+            Some((_, quota)) => quota.command(&self.binary),
+            None => Command::new(&self.binary),
+        };
         command.envs(self.variables.iter().cloned());
         self.node(id)?
             .spawn(command.env_remove("RUSHROOM_BIN").env("RUST_BACKTRACE", "1"))

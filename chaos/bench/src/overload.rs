@@ -1,0 +1,223 @@
+//! What CPU-limited nodes do when they are offered several times their peak (guarantee G21).
+//!
+//! A closed loop slows down with the server, so it finds the peak but cannot exceed it. The overload is an open loop
+//! (Schroeder et al., "Open Versus Closed: A Cautionary Tale", NSDI 2006), and latency counts from when an operation
+//! was due. `docs/benchmarks.md` describes the method.
+
+mod http;
+mod loops;
+mod metrics;
+mod quiet;
+mod quorum_reads;
+mod report;
+mod retry;
+mod site;
+mod socket;
+mod tally;
+mod workload;
+
+use crate::{resource_usage::CpuSnapshot, setup::raise_open_file_limit};
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::ValueEnum;
+use metrics::Metrics;
+use quiet::QuietAuctions;
+use report::Measurement;
+use serde_json::{Value, json};
+use site::Site;
+use std::{path::PathBuf, sync::Arc, time::Duration};
+use tally::Phases;
+use tokio::time::{self, Instant};
+use workload::{Kind, Workload};
+
+/// Options of `chaos bench overload`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct OverloadOptions {
+    /// The loads to run. Defaults to all.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    loads: Vec<Load>,
+    /// The offered load, as a multiple of the peak.
+    #[arg(long, default_value_t = 4.0)]
+    multiple: f64,
+    /// Seconds of overload.
+    #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(2..=120))]
+    seconds: u64,
+    /// Seconds at 30% of the peak after the overload.
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=120))]
+    recovery_seconds: u64,
+    /// Seconds for which the closed loop measures the peak, after a warm-up.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=120))]
+    peak_seconds: u64,
+    /// Take this as the peak, in operations per second, and skip the closed loop. For a single load.
+    #[arg(long)]
+    peak: Option<f64>,
+    /// Clients of the closed loop. The default depends on the load.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    clients: Option<u16>,
+    /// Retry refusals and timeouts as the page does, honouring Retry-After.
+    #[arg(long)]
+    retries: bool,
+    /// CPU quota of each node, in cores. 0 turns the quota off.
+    #[arg(long, default_value_t = 0.25)]
+    cores: f64,
+    /// Number of shards.
+    #[arg(long, default_value_t = 4)]
+    shards: u32,
+    /// Signed-in viewers of the larger audience in `quorum-reads`.
+    #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u16).range(20..))]
+    viewers: u16,
+    /// Directory for the nodes' data. The default is a tmpfs, so that the CPU is the only bottleneck.
+    #[arg(long, default_value = "/dev/shm")]
+    dir: PathBuf,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, ValueEnum)]
+enum Load {
+    /// Bids over WebSockets, on 32 auctions.
+    Bids,
+    /// Viewers who join one live lot.
+    Joins,
+    /// Whole sales, from the listing to the payment.
+    Sales,
+    /// Checkouts of one seller's orders.
+    Checkouts,
+    /// The home page, auctions and a user's own lists.
+    Reads,
+    /// Searches of shows and auctions.
+    Search,
+    /// All of the above together.
+    Drop,
+    /// Not an overload: the quorum reads that a lot causes with a large audience, relative to 20 viewers.
+    QuorumReads,
+}
+
+impl Load {
+    fn name(self) -> String {
+        let value = self.to_possible_value();
+        value.map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// The kinds of operation with their weights, and the clients that the closed loop needs to reach the peak.
+    fn mix(self) -> Option<(&'static [(Kind, usize)], u16)> {
+        use Kind::{Bid, Checkout, Join, Read, Sale, Search};
+        Some(match self {
+            Load::Bids => (&[(Bid, 1)], 256),
+            Load::Joins => (&[(Join, 1)], 32),
+            Load::Sales => (&[(Sale, 1)], 16),
+            Load::Checkouts => (&[(Checkout, 1)], 16),
+            Load::Reads => (&[(Read, 1)], 64),
+            Load::Search => (&[(Search, 1)], 32),
+            // Each kind takes a similar share of the CPU.
+            Load::Drop => (
+                &[
+                    (Bid, 100),
+                    (Read, 50),
+                    (Join, 25),
+                    (Search, 19),
+                    (Checkout, 5),
+                    (Sale, 1),
+                ],
+                64,
+            ),
+            Load::QuorumReads => return None,
+        })
+    }
+}
+
+/// The load after the overload, relative to the peak.
+const RECOVERY_LOAD: f64 = 0.3;
+/// Time for the jobs that the closed loop leaves behind, and for the quiet auctions' viewers to connect.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn overload(options: &OverloadOptions) -> Result<Value> {
+    ensure!(options.multiple > 0.0, "--multiple must be positive");
+    ensure!(options.cores >= 0.0, "--cores must not be negative");
+    ensure!(
+        options.peak.is_none_or(|peak| peak > 0.0 && options.loads.len() == 1),
+        "--peak needs a positive rate and a single load in --loads"
+    );
+    // An interrupt drops the cluster, which removes its cgroups.
+    tokio::select! {
+        results = Box::pin(run_loads(options)) => results,
+        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
+    }
+}
+
+async fn run_loads(options: &OverloadOptions) -> Result<Value> {
+    let open_files = raise_open_file_limit()?;
+    let mut results = json!({
+        "bench": "overload", "loop": "open", "multiple": options.multiple, "seconds": options.seconds,
+        "cores": options.cores, "shards": options.shards, "retries": options.retries,
+    });
+    let mut missed = 0;
+    let loads = Some(&options.loads[..]).filter(|loads| !loads.is_empty());
+    for load in loads.unwrap_or(Load::value_variants()) {
+        let name = load.name();
+        let report = match load.mix() {
+            Some((mix, clients)) => measure(options, mix, clients, open_files).await.map(|run| run.report()),
+            None => quorum_reads::measure(options, open_files).await,
+        };
+        let report = report.with_context(|| format!("measuring {name}"))?;
+        eprintln!("{}", report.summary(&name));
+        missed += report.missed();
+        report.add_to(&mut results, &name.replace('-', "_"));
+    }
+    results["targets_missed"] = missed.into();
+    Ok(results)
+}
+
+async fn measure(
+    options: &OverloadOptions,
+    mix: &[(Kind, usize)],
+    clients: u16,
+    open_files: u64,
+) -> Result<Measurement> {
+    let cores = Some(options.cores).filter(|cores| *cores > 0.0);
+    let site = Site::start(options, cores, open_files).await?;
+    let workload = Arc::new(Workload::prepare(&site, mix, options.retries).await?);
+    site.cluster.limit_cpu(cores)?;
+    let peak = match options.peak {
+        Some(peak) => peak,
+        None => {
+            let (clients, time) = (options.clients.unwrap_or(clients), options.peak_seconds);
+            loops::closed(&workload, clients, Duration::from_secs(time)).await?
+        }
+    };
+    site.cluster.limit_cpu(None)?;
+
+    let phases = Phases {
+        overload: Duration::from_secs(options.seconds),
+        recovery: Duration::from_secs(options.recovery_seconds),
+    };
+    let start = Instant::now() + PAUSE;
+    let quiet = QuietAuctions::open(&site, options.shards, start, phases.overload).await?;
+    let before = Metrics::scrape(&site.api).await?;
+    time::sleep_until(start).await;
+    site.cluster.limit_cpu(cores)?;
+
+    let (nodes, generator) = (site.cluster.pids(), [std::process::id()]);
+    let groups: [&[u32]; 2] = [&nodes, &generator];
+    let cpu = async {
+        let snapshot = CpuSnapshot::now(&groups)?;
+        time::sleep(phases.overload).await;
+        snapshot.since(&groups)
+    };
+    let schedule = [
+        (peak * options.multiple, phases.overload),
+        (peak * RECOVERY_LOAD, phases.recovery),
+    ];
+    let (samples, cpu) = tokio::join!(loops::open(&workload, &schedule), cpu);
+    let close_lateness = quiet.finish().await?;
+    site.cluster.limit_cpu(None)?;
+    let after = Metrics::scrape(&site.api).await?;
+    site.ensure_no_panics()?;
+    Ok(Measurement {
+        mix: mix.to_vec(),
+        peak,
+        phases,
+        samples,
+        cpu: cpu?,
+        close_lateness,
+        metrics: after.since(&before),
+    })
+}

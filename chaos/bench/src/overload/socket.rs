@@ -1,0 +1,191 @@
+//! The page's WebSocket: the join of a signed-in viewer, and bids with several in flight.
+
+use super::{
+    http::{Http, Problem},
+    retry::Failure,
+};
+use futures_util::{SinkExt as _, StreamExt as _};
+use serde::Deserialize;
+use std::{collections::HashMap, time::Duration};
+use tokio::{
+    net::TcpStream,
+    sync::{OwnedSemaphorePermit, mpsc, oneshot},
+};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{
+        Message, Utf8Bytes,
+        protocol::{Role, WebSocketConfig},
+    },
+};
+
+const UPGRADE: &[u8] = b"GET /ws HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
+    sec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+/// Bids that wait for their socket's task. More mean that the generator or the connection is stuck.
+const BID_QUEUE: usize = 256;
+
+/// A signed-in page's connection.
+pub(super) struct PageSocket {
+    stream: WebSocketStream<TcpStream>,
+    /// The node pushes the sale terms and the user's standing, so the page requests neither.
+    pub(super) has_viewer_state: bool,
+    _slot: OwnedSemaphorePermit,
+}
+
+/// The fields of a `verdict` or `problem` frame.
+#[derive(Deserialize)]
+struct Reply<'a> {
+    id: Option<&'a str>,
+    problem: Option<Problem>,
+}
+
+impl Reply<'_> {
+    /// Any verdict of the shard is a success, including one that rejects the bid.
+    fn result(&self, frame: &str) -> Result<(), Failure> {
+        self.problem.as_ref().map_or(Ok(()), |problem| {
+            let after = problem.retry_after_ms.map(Duration::from_millis);
+            Err(Failure::of_problem(problem.status, after, frame.as_bytes()))
+        })
+    }
+}
+
+/// Whether a frame has this type. The server writes `t` first, so most frames need no parsing.
+fn has_type(frame: &str, name: &str) -> bool {
+    let rest = frame.strip_prefix(r#"{"t":""#).and_then(|rest| rest.strip_prefix(name));
+    rest.is_some_and(|rest| rest.starts_with('"'))
+}
+
+/// Whether a frame holds an auction's close, as an event or in a snapshot.
+pub(super) fn shows_close(frame: &str) -> bool {
+    frame.contains(r#""ty":"close""#) || frame.contains(r#""phase":"closed""#)
+}
+
+impl PageSocket {
+    /// Connects, signs in and waits for the node's greeting.
+    pub(super) async fn open(http: &Http, node: usize, token: &str) -> Result<PageSocket, Failure> {
+        let mut connection = http.connect(node).await?;
+        connection.exchange(UPGRADE).await.map_err(Failure::error)?.result?;
+        let config = Some(WebSocketConfig::default().read_buffer_size(4_096));
+        let stream = WebSocketStream::from_partially_read(connection.stream, connection.buffer, Role::Client, config);
+        let mut socket = PageSocket {
+            stream: stream.await,
+            has_viewer_state: false,
+            _slot: connection.slot,
+        };
+        socket.feed(format!(r#"{{"t":"hello","token":"{token}"}}"#)).await?;
+        socket.send(r#"{"t":"ping","c":0}"#.into()).await?;
+        socket.has_viewer_state = socket.wait_for("hello").await?.contains(r#""viewer-state""#);
+        Ok(socket)
+    }
+
+    /// Joins an auction in state mode, and returns its snapshot.
+    pub(super) async fn join(&mut self, auction: &str) -> Result<Utf8Bytes, Failure> {
+        let state = if self.has_viewer_state {
+            r#","viewer_state":true"#
+        } else {
+            ""
+        };
+        self.send(format!(r#"{{"t":"join","a":"{auction}","mode":"state"{state}}}"#))
+            .await?;
+        self.wait_for("snap").await
+    }
+
+    /// Opens a room as the page does: connects, joins and watches the item's media.
+    pub(super) async fn enter(http: &Http, node: usize, token: &str, auction: &str) -> Result<PageSocket, Failure> {
+        let mut socket = PageSocket::open(http, node, token).await?;
+        socket.join(auction).await?;
+        let watch = format!(r#"{{"t":"watch","what":"media","a":"{auction}"}}"#);
+        socket.send(watch).await?;
+        socket.wait_for("media").await?;
+        Ok(socket)
+    }
+
+    /// The next text frame. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Utf8Bytes, Failure> {
+        loop {
+            match self.stream.next().await.transpose().map_err(Failure::error)? {
+                Some(Message::Text(frame)) => return Ok(frame),
+                Some(Message::Close(reason)) => return Err(Failure::Error(format!("socket closed: {reason:?}"))),
+                Some(_) => {}
+                None => return Err(Failure::error("socket closed")),
+            }
+        }
+    }
+
+    /// Skips frames until one of this type or a problem arrives.
+    async fn wait_for(&mut self, name: &str) -> Result<Utf8Bytes, Failure> {
+        loop {
+            let frame = self.next().await?;
+            if has_type(&frame, name) {
+                return Ok(frame);
+            }
+            if has_type(&frame, "problem") {
+                let reply: Reply = serde_json::from_str(&frame).map_err(Failure::error)?;
+                reply.result(&frame)?;
+            }
+        }
+    }
+
+    async fn feed(&mut self, frame: String) -> Result<(), Failure> {
+        self.stream.feed(Message::text(frame)).await.map_err(Failure::error)
+    }
+
+    async fn send(&mut self, frame: String) -> Result<(), Failure> {
+        self.stream.send(Message::text(frame)).await.map_err(Failure::error)
+    }
+}
+
+struct PendingBid {
+    id: u64,
+    frame: String,
+    verdict: oneshot::Sender<Result<(), Failure>>,
+}
+
+/// A socket that a task keeps reading, and on which any number of operations can bid.
+pub(super) struct Bidder(mpsc::Sender<PendingBid>);
+
+impl Bidder {
+    pub(super) fn new(socket: PageSocket) -> Bidder {
+        let (sender, bids) = mpsc::channel(BID_QUEUE);
+        tokio::spawn(async move {
+            if let Err(failure) = relay(socket, bids).await {
+                tracing::debug!(%failure, "a bidder lost its socket");
+            }
+        });
+        Bidder(sender)
+    }
+
+    /// Sends a bid and waits for its verdict. `id` is its idempotency key.
+    pub(super) async fn bid(&self, auction: &str, id: u64, amount: u64) -> Result<(), Failure> {
+        let frame = format!(r#"{{"t":"bid","a":"{auction}","id":"{id}","amount":{amount}}}"#);
+        let (verdict, received) = oneshot::channel();
+        let lost = || Failure::error("the bidder's socket is closed");
+        match self.0.try_send(PendingBid { id, frame, verdict }) {
+            Ok(()) => received.await.map_err(|_| lost())?,
+            Err(mpsc::error::TrySendError::Full(_)) => Err(Failure::NotSent),
+            Err(mpsc::error::TrySendError::Closed(_)) => Err(lost()),
+        }
+    }
+}
+
+async fn relay(mut socket: PageSocket, mut bids: mpsc::Receiver<PendingBid>) -> Result<(), Failure> {
+    let mut waiting = HashMap::new();
+    loop {
+        tokio::select! {
+            bid = bids.recv() => {
+                let Some(bid) = bid else { return Ok(()) };
+                waiting.insert(bid.id, bid.verdict);
+                socket.send(bid.frame).await?;
+            }
+            frame = socket.next() => {
+                let frame = frame?;
+                if has_type(&frame, "verdict") || has_type(&frame, "problem") {
+                    let reply: Reply = serde_json::from_str(&frame).map_err(Failure::error)?;
+                    if let Some(verdict) = reply.id.and_then(|id| waiting.remove(&id.parse::<u64>().ok()?)) {
+                        let _ = verdict.send(reply.result(&frame));
+                    }
+                }
+            }
+        }
+    }
+}
