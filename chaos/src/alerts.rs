@@ -14,6 +14,7 @@
 mod backup;
 mod faults;
 mod load;
+mod overload;
 mod prometheus;
 mod scenarios;
 
@@ -239,7 +240,11 @@ mod tests {
     #[test]
     fn every_alert_has_a_scenario() {
         let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/deploy/monitoring/alerts.yml");
-        let source = concat!(include_str!("alerts/scenarios.rs"), include_str!("alerts/backup.rs"));
+        let source = concat!(
+            include_str!("alerts/scenarios.rs"),
+            include_str!("alerts/backup.rs"),
+            include_str!("alerts/overload.rs")
+        );
         let names = super::prometheus::names(&rules).unwrap();
         let missing: Vec<_> = names
             .iter()

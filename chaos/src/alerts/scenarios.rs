@@ -6,7 +6,7 @@
 use super::{
     AlertTest, backup,
     faults::{FakeMetrics, PartitionProxy, SlowDisk, SmallDisk},
-    load,
+    load, overload,
 };
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, ApiOptions};
@@ -34,7 +34,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
     ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
-    ("dropped-webhooks", "dropped-webhooks"), ("rolling-upgrade", "roll"),
+    ("dropped-webhooks", "dropped-webhooks"), ("overload", "overload"), ("rolling-upgrade", "roll"),
 ];
 
 /// Runs the selected scenarios and returns their failures.
@@ -73,6 +73,7 @@ pub(super) async fn run_all(
             "stalled-fsync" => stalled_fsync(test).await,
             "full-disk" => full_disk(test, disk).await,
             "connection-limit" => connection_limit(test).await,
+            "overload" => overload::starved_node(test).await,
             "failed-media-job" => failed_media_job(test).await,
             "clamped-timestamps" => clamped_timestamps(test).await,
             "expiring-certificate" => expiring_certificate(test).await,

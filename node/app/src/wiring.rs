@@ -75,10 +75,7 @@ pub(super) async fn build(
     web_app: WebApp,
 ) -> Result<RunningNode> {
     let (tls, own) = (certificates.cluster.clone(), LocalMember::new(config.roster_entry()));
-    let consensus = match config.node_roles.shard {
-        true => consensus_runtime::start()?,
-        false => Handle::current(),
-    };
+    let consensus = consensus_runtime::start(config.node_roles)?;
     let (membership, dial) = open_membership(config, &own, tls.as_ref(), &consensus).await?;
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
     let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
@@ -93,17 +90,11 @@ pub(super) async fn build(
         Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
     };
     let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items))?;
-    let (host, peers) = (membership.host().cloned(), shards.peers.clone());
+    let (host, peers, roster) = (membership.host().cloned(), shards.peers.clone(), membership.roster());
     let admission = start_admission(host.clone(), &mut tasks);
+    let activity = ActivityMonitor::new(shards.me, host, media.clone(), peers, roster, admission.clone());
     let parts = Parts {
-        activity: ActivityMonitor::new(
-            shards.me,
-            host,
-            media.clone(),
-            peers,
-            membership.roster(),
-            admission.clone(),
-        ),
+        activity,
         admission,
         chats: chat_adapter(config, &shards, &services, &membership),
         settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
@@ -123,17 +114,11 @@ pub(super) async fn build(
     let peer_media = parts.peer_media(&recordings);
     grpc_server::add_common_services(&mut routes, parts.shards.me, status, peer_media, parts.media.as_ref());
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
-    grpc_server::add_operator_services(&mut routes, parts.activity.clone(), &edge);
     grpc_server::add_media_files_service(&mut routes, media_backup.clone());
     grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
-    if config.node_roles.shard {
-        tasks.spawn_boxed(edge.copy_audit_entries(membership.map()));
-        grpc_server::add_commerce_service(&mut routes, &parts.shards, edge.clone());
-    }
+    parts.attach_edge(&edge, &membership, &mut routes, &mut tasks);
     grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
     let grpc_stop = server::serve(routes, grpc, parts.server_options(consensus)).context("serving gRPC")?;
-    tasks.spawn_boxed(parts.activity.clone().run(edge.clone()));
-    tasks.spawn_boxed(parts.report_load(&edge));
     Ok(RunningNode {
         membership,
         own: parts.own,
@@ -216,6 +201,17 @@ impl Parts<'_> {
             activity: self.activity.clone(),
         });
         (admin.clone(), admin, None)
+    }
+
+    /// Starts the tasks and adds the gRPC services that need the edge.
+    fn attach_edge(&self, edge: &Edge, membership: &Membership, routes: &mut RoutesBuilder, tasks: &mut JoinSet<()>) {
+        grpc_server::add_operator_services(routes, self.activity.clone(), edge);
+        if self.config.node_roles.shard {
+            tasks.spawn_boxed(edge.copy_audit_entries(membership.map()));
+            grpc_server::add_commerce_service(routes, &self.shards, edge.clone());
+        }
+        tasks.spawn_boxed(self.activity.clone().run(edge.clone()));
+        tasks.spawn_boxed(self.report_load(edge));
     }
 
     fn server_options(&self, consensus: Handle) -> ServerOptions {

@@ -429,6 +429,24 @@ tests:
       - alertname: RushroomBidsSlow
         eval_time: 4m
         exp_alerts: []
+  - name: RushroomOverloaded
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_admission_total{instance="n1",class="order",outcome="refused"}', values: '0+600x60'}
+      - {series: 'rushroom_admission_total{instance="n1",class="bid",outcome="admitted"}', values: '0+600x60'}
+      # A crowd that is let in within a minute needs no operator.
+      - {series: 'rushroom_admission_total{instance="n1",class="read",outcome="refused"}', values: '0+9000x4 36000x56'}
+    alert_rule_test:
+      - alertname: RushroomOverloaded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1", class: "order"}
+            exp_annotations:
+              summary: "n1 refuses 40 requests a second of the class order"
+              runbook: docs/operations/runbooks.md#rushroomoverloaded
+      - alertname: RushroomOverloaded
+        eval_time: 4m
+        exp_alerts: []
   - name: RushroomEdgeFull
     interval: 15s
     input_series:

@@ -198,6 +198,13 @@ groups:
         annotations:
           summary: "The p99 bid latency is {{ printf \"%.2f\" $value }} s"
           runbook: docs/operations/runbooks.md#rushroombidsslow
+      - alert: RushroomOverloaded
+        expr: sum by (instance, class) (rate(rushroom_admission_total{outcome="refused"}[2m])) > 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second of the class {{ $labels.class }}"
+          runbook: docs/operations/runbooks.md#rushroomoverloaded
       - alert: RushroomEdgeFull
         expr: increase(rushroom_edge_connections_total{fate="turned_away"}[5m]) > 0
         labels: {severity: page}

@@ -610,3 +610,21 @@ async fn each_measured_peer_has_a_round_trip_gauge() {
     );
     close(host).await;
 }
+
+#[tokio::test]
+async fn the_clock_runs_while_the_callers_runtime_is_blocked() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let consensus = builder.worker_threads(1).enable_all().build().unwrap();
+    let host = Host::open_on(consensus.handle(), options(dir.path())).await.unwrap();
+    start(&host, ONE, 0).await;
+    // No await, so nothing else runs on this test's runtime.
+    let applied_time = || status(&host, ONE).unwrap().top.0;
+    let (began, deadline) = (applied_time(), std::time::Instant::now() + Duration::from_secs(30));
+    while applied_time() < began + 500 {
+        assert!(std::time::Instant::now() < deadline, "the shard clock has stopped");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    close(host).await;
+    consensus.shutdown_background();
+}

@@ -6441,6 +6441,15 @@ export interface components {
              * @description Node id.
              */
             id: number;
+            /** @description The rate of refusals, for each priority class that had any: `command`, `bid`, `order`, `read` or `listing`. */
+            refused_per_s?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description How long a runnable task waits for a thread. Admission control limits the node's work above 10 ms.
+             */
+            scheduler_lag_ms?: number;
         };
         /** @description The use of one of a node's limited resources. */
         NodeLoad: {
