@@ -27,6 +27,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Arrivals since the last sample that end the idle interval early.
 const WAKE_AFTER_ARRIVALS: usize = 8;
+/// The remote gate has this many times the slots of the local one. Refusing a call wastes the work that its request has
+/// already done, so under equal load every refusal should happen on arrival.
+const REMOTE_FACTOR: usize = 4;
 /// A slot counts as used for between one and two of these.
 const LEASE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -123,13 +126,13 @@ impl Controller {
             }
             let [local, remote] = gates.map(|gate| gate.update(|gate| (gate.in_use(), gate.has_waiters())));
             let demand = Demand {
-                in_use: local.0.max(remote.0),
+                in_use: local.0.max(remote.0 / REMOTE_FACTOR),
                 has_waiters: local.1 || remote.1,
             };
             let lag = edge_lag.max(consensus_lag);
             limit.update(lag, demand);
-            for gate in gates {
-                gate.update(|scheduler| scheduler.slots = limit.slots);
+            for (gate, factor) in gates.into_iter().zip([1, REMOTE_FACTOR]) {
+                gate.update(|scheduler| scheduler.slots = limit.slots * factor);
             }
             if limit.is_idle() && demand.in_use <= limit.floor && lag <= LAG_TARGET {
                 let woken = self.0.wake.notified();

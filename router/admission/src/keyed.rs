@@ -1,6 +1,6 @@
 //! One small gate per key, for work that is serialized further on, such as one seller's transactions.
 
-use crate::{Busy, Class, Gate, Permit};
+use crate::{Busy, Class, Gate, Permit, work};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
@@ -26,14 +26,24 @@ impl KeyedGates {
         KeyedGates { slots, gates }
     }
 
-    /// Waits for a slot of the key's gate.
+    /// Whether any key has work waiting.
+    #[must_use]
+    pub fn has_waiters(&self) -> bool {
+        self.gates.lock().values().any(|(_, users)| *users > self.slots)
+    }
+
+    /// Waits for a slot of the key's gate, unless the current request already holds one.
     ///
     /// # Errors
     /// If none becomes free in time.
-    pub async fn admit<'a>(&'a self, key: &'a str, class: Class) -> Result<KeyedPermit<'a>, Busy> {
+    pub async fn admit<'a>(&'a self, key: &'a str, class: Class) -> Result<Option<KeyedPermit<'a>>, Busy> {
+        if work::holds_key(key) {
+            return Ok(None);
+        }
         let (gate, mut keyed) = self.join(key);
         keyed.permit = Some(gate.admit(class).await?);
-        Ok(keyed)
+        work::set_held_key(Some(key));
+        Ok(Some(keyed))
     }
 
     fn join<'a>(&'a self, key: &'a str) -> (Gate, KeyedPermit<'a>) {
@@ -49,7 +59,9 @@ impl KeyedGates {
 
 impl Drop for KeyedPermit<'_> {
     fn drop(&mut self) {
-        self.permit = None;
+        if self.permit.take().is_some() {
+            work::set_held_key(None);
+        }
         let mut gates = self.gates.gates.lock();
         if let Some((_, users)) = gates.get_mut(self.key) {
             *users -= 1;
@@ -72,5 +84,15 @@ mod tests {
         assert!(gates.admit("quiet", Class::Order).await.is_ok());
         drop(held);
         assert!(gates.gates.lock().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_does_not_wait_for_its_own_slot() {
+        let gates = KeyedGates::new(1);
+        let request = async {
+            let _early = gates.admit("hot", Class::Order).await.unwrap();
+            assert!(gates.admit("hot", Class::Order).await.is_ok());
+        };
+        work::Work::new(Class::Order, None).run(request).await;
     }
 }

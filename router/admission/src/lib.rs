@@ -1,7 +1,7 @@
 //! Admission control for a node's requests, forwarded calls and jobs (`docs/design/overload.md`).
 //!
 //! ```text
-//!   HTTP request, WebSocket join, job --> local gate  --.   both have the number of slots that keeps
+//!   HTTP request, WebSocket join, job --> local gate  --.   their slots are adjusted to keep
 //!   another node's call ----------------> remote gate --'   the scheduler lag at its target (`Controller`)
 //! ```
 //!

@@ -133,6 +133,16 @@ impl<T> Scheduler<T> {
         self.queues.iter().any(|queue| !queue.is_empty())
     }
 
+    /// The lowest classes start new chains of work, so they leave half of the slots to the steps that follow.
+    fn has_room_for(&self, class: Class) -> bool {
+        let slots = if class >= Class::Listing {
+            self.slots.div_ceil(2)
+        } else {
+            self.slots
+        };
+        self.in_use() < slots
+    }
+
     fn is_below_job_share(&self) -> bool {
         self.current.jobs + self.previous.jobs < (self.slots / SLOTS_PER_JOB_SLOT).max(1)
     }
@@ -145,9 +155,9 @@ impl<T> Scheduler<T> {
         Slot { kind, generation }
     }
 
-    /// Takes a free slot. None is free while anyone waits, because the caller drains `next` after each change.
+    /// Takes a free slot. It overtakes no equal or higher class, because the caller drains `next` after each change.
     pub(crate) fn try_acquire(&mut self, class: Class, kind: Kind, now: Instant) -> Option<Slot> {
-        let is_free = self.in_use() < self.slots || kind == Kind::Job && self.is_below_job_share();
+        let is_free = self.has_room_for(class) || kind == Kind::Job && self.is_below_job_share();
         is_free.then(|| self.grant(class, kind, now))
     }
 
@@ -195,11 +205,11 @@ impl<T> Scheduler<T> {
                 return Some((job, self.grant(class, Kind::Job, now)));
             }
         }
-        if self.in_use() >= self.slots {
-            return None;
-        }
         let waits = |class: &Class| !self.queues[*class as usize].is_empty();
-        let class = Class::ALL.into_iter().find(waits)?;
+        let class = Class::ALL
+            .into_iter()
+            .find(waits)
+            .filter(|class| self.has_room_for(*class))?;
         let (kind, waiter) = self.queues[class as usize].pop(now)?;
         Some((waiter, self.grant(class, kind, now)))
     }
@@ -271,6 +281,14 @@ mod tests {
             scheduler.enqueue(Class::Read, Kind::Request, "new");
             assert_eq!(serve_all(&mut scheduler, held[0], now), order);
         }
+    }
+
+    #[test]
+    fn listings_leave_half_of_the_slots_to_orders() {
+        let now = Instant::now();
+        let mut scheduler = Scheduler::<()>::new(8, now);
+        let mut take_all = |class| std::iter::from_fn(|| scheduler.try_acquire(class, Kind::Request, now)).count();
+        assert_eq!([take_all(Class::Listing), take_all(Class::Order)], [4, 4]);
     }
 
     #[test]

@@ -4,7 +4,10 @@
 //! client could not be told that nothing happened. Code outside a [`Work`], such as a job, is never sheddable.
 
 use crate::{Busy, Class};
-use std::{cell::Cell, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    time::Duration,
+};
 use tokio::time::Instant;
 
 tokio::task_local! {
@@ -19,6 +22,8 @@ pub struct Work {
     has_effect: Cell<bool>,
     pending_writes: Cell<u32>,
     refusal: Cell<Option<Busy>>,
+    /// The key whose gate the request has passed.
+    held_key: RefCell<Option<String>>,
 }
 
 impl Work {
@@ -32,6 +37,7 @@ impl Work {
             has_effect: Cell::new(false),
             pending_writes: Cell::new(0),
             refusal: Cell::new(None),
+            held_key: RefCell::default(),
         }
     }
 
@@ -89,6 +95,14 @@ pub fn note_refusal(busy: Busy) {
 /// Ends the current request's sheddable phase, because it has had an effect or is about to.
 pub fn stop_shedding() {
     update(|work| work.has_effect.set(true));
+}
+
+pub(crate) fn holds_key(key: &str) -> bool {
+    with(|work| Some(work.held_key.borrow().as_deref() == Some(key))).unwrap_or(false)
+}
+
+pub(crate) fn set_held_key(key: Option<&str>) {
+    update(|work| *work.held_key.borrow_mut() = key.map(String::from));
 }
 
 /// A write of the current request that another node may still refuse. Dropping it counts the write as an effect.

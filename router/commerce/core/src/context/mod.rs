@@ -19,7 +19,7 @@ use crate::{
     ports::Ports,
     records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
 };
-use admission::{Busy, KeyedGates, work};
+use admission::{Busy, KeyedGates, KeyedPermit, work};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
@@ -115,16 +115,26 @@ impl Context {
         self.ports.cluster.version() >= OUTBOX_VERSION
     }
 
+    /// Whether this node's clients are waiting to write to some partition.
+    #[must_use]
+    pub fn has_hot_partition(&self) -> bool {
+        self.writers.has_waiters()
+    }
+
+    /// Waits for the current request's turn to write to a partition. [`Context::call`] does this itself, so call it only
+    /// to queue before expensive preparations.
+    pub async fn admit_write<'a>(&'a self, partition: &'a Id) -> Result<Option<KeyedPermit<'a>>> {
+        match work::sheddable_class() {
+            Some(class) => self.writers.admit(partition.as_str(), class).await.map_err(shed),
+            None => Ok(None),
+        }
+    }
+
     /// Runs an operation at the leader of its partition. After a transient error it may or may not have committed.
     pub async fn call<O: Operation>(&self, operation: &O) -> Result<O::Output> {
-        let _slot = match work::sheddable_class().filter(|_| !O::IS_READ_ONLY) {
-            Some(class) => Some(
-                self.writers
-                    .admit(operation.partition().as_str(), class)
-                    .await
-                    .map_err(shed)?,
-            ),
-            None => None,
+        let _slot = match O::IS_READ_ONLY {
+            true => None,
+            false => self.admit_write(operation.partition()).await?,
         };
         if self.has_outbox() {
             let request = serde_json::value::to_raw_value(operation).and_then(|input| {
