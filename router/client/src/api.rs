@@ -1,8 +1,9 @@
 //! Client for the HTTP API, with one method per endpoint and problem details as typed errors.
 //!
 //! A mutating call keeps one `Idempotency-Key` across its retries. If the response is lost or the error is retryable
-//! (`timeout`, `unavailable`, `busy`), the call is retried on the next node until [`ApiOptions::patience`] runs out. It
-//! then fails with [`ApiError::Unknown`], which means that it may have taken effect.
+//! (`timeout`, `unavailable`, `busy`), the call is retried until [`ApiOptions::patience`] runs out. It then fails with
+//! [`ApiError::Unknown`], which means that it may have taken effect. A retry goes to the next node, except after `busy`.
+//! No node is tried again before its `Retry-After` has passed.
 //!
 //! [`Api::pinned`] makes single attempts at one node, for a test harness that records each attempt.
 //! [`Api::with_refresh_token`] signs in with an account and refreshes its short-lived access tokens.
@@ -16,6 +17,7 @@ mod orders;
 mod pre_bids;
 mod session;
 mod shows;
+mod transport;
 
 pub use crate::compat::{api::*, show::Show};
 use crate::{
@@ -30,15 +32,12 @@ pub use cluster::AdminError;
 pub use lists::{MyAuction, Search, SearchResult};
 pub use moderation::ChatSettings;
 use parking_lot::Mutex;
-use reqwest::{Method, RequestBuilder, Response, StatusCode};
+use reqwest::Method;
 use serde::{Serialize, de::DeserializeOwned};
 pub use shows::NewShow;
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::{Duration, Instant},
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
 };
 
 /// Configuration of an [`Api`] client.
@@ -526,98 +525,6 @@ impl Api {
             result => result,
         }
     }
-
-    /// Sends a call with `token`, failing over to other nodes until the retry deadline.
-    async fn send_with_token(&self, token: Option<&str>, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
-        let options = &self.shared.options;
-        let deadline = Instant::now() + options.patience;
-        loop {
-            let cursor_index = self
-                .pinned_node
-                .unwrap_or_else(|| self.shared.next.load(Ordering::Relaxed));
-            let node = cursor_index % options.nodes.len();
-            let error = match self.attempt(node, token, call).await {
-                Err(ApiError::Refused(problem)) if problem.is_open() => {
-                    ApiError::Unknown(format!("{} {}", problem.code, problem.detail))
-                }
-                Err(ApiError::Unknown(why)) => ApiError::Unknown(why),
-                result => return result,
-            };
-            let pause = Duration::from_millis(self.shared.rng.lock().between(20, 150));
-            if self.pinned_node.is_some() || Instant::now() + pause >= deadline {
-                return Err(error);
-            }
-            // Advance all clones to the next node, only once if several calls fail concurrently.
-            let _ = self.shared.next.compare_exchange(
-                cursor_index,
-                cursor_index.wrapping_add(1),
-                Ordering::Relaxed,
-                Ordering::Relaxed,
-            );
-            tokio::time::sleep(pause).await;
-        }
-    }
-
-    async fn attempt(&self, node: usize, token: Option<&str>, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
-        let (status, bytes) = self.exchange(node, token, call).await?;
-        if status.is_success() {
-            return Ok(bytes);
-        }
-        Err(ApiError::Refused(parse_problem(status, &bytes)))
-    }
-
-    async fn exchange(
-        &self,
-        node: usize,
-        token: Option<&str>,
-        call: &Call<'_>,
-    ) -> Result<(StatusCode, Vec<u8>), ApiError> {
-        let unknown = |e: reqwest::Error| ApiError::Unknown(format!("{e:?}"));
-        let response = self.request(node, token, call).send().await.map_err(unknown)?;
-        let status = response.status();
-        Ok((status, self.body(response).await?))
-    }
-
-    fn request(&self, node: usize, token: Option<&str>, call: &Call<'_>) -> RequestBuilder {
-        let base = self.shared.options.nodes[node % self.shared.options.nodes.len()].trim_end_matches('/');
-        let mut request = self
-            .shared
-            .http
-            .request(call.method.clone(), format!("{base}{}", call.path));
-        if let Some(token) = token {
-            request = request.bearer_auth(token);
-        }
-        if let Some(key) = call.key {
-            request = request.header("idempotency-key", key);
-        }
-        match &call.body {
-            Some(body) => request.json(body),
-            None => request,
-        }
-    }
-
-    /// Reads the body up to the size limit, so that a faulty server cannot exhaust memory.
-    async fn body(&self, mut response: Response) -> Result<Vec<u8>, ApiError> {
-        let mut bytes = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|e| ApiError::Unknown(e.to_string()))? {
-            if bytes.len() + chunk.len() > self.shared.options.answer_max {
-                return Err(ApiError::Malformed("the response exceeds the size limit".into()));
-            }
-            bytes.extend_from_slice(&chunk);
-        }
-        Ok(bytes)
-    }
-}
-
-/// A body that is not a problem document, such as a proxy's error page, leaves the code empty. With a 5xx status that
-/// counts as retryable.
-fn parse_problem(status: StatusCode, bytes: &[u8]) -> Box<Problem> {
-    let mut problem: Problem = serde_json::from_slice(bytes).unwrap_or_default();
-    problem.status = status.as_u16();
-    if problem.code.is_empty() && !status.is_server_error() {
-        problem.code = "bad_request".into();
-    }
-    Box::new(problem)
 }
 
 fn to_value<T: Serialize>(body: &T) -> Result<serde_json::Value, ApiError> {

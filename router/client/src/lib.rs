@@ -22,6 +22,7 @@ pub mod clock;
 mod compat;
 #[cfg(feature = "media")]
 pub mod media;
+mod retry_after;
 pub mod rng;
 pub mod socket;
 pub mod tls;

@@ -18,6 +18,7 @@
 
 mod link;
 mod open;
+mod outbox;
 mod task;
 
 pub use crate::compat::socket::*;
@@ -308,7 +309,8 @@ impl Socket {
         (Socket { requests, shared, t0 }, receiver)
     }
 
-    /// Subscribes to an auction. The subscription survives reconnects.
+    /// Subscribes to an auction. The subscription survives reconnects. A join that the edge refuses as `busy` for a
+    /// minute ends with a [`SocketEvent::Problem`] of code `timeout`, and waits for the next connection or call.
     pub async fn join(&self, auction: &str) {
         self.request_join(auction, None, None).await;
     }
@@ -360,8 +362,9 @@ impl Socket {
         verdict.await.unwrap_or(Err(BidError::Closed))
     }
 
-    /// Sends a chat message. It is re-sent with the same id after each reconnect, until it comes back as a
-    /// [`SocketEvent::Chat`].
+    /// Sends a chat message. It is re-sent with the same id after 2 s, a reconnect or a new chat epoch, until the room
+    /// has it. A message that is refused, or is unconfirmed after 20 s (code `timeout`), ends with a
+    /// [`SocketEvent::Problem`] that has its id. It is safe to send it again with that id.
     pub async fn chat(&self, auction: &str, id: &str, text: &str) {
         let _ = self
             .requests

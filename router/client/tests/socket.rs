@@ -9,7 +9,10 @@ use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use testkit::timing;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+};
 use tokio_tungstenite::{
     WebSocketStream, accept_async,
     tungstenite::{Message, protocol::CloseFrame},
@@ -442,4 +445,68 @@ async fn an_event_is_never_timestamped_before_it_was_sent() {
     let is_last = |n: &SocketEvent| matches!(n, SocketEvent::Event { event, .. } if event.seq == 8);
     let last = notice(&mut notices, is_last).await;
     assert!(matches!(last, SocketEvent::Event { at, .. } if at >= sent), "{last:?}");
+}
+
+const BUSY_DELAY: Duration = Duration::from_millis(2_100);
+
+#[tokio::test]
+async fn a_busy_edge_is_asked_again_no_earlier_than_it_says() {
+    let ((one, url1), (two, url2)) = (Edge::start().await, Edge::start().await);
+    let (socket, _notices) = open(&[&url1, &url2], None);
+    let (mut refused, _) = one.0.accept().await.unwrap();
+    assert!(refused.read(&mut [0; 4096]).await.unwrap() > 0);
+    let body = r#"{"code":"busy","retry_after_ms":300}"#;
+    let response = format!("HTTP/1.1 503 Busy\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let refused_at = Instant::now();
+    refused.write_all(response.as_bytes()).await.unwrap();
+    let mut conn = tokio::select! {
+        conn = one.accept() => conn,
+        _ = two.accept() => panic!("the socket moved to another edge"),
+    };
+    assert!(refused_at.elapsed() >= Duration::from_millis(300));
+
+    socket.join("lot").await;
+    socket.chat("lot", "m1", "hello").await;
+    conn.expect("join").await;
+    conn.expect("chat").await;
+    // Longer than the delays that the socket would choose itself.
+    let problem = json!({"code": "busy", "status": 503, "retry_after_ms": BUSY_DELAY.as_millis()});
+    let refused_at = Instant::now();
+    conn.send_frame(json!({"t": "problem", "a": "lot", "problem": problem}))
+        .await;
+    conn.send_frame(json!({"t": "problem", "a": "lot", "id": "m1", "problem": problem}))
+        .await;
+    for frame in ["join", "chat"] {
+        conn.expect(frame).await;
+        assert!(refused_at.elapsed() >= BUSY_DELAY, "{frame}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_chat_epoch_resends_only_the_unconfirmed_messages() {
+    let (edge, url) = Edge::start().await;
+    let (socket, _notices) = open(&[&url], Some("secret"));
+    let mut conn = edge.accept().await;
+    conn.expect("hello").await;
+    let user = json!({"id": "ann", "name": "Ann", "roles": []});
+    conn.send_frame(json!({"t": "hello", "node": 1, "s": 1.0, "user": user}))
+        .await;
+    socket.join("lot").await;
+    conn.expect("join").await;
+    for id in ["echoed", "posted", "lost"] {
+        socket.chat("lot", id, "hello").await;
+        assert_eq!(conn.expect("chat").await["id"], id);
+    }
+    let line = |epoch: u64, from: &str, id: &str| {
+        let chat = json!({"chat_epoch": epoch, "cseq": 1, "from": from, "name": from, "id": id, "text": "hello"});
+        json!({"t": "chat", "a": "lot", "chat": chat})
+    };
+    conn.send_frame(line(1, "ann", "echoed")).await;
+    conn.send_frame(json!({"t": "posted", "a": "lot", "id": "posted"}))
+        .await;
+    // Ids are unique only per sender.
+    let changed_at = Instant::now();
+    conn.send_frame(line(2, "bob", "lost")).await;
+    assert_eq!(conn.expect("chat").await["id"], "lost");
+    assert!(changed_at.elapsed() < timing::limit(Duration::from_secs(1)));
 }

@@ -1,19 +1,19 @@
 //! Cluster administration, for operators, auditors and API tokens.
 //!
-//! Reads are retried like any other call. A change has no idempotency key, so it is sent once. After
-//! [`ApiError::Unknown`], read the cluster's state before repeating it. A slow operation such as a large backup needs a
-//! longer [`ApiOptions::attempt`](super::ApiOptions::attempt).
+//! Reads are retried like any other call. A change has no idempotency key, so it is repeated only after
+//! `busy`. After [`ApiError::Unknown`], read the cluster's state before repeating it. A slow operation such as a large
+//! backup needs a longer [`ApiOptions::attempt`](super::ApiOptions::attempt).
 
 use super::admin::{
     AdminAccess, ApiTokenInfo, ApiTokenList, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus,
     ClusterVersions, ConsistencyPage, CreatedApiToken, LeaderTransfer, LeaderTransferResult, MapChangeRequest,
     NewApiToken, PlacementExplanation, RecoveryResult, RejectedRequest, Rejection, ShardRecovery,
 };
-use super::{Api, ApiError, Call, escape, parse_body, parse_problem, to_value, with_query};
+use super::{Api, ApiError, Call, escape, parse_body, to_value, with_query};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Instant};
 
 /// Why a change to the cluster or a backup failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -166,25 +166,26 @@ impl Api {
         Ok(parse_body(&call, &bytes)?)
     }
 
-    /// Makes one attempt at the current node, and returns the response body.
+    /// Makes one attempt that the current node admits, and returns the response body.
     async fn send_once(&self, call: &Call<'_>) -> Result<Vec<u8>, AdminError> {
         let node = self
             .pinned_node
             .unwrap_or_else(|| self.shared.next.load(Ordering::Relaxed));
         let account_token = self.account.as_ref().map(|account| account.token());
         let token = account_token.as_deref().or(self.token.as_deref());
-        let (status, bytes) = self.exchange(node, token, call).await?;
-        if status.is_success() {
-            return Ok(bytes);
+        let deadline = Instant::now() + self.shared.options.patience;
+        let reply = self.exchange_unless_busy(node, token, call, deadline).await?;
+        if reply.status.is_success() {
+            return Ok(reply.body);
         }
-        if let Ok(RejectedRequest { refused }) = serde_json::from_slice(&bytes) {
+        if let Ok(RejectedRequest { refused }) = serde_json::from_slice(&reply.body) {
             // The cluster reports a change that may still commit in the same form as a rejection.
             return Err(match refused.code.as_str() {
                 "unknown" => ApiError::Unknown(refused.reason).into(),
                 _ => AdminError::Rejected(Box::new(refused)),
             });
         }
-        let problem = parse_problem(status, &bytes);
+        let problem = reply.problem();
         Err(AdminError::Api(if problem.is_open() {
             ApiError::Unknown(format!("{} {}", problem.code, problem.detail))
         } else {

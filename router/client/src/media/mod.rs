@@ -21,6 +21,7 @@ pub use crate::compat::media::*;
 pub use publisher::{Publisher, PublisherOptions};
 pub use viewer::{Viewer, ViewerOptions, ViewerStats};
 
+use crate::wire::Problem;
 use async_trait::async_trait;
 use std::{
     sync::Arc,
@@ -103,6 +104,8 @@ pub struct HttpSignaling {
     urls: Vec<String>,
     token: Option<String>,
     next: std::sync::atomic::AtomicUsize,
+    /// The URL that refused the latest offer, and the end of its `Retry-After`.
+    wait: parking_lot::Mutex<Option<(String, Instant)>>,
 }
 
 impl HttpSignaling {
@@ -118,6 +121,7 @@ impl HttpSignaling {
             urls,
             token,
             next: 0.into(),
+            wait: parking_lot::Mutex::default(),
         })
     }
 
@@ -137,6 +141,10 @@ impl Signaling for HttpSignaling {
             .urls
             .get(turn % self.urls.len().max(1))
             .ok_or(MediaClientError::NoAnswer("no URL".into()))?;
+        let wait = self.wait.lock().clone().filter(|(refuser, _)| refuser == url);
+        if let Some((_, until)) = wait {
+            tokio::time::sleep_until(until.into()).await;
+        }
         let request = self.http.post(url).header("content-type", "application/sdp").body(sdp);
         let failed = |error: reqwest::Error| {
             // Fail over to the next node.
@@ -144,9 +152,8 @@ impl Signaling for HttpSignaling {
             MediaClientError::NoAnswer(error.to_string())
         };
         let response = self.authorized(request).send().await.map_err(failed)?;
-        let status = response.status();
-        let location = response
-            .headers()
+        let (status, headers) = (response.status(), response.headers().clone());
+        let location = headers
             .get("location")
             .and_then(|v| v.to_str().ok())
             .map(str::to_string);
@@ -159,7 +166,13 @@ impl Signaling for HttpSignaling {
             .await
             .map_err(|e| MediaClientError::NoAnswer(e.to_string()))?;
         if !status.is_success() {
-            self.left();
+            let problem = crate::retry_after::parse_problem(&headers, body.as_bytes());
+            *self.wait.lock() = Some((url.clone(), Instant::now() + crate::retry_after::delay(&problem)));
+            // An SFU without capacity is `busy` too, but names no `retry_after_ms`, and another node may have room.
+            let own: Problem = serde_json::from_str(&body).unwrap_or_default();
+            if own.code != "busy" || own.retry_after_ms.is_none() {
+                self.left();
+            }
             return Err(MediaClientError::Refused {
                 status: status.as_u16(),
                 body,

@@ -2,7 +2,8 @@
 
 use crate::{
     compat::show::Show,
-    wire::{ClientFrame, Event, ServerFrame},
+    retry_after,
+    wire::{ClientFrame, Event, Problem, ServerFrame},
 };
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_tungstenite::{
     MaybeTlsStream, WebSocketStream,
-    tungstenite::{Message, protocol::WebSocketConfig},
+    tungstenite::{Error, Message, protocol::WebSocketConfig},
 };
 
 /// Maximum size of an incoming message in bytes. The largest is a snapshot with its recent events.
@@ -51,6 +52,10 @@ enum NewerFrame {
     Show {
         show: Box<Show>,
     },
+    Posted {
+        a: String,
+        id: String,
+    },
     #[serde(other)]
     Other,
 }
@@ -60,6 +65,7 @@ fn parse(text: &str) -> Result<Incoming, serde_json::Error> {
         ServerFrame::Other => match serde_json::from_str::<NewerFrame>(text)? {
             NewerFrame::Batch { frames } => Incoming::Batch(frames),
             NewerFrame::Show { show } => Incoming::Show(show),
+            NewerFrame::Posted { a, id } => Incoming::Posted { a, id },
             NewerFrame::Other => Incoming::Ignored,
         },
         ServerFrame::Clock { .. } => Incoming::Batch(vec![serde_json::from_str(text)?]),
@@ -75,6 +81,8 @@ pub(super) enum Incoming {
     Batch(Vec<BatchItem>),
     /// A new version of a show.
     Show(Box<Show>),
+    /// The room already has a chat message that was sent again.
+    Posted { a: String, id: String },
     /// A control frame or an unparsable message.
     Ignored,
     /// The connection closed, with the edge's close code if it sent one.
@@ -85,8 +93,8 @@ pub(super) enum Incoming {
 pub(super) struct Link(WebSocketStream<MaybeTlsStream<TcpStream>>);
 
 impl Link {
-    /// Connects to the `/ws` endpoint under a base URL.
-    pub(super) async fn open(base: &str, timeout: Duration) -> Option<Link> {
+    /// Connects to the `/ws` endpoint under a base URL. The error has the node's problem if it refused the upgrade.
+    pub(super) async fn open(base: &str, timeout: Duration) -> Result<Link, Option<Box<Problem>>> {
         let url = format!("{}/ws", base.trim_end_matches('/').replacen("http", "ws", 1));
         let config = WebSocketConfig::default()
             .read_buffer_size(4 << 10)
@@ -95,12 +103,17 @@ impl Link {
             .max_frame_size(Some(MESSAGE_MAX));
         let connecting = tokio_tungstenite::connect_async_with_config(url, Some(config), true);
         match tokio::time::timeout(timeout, connecting).await {
-            Ok(Ok((socket, _))) => Some(Link(socket)),
+            Ok(Ok((socket, _))) => Ok(Link(socket)),
+            Ok(Err(Error::Http(response))) => {
+                tracing::debug!(base, status = %response.status(), "the node refused the connection");
+                let body = response.body().as_deref().unwrap_or_default();
+                Err(Some(Box::new(retry_after::parse_problem(response.headers(), body))))
+            }
             Ok(Err(error)) => {
                 tracing::debug!(base, %error, "failed to connect");
-                None
+                Err(None)
             }
-            Err(_) => None,
+            Err(_) => Err(None),
         }
     }
 

@@ -39,6 +39,10 @@ pub(super) struct Room {
     pub(super) resuming: bool,
     /// When to retry a join that failed with a retryable error.
     pub(super) join_at: Option<Instant>,
+    /// Since when the edge has refused the join as `busy`.
+    pub(super) busy_since: Option<Instant>,
+    /// The epoch of the latest chat message.
+    pub(super) chat_epoch: Option<u64>,
     /// The latest reading of the running shard clock, and when it arrived.
     pub(super) clock_reading: Option<(u64, Instant)>,
 }

@@ -1,5 +1,6 @@
 //! The background task of a socket. It owns everything that must survive a reconnect.
 
+mod chat;
 mod inbound;
 mod shows;
 
@@ -7,8 +8,10 @@ use super::{
     BidError, Position, Request, Shared, SocketEvent, SocketOptions,
     link::{Incoming, JoinFrame, Link},
     open::{PendingBid, Room},
+    outbox::Outbox,
 };
 use crate::{
+    retry_after,
     rng::SeededRng,
     wire::{ClientFrame, Verdict},
 };
@@ -20,8 +23,10 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-/// Maximum number of unacknowledged chat messages. Beyond it the oldest is dropped, since chat is best-effort.
-const CHATS_MAX: usize = 32;
+/// Consecutive upgrades that one node may refuse as `busy` before the next node is tried.
+const BUSY_TRIES: u32 = 3;
+/// How often bids and chat messages are checked for their deadlines between connections.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Most messages or requests handled in one batch before timers are checked.
 const BATCH_MAX: usize = 64;
@@ -67,10 +72,11 @@ pub(super) struct Task {
     bids: BTreeMap<(String, String), PendingBid>,
     /// Bids that ended without a verdict, with their `sent` field.
     given_up: VecDeque<((String, String), Option<u64>)>,
-    /// No bid or join is due before this, which avoids scanning them on every wakeup. It may be too early.
+    /// No bid, join or chat message is due before this, which avoids scanning them on every wakeup. It may be too early.
     due: Instant,
-    /// (auction, id, text) of chat messages that have not been echoed yet.
-    chats: Vec<(String, String, String)>,
+    chats: Outbox,
+    /// The authenticated user's id.
+    user: Option<String>,
     pings: u64,
     /// Number and send time of the latest ping.
     pinged: Option<(u64, Instant)>,
@@ -98,7 +104,8 @@ impl Task {
             bids,
             given_up: VecDeque::new(),
             due: t0,
-            chats: Vec::new(),
+            chats: Outbox::default(),
+            user: None,
             pings: 0,
             pinged: None,
         }
@@ -108,18 +115,26 @@ impl Task {
     pub(super) async fn run(mut self) {
         let mut at = self.options.first;
         let (mut failures, mut waited) = (0u32, Duration::ZERO);
+        // For each node, the end of its `Retry-After`.
+        let mut not_before = vec![Instant::now(); self.options.nodes.len()];
+        let mut busy_tries = 0;
         while !self.options.nodes.is_empty() {
-            let base = self.options.nodes[at % self.options.nodes.len()].clone();
-            let ended = match Link::open(&base, self.options.connect_max).await {
-                Some(link) => {
+            let node = at % self.options.nodes.len();
+            let mut busy_delay = None;
+            let ended = match Link::open(&self.options.nodes[node], self.options.connect_max).await {
+                Ok(link) => {
                     let before = Instant::now();
                     let ended = self.serve(link).await;
                     failures = failures_after(failures, before.elapsed(), waited);
                     self.shared.lock().node = None;
                     ended
                 }
-                None => {
+                Err(refusal) => {
                     failures += 1;
+                    if let Some(problem) = refusal {
+                        not_before[node] = Instant::now() + retry_after::delay(&problem);
+                        busy_delay = retry_after::busy_delay(&problem);
+                    }
                     Disconnect::Lost(None)
                 }
             };
@@ -140,9 +155,11 @@ impl Task {
                     self.backoff(code, failures)
                 }
             };
-            at += 1;
+            busy_tries = busy_delay.map_or(0, |_| (busy_tries + 1) % BUSY_TRIES);
+            at += usize::from(busy_tries == 0);
+            let asked = not_before[at % not_before.len()].saturating_duration_since(Instant::now());
             waited = wait;
-            if !self.wait(wait).await {
+            if !self.wait(wait + asked.max(busy_delay.unwrap_or_default())).await {
                 return;
             }
         }
@@ -167,11 +184,9 @@ impl Task {
     async fn wait(&mut self, time: Duration) -> bool {
         let until = tokio::time::Instant::now() + time;
         loop {
+            let check_at = until.min(tokio::time::Instant::now() + EXPIRY_INTERVAL);
             tokio::select! {
-                () = tokio::time::sleep_until(until) => {
-                    self.expire();
-                    return true;
-                }
+                () = tokio::time::sleep_until(check_at) => {}
                 request = self.inbox.recv() => match request {
                     Some(request) => {
                         if let Some(Request::Bid { a, id, amount, reply }) = self.apply_request(request) {
@@ -184,6 +199,10 @@ impl Task {
                 },
             }
             self.expire();
+            self.report_failed_chats().await;
+            if tokio::time::Instant::now() >= until {
+                return true;
+            }
         }
     }
 
@@ -213,6 +232,7 @@ impl Task {
             }
             if self.due <= now {
                 self.expire();
+                self.report_failed_chats().await;
                 if !self.join_due(&mut link).await || !self.send_due(&mut link).await {
                     return Disconnect::Lost(None);
                 }
@@ -249,6 +269,7 @@ impl Task {
                 }
                 Incoming::Batch(items) => self.on_batch(items, at).await,
                 Incoming::Show(show) => self.on_show(*show),
+                Incoming::Posted { a, id } => self.chats.remove(&a, &id),
                 Incoming::Ignored => {}
                 Incoming::End(code) => return Some(Disconnect::Lost(code)),
             }
@@ -283,7 +304,7 @@ impl Task {
         (!link.flush().await).then_some(Disconnect::Lost(None))
     }
 
-    /// Authenticates, resumes every subscription, re-sends unacknowledged chat and marks all pending bids as due.
+    /// Authenticates, resumes every subscription, and marks all pending bids and chat messages as due.
     async fn restore_session(&mut self, link: &mut Link) -> bool {
         if let Some(token) = &self.options.token
             && !link.send(&ClientFrame::Hello { token }).await
@@ -295,12 +316,8 @@ impl Task {
                 return false;
             }
         }
-        for (a, id, text) in &self.chats {
-            if !link.send(&ClientFrame::Chat { a, id, text }).await {
-                return false;
-            }
-        }
         let now = Instant::now();
+        self.chats.resend(None, now);
         self.bids.values_mut().for_each(|pending| pending.send_at = now);
         self.due = now;
         true
@@ -341,14 +358,18 @@ impl Task {
         true
     }
 
-    /// Sends the bids that are due in one write, and computes the next due time.
+    /// Sends the chat messages and bids that are due in one write, and computes the next due time.
     async fn send_due(&mut self, link: &mut Link) -> bool {
         let now = Instant::now();
+        if !self.feed_due_chats(link).await {
+            return false;
+        }
         let mut due = now + self.options.resend_after;
         due = self
             .rooms
             .values()
             .filter_map(|room| room.join_at)
+            .chain(self.chats.next_deadline())
             .fold(due, Instant::min);
         for ((a, id), pending) in &mut self.bids {
             if pending.send_at <= now {
@@ -406,14 +427,7 @@ impl Task {
             }
             Some(Request::Join { a, from, .. }) => self.send_join(&a, from, link).await,
             Some(Request::Leave { a }) => link.send(&ClientFrame::Leave { a: &a }).await,
-            Some(Request::Chat { a, id, text }) => {
-                link.send(&ClientFrame::Chat {
-                    a: &a,
-                    id: &id,
-                    text: &text,
-                })
-                .await
-            }
+            Some(Request::Chat { .. }) => self.feed_due_chats(link).await,
             _ => true,
         }
     }
@@ -483,10 +497,7 @@ impl Task {
                 Some(Request::Leave { a })
             }
             Request::Chat { a, id, text } => {
-                if self.chats.len() == CHATS_MAX {
-                    self.chats.remove(0);
-                }
-                self.chats.push((a.clone(), id.clone(), text.clone()));
+                self.queue_chat(&a, id.clone(), text.clone());
                 Some(Request::Chat { a, id, text })
             }
             Request::Reconnect => None,

@@ -3,6 +3,7 @@
 use super::Task;
 use crate::{
     clock::Countdown,
+    retry_after,
     socket::{
         BidError, Position, RoomClock, SocketEvent,
         link::{BatchItem, Link},
@@ -14,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// Delay before a join that failed with a retryable error is sent again.
 const JOIN_RETRY_MS: std::ops::Range<u64> = 1_000..2_000;
+/// How long a join is repeated while the edge refuses it as `busy`.
+const JOIN_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Most doublings of a bid's retry backoff.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
@@ -27,9 +30,10 @@ impl Task {
             ServerFrame::Hello {
                 node,
                 region,
-                user: _,
+                user,
                 s: _,
             } => {
+                self.user = user.map(|user| user.id);
                 let first = self.shared.lock().node.replace(node) != Some(node);
                 if first {
                     self.notify(SocketEvent::Opened { node, region, at }).await;
@@ -86,7 +90,7 @@ impl Task {
                 self.notify(SocketEvent::State { a, price, least, seq }).await;
             }
             ServerFrame::Chat { a, chat } => {
-                self.chats.retain(|(auction, id, _)| (auction, id) != (&a, &chat.id));
+                self.on_chat(&a, &chat, at);
                 self.notify(SocketEvent::Chat { a, line: chat, at }).await;
             }
             ServerFrame::Counts { a, viewers } => self.notify(SocketEvent::Counts { a, viewers }).await,
@@ -149,7 +153,7 @@ impl Task {
 
     fn set_position(&mut self, a: &str, position: Position) {
         if let Some(room) = self.rooms.get_mut(a) {
-            (room.position, room.resuming) = (Some(position), false);
+            (room.position, room.resuming, room.busy_since) = (Some(position), false, None);
         }
     }
 
@@ -170,14 +174,15 @@ impl Task {
     /// Schedules a bid's retry with jittered exponential backoff, starting from the edge's `retry_after_ms`.
     fn schedule_retry(&mut self, key: &(String, String), retry_after_ms: Option<u64>) {
         let Some(pending) = self.bids.get_mut(key) else { return };
-        let min_ms = retry_after_ms.unwrap_or(40).clamp(1, RETRY_DELAY_MAX_MS);
+        let asked_ms = retry_after_ms.unwrap_or(40);
+        let min_ms = asked_ms.clamp(1, RETRY_DELAY_MAX_MS);
         // The edge's hint reflects its load. The doubling adds how often this bid has failed.
         let top = (min_ms << pending.retries.min(RETRY_DOUBLINGS_MAX)).clamp(min_ms, RETRY_DELAY_MAX_MS);
         pending.retries += 1;
         let pause = self
             .rng
             .between(min_ms, (min_ms + top).min(RETRY_DELAY_MAX_MS).max(min_ms + 1));
-        pending.send_at = Instant::now() + Duration::from_millis(pause);
+        pending.send_at = Instant::now() + Duration::from_millis(pause.max(asked_ms));
         self.due = self.due.min(pending.send_at);
     }
 
@@ -186,17 +191,16 @@ impl Task {
             if self.bids.contains_key(&(a.clone(), id.clone())) {
                 return self.on_verdict(a.clone(), id.clone(), None, Some(problem));
             }
-            if !problem.is_open() {
-                self.chats.retain(|(auction, line, _)| (auction, line) != (a, id));
+            if !self.on_chat_problem(a, id, &problem) {
+                return;
             }
         }
-        // A join failed with a retryable error. The connection stays up, so nothing else would retry it.
-        let refused = a.as_ref().filter(|_| id.is_none() && problem.is_open());
-        if let Some(room) = refused.and_then(|a| self.rooms.get_mut(a)) {
-            let pause = self.rng.between(JOIN_RETRY_MS.start, JOIN_RETRY_MS.end);
-            let at = Instant::now() + Duration::from_millis(pause);
-            room.join_at = Some(at);
-            self.due = self.due.min(at);
+        if let Some(a) = a.as_ref().filter(|_| id.is_none() && problem.is_open())
+            && !self.schedule_rejoin(a, &problem)
+        {
+            return self
+                .report_timeout(a.clone(), None, "the edge is too busy for the join")
+                .await;
         }
         self.notify(SocketEvent::Problem {
             problem: Box::new(problem),
@@ -204,6 +208,22 @@ impl Task {
             id,
         })
         .await;
+    }
+
+    /// Schedules a join that failed with a retryable error. The connection stays up, so nothing else would retry it.
+    /// Returns false if the edge has been busy for too long.
+    fn schedule_rejoin(&mut self, a: &str, problem: &Problem) -> bool {
+        let (now, busy_delay) = (Instant::now(), retry_after::busy_delay(problem));
+        let Some(room) = self.rooms.get_mut(a) else { return true };
+        room.busy_since = busy_delay.map(|_| room.busy_since.unwrap_or(now));
+        if room.busy_since.take_if(|since| now - *since >= JOIN_PATIENCE).is_some() {
+            return false;
+        }
+        let usual = Duration::from_millis(self.rng.between(JOIN_RETRY_MS.start, JOIN_RETRY_MS.end));
+        let at = now + busy_delay.unwrap_or_else(|| usual.max(retry_after::delay(problem)));
+        room.join_at = Some(at);
+        self.due = self.due.min(at);
+        true
     }
 
     /// Forwards an event. If it is in order, advances the position. After a gap, keeps the position and resumes from

@@ -11,9 +11,11 @@ const LOTS_JOINED: usize = 2;
 
 impl Task {
     pub(super) fn on_show(&mut self, show: Show) {
-        let Some(mode) = self.rooms.get(&show.id).map(|room| room.mode) else {
+        let Some(room) = self.rooms.get_mut(&show.id) else {
             return;
         };
+        room.busy_since = None;
+        let mode = room.mode;
         let mut shared = self.shared.lock();
         if let Some(current) = show.current.as_ref().filter(|lot| !self.rooms.contains_key(*lot)) {
             self.rooms.insert(
