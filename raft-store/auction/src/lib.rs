@@ -62,5 +62,5 @@ pub use rules::terms::{Definition, Terms, TimeRule};
 pub use rules::vetting::{Vetting, standing};
 pub use shard::finalized::{ColdSummary, FinalizedAuction};
 pub use shard::snapshot::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};
-pub use shard::{ApplyOutput, ApplyResult, DedupResult, RejectionLimits, Sale, Shard, Standing};
+pub use shard::{ApplyOutput, ApplyResult, BidderList, DedupResult, RejectionLimits, Sale, Shard, Standing};
 pub use time::{LeaderEpoch, ShardTime};

@@ -13,7 +13,7 @@ use crate::{
     storage::run_blocking,
     types::{ApplyResponse, Payload},
 };
-use auction::{AuctionId, Id, Reason, Standing};
+use auction::{AuctionId, BidderList, Id, Reason, Standing};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
@@ -382,6 +382,16 @@ impl Host {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         read_barrier(&local.group).await?;
         Ok(local.group.replica.state.read().shard.standing(auction, bidder))
+    }
+
+    /// An auction's bidders after version `after`, from the leader's state and without a quorum read.
+    ///
+    /// # Errors
+    /// If this node is not the leader.
+    pub fn bidder_list(&self, shard: ShardId, auction: &AuctionId, after: u64) -> Result<BidderList, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        leader_term(&local.group)?;
+        Ok(local.group.replica.state.read().shard.bidder_list(auction, after))
     }
 
     /// Cluster wall time: the median of the nodes' clocks.

@@ -3,6 +3,7 @@
 use crate::{
     dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, MediaBody, VerdictBody},
     http::problem::Problem,
+    viewer_state::{ClipBody, OwnStanding, RecordingBody, SaleTerms},
 };
 use axum::extract::ws::Utf8Bytes;
 use serde::Serialize;
@@ -35,7 +36,7 @@ pub enum ServerFrame<'a> {
         hls_base_url: &'a str,
         /// Base URLs of up to three other edges with room, for failover.
         edges: Vec<String>,
-        /// Optional client frames that this edge supports.
+        /// Optional client frames and fields that this edge supports.
         capabilities: &'static [&'static str],
         hears: &'static [&'static str],
     },
@@ -132,6 +133,11 @@ pub enum ServerFrame<'a> {
         a: &'a str,
         chat: ChatBody,
     },
+    /// To the sender of a repeated chat message: the room has already received it.
+    Posted {
+        a: &'a str,
+        id: &'a str,
+    },
     /// A chat message was deleted.
     Gone {
         a: &'a str,
@@ -174,6 +180,32 @@ pub enum ServerFrame<'a> {
     Media {
         a: &'a str,
         items: Vec<MediaBody>,
+        /// For a show's lot that is a copy and has no `items`, those of its original.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        original_items: Option<Vec<MediaBody>>,
+    },
+    /// A lot's shipping fees and commission. Sent after a `join` with `viewer_state`, and on each change.
+    Terms {
+        a: &'a str,
+        terms: SaleTerms,
+    },
+    /// The signed-in user's own position. Sent after a `join` with `viewer_state`, once the auction has opened.
+    Standing {
+        a: &'a str,
+        /// The user's id. A frame may still be on its way when a `hello` changes the user.
+        user: &'a str,
+        standing: OwnStanding,
+    },
+    /// What remains of a closed auction or an ended show, for a `join` with `viewer_state`. Sent again as it grows.
+    Ended {
+        a: &'a str,
+        /// The reason given by the user who cancelled the auction.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cancel_reason: Option<&'a str>,
+        /// The clip of the close, if the auction sold.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        clip: Option<ClipBody>,
+        recordings: Vec<RecordingBody>,
     },
     /// A watched private topic changed for this user, who should fetch it again.
     Invalidate {
@@ -181,6 +213,9 @@ pub enum ServerFrame<'a> {
         what: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
         a: Option<&'a str>,
+        /// Opaque. If it equals that of the previous frame, even one from another edge, nothing has changed.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        version: Option<String>,
     },
     Pong {
         #[schema(value_type = f64)]

@@ -20,3 +20,4 @@ pub mod record_store;
 pub mod records;
 pub mod routing;
 pub mod util;
+pub mod viewer_state;

@@ -58,6 +58,7 @@ use router_orders::{
         legacy::{self, service::OrderService, settlement},
     },
     payments_api::{self, PaymentsState},
+    sale_terms,
 };
 use router_services::{
     account_store::{AccountStore, IndexQueue},
@@ -167,9 +168,6 @@ pub(crate) struct Services {
     pub(crate) commerce: Arc<Commerce>,
     pub(crate) legacy_orders: Arc<OrderService>,
 }
-
-/// The lots whose frozen terms an edge caches.
-const FROZEN_TERMS_CAPACITY: usize = 1_024;
 
 fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks: &Arc<Webhooks>) -> Commerce {
     let settings = commerce::Options {
@@ -334,9 +332,16 @@ fn item_media_state(services: &Services, ports: &Ports) -> Arc<ItemMediaState> {
         galleries: SharedCache::new(gallery::CAPACITY), sources: SharedCache::new(gallery::CAPACITY))
 }
 
-fn socket_state(services: &Services, ports: &Ports, show_directory: &Arc<ShowDirectory>) -> Arc<SocketState> {
+fn socket_state(
+    services: &Services,
+    ports: &Ports,
+    show_directory: &Arc<ShowDirectory>,
+    orders: &Arc<OrdersState>,
+    recordings: &Arc<RecordingsState>,
+) -> Arc<SocketState> {
     let live_updates = wire!(LiveUpdates
-        from services(options, routes, accounts, records, commerce) from show_directory(item_media);
+        from services(options, routes, accounts, records, commerce, rooms) from show_directory(item_media):
+        orders, recordings;
         legacy: services.legacy_orders.clone(),
         topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
     let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
@@ -362,11 +367,13 @@ impl AppState {
             images: Default::default());
         let history = wire!(HistoryState from services(routes, limits, audit, accounts) from ports(archive, chats));
         let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, records, commerce):
-            history; legacy: services.legacy_orders.clone(), frozen_terms: Cache::new(FROZEN_TERMS_CAPACITY));
+            history; legacy: services.legacy_orders.clone(), sale_terms: SharedCache::new(sale_terms::CAPACITY));
         let search = search_state(&services, &ports);
         let site = site_state(&services, &ports);
         let item_media = item_media_state(&services, &ports);
         let show_directory = wire!(ShowDirectory from services(options, routes, accounts, rooms, commerce): item_media);
+        let recordings = wire!(RecordingsState from services(routes, rooms, commerce) from ports(recordings);
+            cache: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState from services(
                 options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce
@@ -387,16 +394,15 @@ impl AppState {
             probe: wire!(DependencyProbe from services(providers);
                 store: ports.media_store.clone(), warnings: Mutex::default()),
             public_pages: public_pages_state(&search, &show_directory),
-            recordings: wire!(RecordingsState from services(routes, rooms, commerce) from ports(recordings);
-                cache: Default::default()),
             redis_sync: wire!(RedisSync from services(redis, routes, limits, tokens, rooms)),
             shows: wire!(ShowsState from services(commerce): auctions, show_directory),
             video: video_state(&services, &ports),
-            ws: socket_state(&services, &ports, &show_directory),
+            ws: socket_state(&services, &ports, &show_directory, &orders, &recordings),
             auctions,
             history,
             item_media,
             orders,
+            recordings,
             search,
             site,
             social,

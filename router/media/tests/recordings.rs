@@ -274,3 +274,42 @@ async fn only_the_file_of_a_sale_has_a_receipt_in_it() {
     let unsold = get(&kit, SALE, &[]).await;
     assert_eq!(unsold.bytes().await.unwrap(), BYTES.repeat(5), "nobody bid");
 }
+
+#[tokio::test]
+async fn viewers_share_the_receipt_and_the_public_list_and_get_both_replays_pushed() {
+    let (kit, seller, _) = sold().await;
+    for path in ["tea/receipt", "tea/recordings"] {
+        let response = get(&kit, path, &[]).await;
+        assert_eq!(response.headers()[header::CACHE_CONTROL], "public, max-age=1", "{path}");
+        let etag = response.headers()[header::ETAG].to_str().unwrap();
+        assert_eq!(
+            get(&kit, path, &[("if-none-match", etag)]).await.status(),
+            304,
+            "{path}"
+        );
+    }
+    let public = get(&kit, "tea/recordings", &[]).await;
+    assert!(
+        public
+            .headers()
+            .get_all(header::VARY)
+            .iter()
+            .any(|name| name == "authorization")
+    );
+    let own = get(
+        &kit,
+        "tea/recordings",
+        &[("authorization", &format!("Bearer {}", seller.token))],
+    )
+    .await;
+    assert_eq!(own.headers()[header::CACHE_CONTROL], "no-store");
+
+    let mut socket = kit.authed_socket(&seller).await;
+    socket
+        .send(json!({"t": "join", "a": "tea", "viewer_state": true}))
+        .await;
+    let ended = socket.until(&["ended"]).await;
+    assert_eq!(ended["clip"], kit.get("/api/v1/auctions/tea/receipt").await.1["clip"]);
+    assert_eq!(ended["clip"]["complete"], true);
+    assert_eq!(ended["recordings"], public.json::<Value>().await.unwrap()["items"]);
+}

@@ -6,5 +6,6 @@ pub mod aftersale;
 pub mod orders;
 pub mod payments_api;
 mod routes;
+pub mod sale_terms;
 
 pub use routes::OrderRoutes;

@@ -36,7 +36,7 @@ fn order_routes() -> Routes {
         routes!(lists::first_api_list),
         routes!(lists::purchases),
         routes!(lists::sales),
-        routes!(offers::sale_terms),
+        routes!(crate::sale_terms::sale_terms),
         routes!(offers::create),
         routes!(offers::next),
         routes!(checkout::quote),

@@ -13,7 +13,7 @@ async fn every_documented_client_frame_is_accepted() {
         json!({"t": "hello", "token": seller.token}),
         json!({"t": "join", "a": "tea"}),
         json!({"t": "join", "a": "tea", "epoch": 1, "offset": 0}),
-        json!({"t": "join", "a": "tea", "mode": "state"}),
+        json!({"t": "join", "a": "tea", "mode": "state", "viewer_state": true}),
         json!({"t": "bid", "a": "tea", "id": "one", "amount": 5}),
         json!({"t": "bid", "a": "tea", "id": "two", "amount": 5, "max": true, "sent": 1}),
         json!({"t": "chat", "a": "tea", "id": "three", "text": "hello"}),

@@ -2,7 +2,7 @@
 
 use auction::{Action, ApprovalStatus, Id};
 use reqwest::Method;
-use router_testkit::harness::{TestEdge, TestUser, Ws};
+use router_testkit::harness::{TestEdge, TestUser, Ws, options};
 use serde_json::{Value, json};
 
 /// Asserts that the edge has handled the socket's frames and has nothing more for it.
@@ -15,6 +15,13 @@ async fn watcher(kit: &TestEdge, who: &TestUser, what: &str) -> Ws {
     let mut socket = kit.authed_socket(who).await;
     socket.send(json!({"t": "watch", "what": what, "a": "lot"})).await;
     socket
+}
+
+/// The next frame, and apart from it the opaque version of an `invalidate`.
+async fn next_versioned(socket: &mut Ws) -> (Value, Option<Value>) {
+    let mut frame = socket.next().await;
+    let version = frame.as_object_mut().unwrap().remove("version");
+    (frame, version)
 }
 
 fn invalidate(what: &str) -> Value {
@@ -72,17 +79,17 @@ async fn only_the_parties_hear_of_an_order() {
         assert_eq!(kit.call(Method::POST, path, Some(who), body).await.0, 200);
     };
     for party in [&mut winner, &mut selling] {
-        assert_eq!(party.next().await, invalidate("order"));
+        assert_eq!(next_versioned(party).await.0, invalidate("order"));
     }
     step(&bob, "decline").await;
     for party in [&mut winner, &mut selling] {
-        assert_eq!(party.next().await, invalidate("order"));
+        assert_eq!(next_versioned(party).await.0, invalidate("order"));
     }
     expect_silence(&mut runner_up).await;
     step(&seller, "offer").await;
     // The winner learns that the order is no longer theirs.
     for party in [&mut runner_up, &mut winner, &mut selling] {
-        assert_eq!(party.next().await, invalidate("order"));
+        assert_eq!(next_versioned(party).await.0, invalidate("order"));
     }
     expect_silence(&mut onlooker).await;
 }
@@ -99,7 +106,7 @@ async fn a_bidder_hears_of_their_own_approval() {
         let bidder = Id::parse(&ann.id).unwrap();
         let verdict = kit.fake.act("lot", &seller.id, Action::SetApproval { bidder, status });
         assert!(verdict.outcome.is_ok());
-        assert_eq!(socket.next().await, invalidate("bidders"));
+        assert_eq!(next_versioned(&mut socket).await.0, invalidate("bidders"));
     }
     expect_silence(&mut other).await;
 }
@@ -111,11 +118,30 @@ async fn an_account_hears_of_its_own_changes() {
     kit.live(&seller, "lot").await;
     let mut socket = watcher(&kit, &ann, "me").await;
     let changed = json!({"t": "invalidate", "what": "me"});
-    assert_eq!(socket.next().await, changed);
+    assert_eq!(next_versioned(&mut socket).await.0, changed);
     let watching = json!({"watching": true});
     let put = kit.call(Method::PUT, "/api/v1/me/auctions/lot", Some(&ann), watching);
     assert_eq!(put.await.0, 204);
-    assert_eq!(socket.next().await, changed);
+    assert_eq!(next_versioned(&mut socket).await.0, changed);
+}
+
+#[tokio::test]
+async fn a_version_changes_only_with_its_topic_and_is_the_same_on_every_edge() {
+    let kit = TestEdge::new().await;
+    let other = TestEdge::over(kit.fake.clone(), options(), |ports| ports).await;
+    let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
+    kit.live(&seller, "lot").await;
+    let (_, first) = next_versioned(&mut watcher(&kit, &ann, "me").await).await;
+    let mut socket = watcher(&other, &ann, "me").await;
+    assert_eq!(next_versioned(&mut socket).await.1, first);
+    let put = kit.call(
+        Method::PUT,
+        "/api/v1/me/auctions/lot",
+        Some(&ann),
+        json!({"watching": true}),
+    );
+    assert_eq!(put.await.0, 204);
+    assert_ne!(next_versioned(&mut socket).await.1, first);
 }
 
 #[tokio::test]
@@ -124,10 +150,10 @@ async fn a_watch_follows_the_socket_to_another_user() {
     let (ann, bob) = (kit.member("ann"), kit.member("bob"));
     let mut socket = watcher(&kit, &ann, "me").await;
     let changed = json!({"t": "invalidate", "what": "me"});
-    assert_eq!(socket.next().await, changed);
+    assert_eq!(next_versioned(&mut socket).await.0, changed);
     socket.send(json!({"t": "hello", "token": bob.token})).await;
     assert_eq!(socket.next().await["user"]["id"], bob.id.as_str());
-    assert_eq!(socket.next().await, changed);
+    assert_eq!(next_versioned(&mut socket).await.0, changed);
     // No watch of the first account remains.
     socket.send(json!({"t": "unwatch", "what": "me"})).await;
     kit.fake.wait_until_unwatched().await;

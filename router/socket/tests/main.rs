@@ -2,5 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod chat_retries;
 mod frame_schemas;
 mod live_updates;
+mod viewer_state;

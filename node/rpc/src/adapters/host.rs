@@ -5,7 +5,8 @@ use crate::roster::Leaders;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, ReplyTo, Standing, Verdict,
+    AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, ReplyTo, Standing,
+    Verdict,
 };
 use futures_util::stream::BoxStream;
 use marketplace::{
@@ -161,6 +162,10 @@ impl ShardBackend for HostBackend {
 
     async fn standing(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> Result<Standing, PortError> {
         self.0.standing(shard, auction, bidder).await.map_err(port_error)
+    }
+
+    fn bidder_list(&self, shard: ShardId, auction: &AuctionId, after: u64) -> Result<BidderList, PortError> {
+        self.0.bidder_list(shard, auction, after).map_err(port_error)
     }
 
     fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {

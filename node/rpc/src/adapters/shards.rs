@@ -4,7 +4,8 @@ use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing, Verdict,
+    AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime,
+    Standing, Verdict,
 };
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -63,6 +64,19 @@ impl Auctions for ShardAdapter {
             return self.local.standing(shard, auction, bidder).await;
         }
         self.peers.get(node)?.standing(shard, auction, bidder).await
+    }
+
+    async fn bidder_list(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+    ) -> Result<BidderList, PortError> {
+        if node == self.me {
+            return self.local.bidder_list(shard, auction, after);
+        }
+        self.peers.get(node)?.bidder_list(shard, auction, after).await
     }
 
     fn encode(&self, command: &Command) -> Bytes {

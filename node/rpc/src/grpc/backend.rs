@@ -4,8 +4,8 @@
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ReplyTo, ShardTime,
-    Standing, Verdict,
+    AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply,
+    ReplyTo, ShardTime, Standing, Verdict,
 };
 use futures_util::stream::BoxStream;
 use marketplace::{
@@ -164,6 +164,10 @@ pub trait ShardBackend: Send + Sync + 'static {
     }
     /// A bidder's position in an auction.
     async fn standing(&self, _shard: ShardId, _auction: &AuctionId, _bidder: &Id) -> Result<Standing, PortError> {
+        Err(PortError::NotLeader { hint: None })
+    }
+    /// An auction's bidders after a version.
+    fn bidder_list(&self, _shard: ShardId, _auction: &AuctionId, _after: u64) -> Result<BidderList, PortError> {
         Err(PortError::NotLeader { hint: None })
     }
     /// A room's chat moderation settings, from the local replica.

@@ -6,7 +6,7 @@ use super::propagation::{clock::Clocked, priority};
 use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, convert};
 use archive::{Cursor, ListEntry, Record};
-use auction::{AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, Reply, Standing};
+use auction::{AuctionId, AuctionView, BidderList, Event, FeedItem, FeedPosition, Id, Reply, Standing};
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{
@@ -325,6 +325,29 @@ impl PeerClient {
             has_bid: reply.has_bid,
             max_bid: reply.max_bid,
             pre_bid: reply.pre_bid,
+        })
+    }
+
+    /// Lists an auction's bidders. A node of release 0.3.0 or earlier reports version 0.
+    pub(crate) async fn bidder_list(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+    ) -> Result<BidderList, PortError> {
+        let request = self.request(pb::BidderListRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            after,
+        });
+        let reply = match self.shards().bidder_list(request).await {
+            Ok(reply) => reply.into_inner(),
+            Err(status) if status.code() == Code::Unimplemented => return Ok(BidderList::default()),
+            Err(status) => return Err(self.port_error(&status)),
+        };
+        Ok(BidderList {
+            seq: reply.seq,
+            bidders: reply.bidders.iter().filter_map(|bidder| Id::parse(bidder)).collect(),
         })
     }
 

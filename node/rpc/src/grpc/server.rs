@@ -241,6 +241,20 @@ impl Shards for ShardsService {
         }))
     }
 
+    async fn bidder_list(
+        &self,
+        request: Request<pb::BidderListRequest>,
+    ) -> Result<Response<pb::BidderListReply>, Status> {
+        let request = request.into_inner();
+        let auction = parse_auction_id(&request.auction)?;
+        let list = self.local.bidder_list(ShardId(request.shard), &auction, request.after);
+        let list = list.map_err(to_status)?;
+        Ok(Response::new(pb::BidderListReply {
+            seq: list.seq,
+            bidders: list.bidders.iter().map(String::from).collect(),
+        }))
+    }
+
     async fn goods(&self, request: Request<pb::ItemMediaRequest>) -> Result<Response<pb::ItemMediaReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;

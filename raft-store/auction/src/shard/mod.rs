@@ -23,7 +23,7 @@ mod sale;
 pub mod snapshot;
 pub(crate) mod stalls;
 
-pub use queries::Standing;
+pub use queries::{BidderList, Standing};
 pub use sale::Sale;
 
 use crate::{

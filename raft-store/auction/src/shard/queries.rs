@@ -13,7 +13,7 @@ use crate::{
     shard::dedup_result,
     state::{auction::Auction, idempotency::HashedKey},
 };
-use alloc::{sync::Arc, vec::Vec};
+use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 
 /// What only a bidder may know about their own position in an auction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +31,15 @@ pub struct Standing {
 impl Standing {
     /// Bounds the time for which a query holds the state.
     const MAX_EVENTS_SCANNED: usize = 20_000;
+}
+
+/// The users for whom [`Standing::has_bid`] holds. It names pre-bidders, so clients must never see it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BidderList {
+    /// The auction's version. 0 if it has not opened or is not in memory.
+    pub seq: u64,
+    /// The bidders, without duplicates.
+    pub bidders: Vec<Id>,
 }
 
 impl Shard {
@@ -203,6 +212,27 @@ impl Shard {
             has_bid: leads || (pre_bid.is_some() && auction.is_open()) || recent.any(is_own_bid),
             max_bid: (leads && auction.leader_maximum > auction.price).then_some(auction.leader_maximum),
             pre_bid: pre_bid.filter(|_| !auction.is_open()),
+        }
+    }
+
+    /// An auction's bidders, for a caller that already has those of version `after`.
+    #[must_use]
+    pub fn bidder_list(&self, auction: &AuctionId, after: u64) -> BidderList {
+        let Some(auction) = self.get(auction) else {
+            return BidderList::default();
+        };
+        let recent = auction.events.iter().rev().take(Standing::MAX_EVENTS_SCANNED);
+        let bids = recent
+            .take_while(|event| event.seq > after)
+            .filter(|event| matches!(event.kind, crate::EventKind::Bid { .. }));
+        let mut bidders: BTreeSet<&Id> = bids.filter_map(|event| event.actor.as_ref()).collect();
+        bidders.extend(&auction.leader);
+        if after == 0 && auction.is_open() {
+            bidders.extend(auction.pre_bids.iter().map(|pre_bid| &pre_bid.bidder.id));
+        }
+        BidderList {
+            seq: auction.events.last().map_or(0, |event| event.seq),
+            bidders: bidders.into_iter().cloned().collect(),
         }
     }
 

@@ -249,6 +249,10 @@ pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool
         let terms = settings.site_terms_at(cx, currency, u64::MAX).await?;
         return Ok((capped(terms, cap.map(|cap| cap.value), currency), false));
     };
+    // A plain read does not wait for the seller's lock, behind which orders queue.
+    if let Some(frozen) = cx.records.get::<SaleTerms>(&seller, view.id.as_str()).await? {
+        return Ok((frozen.value, true));
+    }
     let freeze = FreezeTerms {
         seller,
         auction: view.id.clone(),

@@ -3,7 +3,8 @@
 use super::{PortError, Subscribed, top_auctions};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing, Verdict,
+    AuctionId, AuctionView, BidderList, Command, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing,
+    Verdict,
 };
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -127,6 +128,16 @@ pub trait Auctions: Send + Sync + 'static {
         auction: &AuctionId,
         bidder: &Id,
     ) -> Result<Standing, PortError>;
+
+    /// Lists an auction's bidders for a caller that has those of version `after`, at the shard's leader and without a
+    /// quorum read. The version is 0 if the leader cannot list them.
+    async fn bidder_list(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+    ) -> Result<BidderList, PortError>;
 
     /// Lists the auctions in `node`'s replica that are not closed, sorted by id.
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;

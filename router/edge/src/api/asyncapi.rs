@@ -30,6 +30,8 @@ pub(super) enum ClientFrame {
         mode: Option<String>,
         /// Accepts `show_delta` frames in place of `show` frames after the first.
         deltas: Option<bool>,
+        /// Requests `terms`, `standing` and `ended` frames. Needs the capability `viewer-state`.
+        viewer_state: Option<bool>,
     },
     /// Unsubscribes from an auction, or from a show and its lots.
     Leave { a: Option<String>, show: Option<String> },

@@ -1,7 +1,10 @@
 //! A bidder's own position in an auction, including the hidden maximum that no event reveals.
+//!
+//! An open room answers for its audience. The leading bidder needs a quorum read, and so does any caller without a room.
 
 use super::AuctionsState;
-use auction::{Outcome, Phase};
+use crate::room::{Room, Rooms};
+use auction::{AuctionView, Id, Outcome, Phase, Standing};
 use axum::extract::State;
 use router_auth::{Caller, extract::missing_token, visibility::read_visible};
 use router_core::{
@@ -10,32 +13,37 @@ use router_core::{
         problem::{Problem, Problems},
     },
     ports::Freshness,
+    viewer_state::{BidderStatus, OwnStanding},
 };
-use serde::Serialize;
 use std::sync::Arc;
-use utoipa::ToSchema;
 
-/// Whether the caller leads.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum BidderStatus {
-    /// No bid among the auction's last 20,000 events. Also for the losing bidders of an auction that closed long ago.
-    None,
-    Leading,
-    Outbid,
-    Won,
-    Lost,
+/// `view` must be no older than `standing`.
+fn own_standing(standing: Standing, view: &AuctionView, user: &Id) -> OwnStanding {
+    let leads = view.leader.as_ref() == Some(user);
+    let status = match view.phase {
+        _ if !leads && !standing.has_bid => BidderStatus::None,
+        Phase::Closed(Outcome::Sold) if leads => BidderStatus::Won,
+        Phase::Closed(_) => BidderStatus::Lost,
+        _ if leads => BidderStatus::Leading,
+        _ => BidderStatus::Outbid,
+    };
+    let is_in_force = |max: &u64| matches!(status, BidderStatus::Leading) && *max > view.price;
+    OwnStanding {
+        seq: view.seq,
+        max_bid: standing.max_bid.filter(is_in_force),
+        status,
+    }
 }
 
-/// The caller's position in an auction.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct OwnStanding {
-    /// The auction's version.
-    seq: u64,
-    status: BidderStatus,
-    /// The caller's max bid, while they lead and it is above the price.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    max_bid: Option<u64>,
+/// The standing of a user who has joined `room`, at the room's version or later. Later bids arrive as its events.
+#[erased::boxed]
+pub async fn of_viewer(rooms: &Rooms, room: &Room, user: &Id) -> Result<OwnStanding, Problem> {
+    if let Some(standing) = room.standing(user, false).await? {
+        return Ok(standing);
+    }
+    let standing = rooms.routes.standing(&room.id, user).await?;
+    let view = rooms.routes.read(&room.id, Freshness::AtLeast(standing.seq)).await?;
+    Ok(own_standing(standing, &view, user))
 }
 
 /// Get the caller's position in an auction, and their max bid.
@@ -49,20 +57,12 @@ pub(crate) async fn get(
     // Not `AuthUser`: bidders call this whenever they enter a room, which must not depend on their accounts' shards.
     let user = user.ok_or_else(missing_token)?;
     state.limits.check_command(&user)?;
+    if let Some(room) = state.submitter.rooms.get(&auction).filter(|room| room.is_public())
+        && let Some(standing) = room.standing(&user.id, true).await?
+    {
+        return Ok(axum::Json(standing));
+    }
     let standing = state.routes.standing(&auction, &user.id).await?;
     let view = read_visible(&state.routes, &auction, Freshness::AtLeast(standing.seq), Some(&user)).await?;
-    let leads = view.leader.as_ref() == Some(&user.id);
-    let status = match view.phase {
-        _ if !leads && !standing.has_bid => BidderStatus::None,
-        Phase::Closed(Outcome::Sold) if leads => BidderStatus::Won,
-        Phase::Closed(_) => BidderStatus::Lost,
-        _ if leads => BidderStatus::Leading,
-        _ => BidderStatus::Outbid,
-    };
-    let is_in_force = |max: &u64| matches!(status, BidderStatus::Leading) && *max > view.price;
-    Ok(axum::Json(OwnStanding {
-        seq: view.seq,
-        max_bid: standing.max_bid.filter(is_in_force),
-        status,
-    }))
+    Ok(axum::Json(own_standing(standing, &view, &user.id)))
 }

@@ -169,6 +169,11 @@ impl EventBuffer {
         events
     }
 
+    /// The buffered events after `seq`.
+    pub(super) fn after(&self, seq: u64) -> impl Iterator<Item = &Event> {
+        self.between(seq, self.last).map(|entry| &*entry.event)
+    }
+
     /// The newest `n` events up to `seq`.
     pub(super) fn recent(&self, seq: u64, n: usize) -> impl Iterator<Item = &Event> {
         let upto = self.entries.len() - (self.last.saturating_sub(seq) as usize).min(self.entries.len());
@@ -220,7 +225,7 @@ pub(super) struct LatestState {
     auction: AuctionId,
     price: u64,
     min_next_bid: u64,
-    leader: Option<Id>,
+    pub(super) leader: Option<Id>,
     ends_at: Option<u64>,
     seq: u64,
     bids: u64,

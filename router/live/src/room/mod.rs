@@ -11,6 +11,7 @@
 //! Rooms hold no authoritative state and do no authorization. See [`router_socket::ws`] for that.
 
 pub mod audience;
+mod bidders;
 mod chat_buffer;
 mod chat_sampler;
 mod event_buffer;
@@ -81,6 +82,16 @@ enum RoomStatus {
     Gone(RouteError),
 }
 
+/// How far a room's auction has progressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// A draft, or scheduled.
+    Waiting,
+    /// Live or paused.
+    Open,
+    Closed,
+}
+
 /// The latest known view of the auction.
 struct CachedView {
     view: AuctionView,
@@ -109,6 +120,9 @@ pub struct Room {
     snapshot_lock: tokio::sync::Mutex<()>,
     /// The latest buffered seq.
     head: watch::Sender<u64>,
+    /// Changes after `head`. Unlike `head`, it does not wake its subscribers for a bid.
+    stage: watch::Sender<Stage>,
+    bidders: tokio::sync::Mutex<bidders::KnownBidders>,
     fanout: Fanout,
     audience: Mutex<Audience>,
     /// Number of [`RoomGuard`]s. The room closes some time after it reaches zero.
@@ -162,6 +176,8 @@ impl Room {
             cached_view: Mutex::new(None),
             snapshot_lock: tokio::sync::Mutex::new(()),
             head: watch::channel(0).0,
+            stage: watch::Sender::new(Stage::Waiting),
+            bidders: tokio::sync::Mutex::default(),
             fanout,
             audience: Mutex::default(),
             guards: AtomicUsize::new(0),
@@ -217,6 +233,15 @@ impl Room {
     pub fn seller(&self) -> Option<Id> {
         let cached = self.cached_view.lock();
         cached.as_ref().map(|cached| cached.view.definition.seller.clone())
+    }
+
+    pub fn stage(&self) -> watch::Receiver<Stage> {
+        self.stage.subscribe()
+    }
+
+    /// The `(chat_epoch, cseq)` of the latest chat message that the room has received.
+    pub fn chat_position(&self) -> Option<(u64, u64)> {
+        self.buffers.lock().chat.last
     }
 
     /// Number of subscriptions on this edge.

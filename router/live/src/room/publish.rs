@@ -1,7 +1,7 @@
 //! Encodes what a room receives from the shard into frames, buffers them and wakes the fan-out.
 
 use super::{
-    Room, RoomStatus,
+    Room, RoomStatus, Stage,
     chat_sampler::ChatSampler,
     event_buffer::{LatestState, PushOutcome, Topic},
     ticker::publish_clock,
@@ -16,7 +16,8 @@ use router_core::{
     util::time::wall_ms,
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, VecDeque},
+    hash::{BuildHasher as _, RandomState},
     sync::{Arc, atomic::Ordering},
 };
 
@@ -57,6 +58,11 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
     };
     room.deadline.store(view.ends_at.map_or(0, |s| s.0), Ordering::Relaxed);
     set_live(room, matches!(view.phase, Phase::Live | Phase::Paused), view.shard_time);
+    let stage = match view.phase {
+        Phase::Draft | Phase::Scheduled => Stage::Waiting,
+        Phase::Live | Phase::Paused => Stage::Open,
+        Phase::Closed(_) => Stage::Closed,
+    };
     if continues && position.offset == 0 {
         // Viewers keep their cursors, and may have missed unnumbered changes.
         publish_change(room, view);
@@ -64,6 +70,7 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
         room.cache_view(view);
     }
     room.head.send_replace(position.offset);
+    set_stage(room, stage);
     room.status.send_if_modified(|status| {
         let opening = *status == RoomStatus::Opening;
         if opening {
@@ -73,6 +80,11 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
     });
     publish_clock(room);
     room.fanout.wake();
+}
+
+fn set_stage(room: &Room, stage: Stage) {
+    room.stage
+        .send_if_modified(|old| std::mem::replace(old, stage) != stage);
 }
 
 /// Records whether the room's auction was live at shard time `at`.
@@ -123,6 +135,9 @@ pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
     set_live(room, !closed, event.shard_time);
     room.buffers.lock().push_event(event, frame, least);
     room.head.send_replace(seq);
+    if closed || seq == 1 {
+        set_stage(room, if closed { Stage::Closed } else { Stage::Open });
+    }
     if moved {
         publish_clock(room);
     }
@@ -134,11 +149,33 @@ pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
     true
 }
 
-/// Selects the chat messages that a large room shows to everybody.
+/// Chat messages that a room remembers in order to drop their repeats, as many as the leader does.
+const REMEMBERED_MESSAGES: usize = 200;
+
+/// Drops repeated chat messages, and selects those that a large room shows to everybody.
 #[derive(Default)]
 pub(super) struct ChatFilter {
     moderators: BTreeSet<Id>,
     sampler: ChatSampler,
+    /// The chat epoch of each recent message, and a hash of its sender, id and text.
+    recent: VecDeque<(u64, u64)>,
+    hasher: RandomState,
+}
+
+impl ChatFilter {
+    /// Whether an earlier leader has sent this message. A leader without that one's history numbers a retry again.
+    fn is_repeat(&mut self, message: &ChatMessage) -> bool {
+        let key = self.hasher.hash_one((&message.from, &message.id, &message.text));
+        let is_earlier_copy = |(epoch, known): &(u64, u64)| *known == key && *epoch != message.chat_epoch;
+        if self.recent.iter().any(is_earlier_copy) {
+            return true;
+        }
+        if self.recent.len() == REMEMBERED_MESSAGES {
+            self.recent.pop_front();
+        }
+        self.recent.push_back((message.chat_epoch, key));
+        false
+    }
 }
 
 fn is_shown_to_all(room: &Room, message: &ChatMessage, author: u64) -> bool {
@@ -196,6 +233,8 @@ pub(super) fn publish_chat(room: &Room, message: &ChatMessage) {
             cseq,
         });
         room.buffers.lock().chat.delete(position, (chat_epoch, cseq), frame);
+    } else if room.chat_filter.lock().is_repeat(message) {
+        room.buffers.lock().chat.last = Some(position);
     } else {
         let frame = room.encode(&ServerFrame::Chat {
             a: room.id.as_str(),

@@ -52,13 +52,23 @@ pub async fn public_cover(
 ) -> Result<Option<String>, Problem> {
     let mut items = public(state, auction, max_age).await?;
     if items.is_empty() {
-        let load = Box::pin(load_source(state, auction));
-        let source = state.sources.get(auction, |_, age| age < SOURCE_TTL, load).await?;
-        if let Some(source) = source {
-            items = Box::pin(public(state, &source, max_age)).await?;
-        }
+        items = of_original(state, auction, max_age).await?.unwrap_or_default();
     }
     Ok(cover_url(&items, extension))
+}
+
+/// The media of the lot of which an auction is a copy. The caller checks that the copy is visible.
+#[erased::boxed]
+pub async fn of_original(
+    state: &ItemMediaState,
+    auction: &AuctionId,
+    max_age: Duration,
+) -> Result<Option<Vec<MediaBody>>, Problem> {
+    let load = Box::pin(load_source(state, auction));
+    match state.sources.get(auction, |_, age| age < SOURCE_TTL, load).await? {
+        Some(source) => public(state, &source, max_age).await.map(Some),
+        None => Ok(None),
+    }
 }
 
 async fn load_source(state: &ItemMediaState, auction: &AuctionId) -> Result<Option<AuctionId>, Problem> {

@@ -4,14 +4,20 @@ use auction::{AuctionId, AuctionView, Event, Phase, Rights};
 use commerce::{Commerce, ids::RoomId, shows};
 use router_auth::User;
 use router_core::{
-    http::problem::{EdgeCode, Problem},
+    http::{
+        problem::{EdgeCode, Problem},
+        public_json::PublicJson,
+    },
     playback::{Clip, RecordingStatus, Timeline},
     ports::{Freshness, PortError, Recording, Recordings, Segment},
     routing::ShardRouter,
     util::{shared_cache::SharedCache, time::wall_ms},
 };
 use router_live::room::Rooms;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::sync::Semaphore;
 
 const CAPACITY: usize = 64;
@@ -31,6 +37,9 @@ pub(crate) struct AuctionRecordings {
     pub(crate) recordings: Vec<Recording>,
     /// The id under which the recordings are stored: the auction's own, or its show's.
     pub(crate) source: AuctionId,
+    /// The responses that all viewers share, encoded on first use.
+    pub(crate) receipt: OnceLock<Result<PublicJson, Problem>>,
+    pub(crate) public_list: OnceLock<Result<PublicJson, Problem>>,
 }
 
 /// State of the recording and receipt endpoints.
@@ -102,6 +111,8 @@ async fn read(state: &RecordingsState, auction: &AuctionId, at_least: u64) -> Re
         tail,
         recordings,
         source,
+        receipt: OnceLock::new(),
+        public_list: OnceLock::new(),
     }))
 }
 

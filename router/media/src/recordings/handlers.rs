@@ -4,14 +4,14 @@
 //! Files are immutable, with their digests as ETags. Playlists are revalidated on every request.
 
 use super::{
-    cache::{RecordingsState, load, now_us, store_error},
+    cache::{AuctionRecordings, RecordingsState, load, now_us, store_error},
     receipt::SaleBody,
 };
 use auction::{AuctionId, Id, Reason};
 use axum::{
     body::Body,
     extract::{Path, State},
-    http::{HeaderMap, HeaderName, StatusCode, header},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -21,10 +21,12 @@ use router_core::{
         AuctionPath,
         etag::etag_matches,
         problem::{EdgeCode, Problem, Problems},
+        public_json::PublicJson,
         range::{RangeRequest, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
     playback::{Source, codecs, hls_plays, split_range},
     ports::Segment,
+    viewer_state::RecordingBody,
 };
 use serde::Serialize;
 use std::{ops::Range, sync::Arc};
@@ -44,32 +46,6 @@ pub(crate) fn length_ms(segments: &[&Segment]) -> u64 {
     stored.map(|segment| segment.duration_us).sum::<u64>() / 1_000
 }
 
-/// A recording of an auction's stream.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Recording)]
-pub(crate) struct RecordingBody {
-    stream: String,
-    /// The node that recorded it.
-    node: u64,
-    /// `live` (still growing), `whole` (ended with its stream) or `broken_off` (its node failed first).
-    state: &'static str,
-    /// Start of the visible part, in Unix milliseconds.
-    from_ms: u64,
-    duration_ms: u64,
-    bytes: u64,
-    /// Some media is missing.
-    lossy: bool,
-    /// The codecs (RFC 6381), with one entry per track change.
-    codecs: Vec<String>,
-    /// URL of the HLS playlist.
-    playlist: String,
-    /// False if browsers cannot play the playlist (VP8 in MP4, or audio that starts late). Use `file` instead.
-    hls: bool,
-    /// URL of the recording as one MP4 file. Absent if release 0.2.0 or earlier recorded a change of tracks.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    file: Option<String>,
-}
-
 /// An auction's recordings.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RecordingList {
@@ -80,14 +56,32 @@ pub(crate) struct RecordingList {
 
 /// List an auction's recordings, from its opening until shortly after its close. The seller sees them in full.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", tag = "recordings", params(("id" = String, Path)),
-    responses((status = 200, body = RecordingList), Problems<404, 503>))]
+    responses((status = 200, body = RecordingList), (status = 304), Problems<404, 503>))]
 pub(crate) async fn list(
     State(state): State<Arc<RecordingsState>>,
     AuctionPath(auction): AuctionPath,
     ConfirmedCaller(user): ConfirmedCaller,
-) -> Result<axum::Json<RecordingList>, Problem> {
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     let loaded = load(&state, &auction, 0).await?;
-    let own = loaded.is_own(user.as_ref());
+    let list = |own| RecordingList {
+        items: recording_bodies(&loaded, own),
+        shared: state.recordings.is_shared(),
+    };
+    if loaded.is_own(user.as_ref()) {
+        return Ok(axum::Json(list(true)).into_response());
+    }
+    let body = loaded.public_list.get_or_init(|| PublicJson::encode(&list(false)));
+    let mut response = body.as_ref().map_err(Problem::clone)?.respond(&headers);
+    // A cache must not give the seller the public list.
+    let varies = HeaderValue::from_static("authorization");
+    response.headers_mut().append(header::VARY, varies);
+    Ok(response)
+}
+
+/// The recordings of which the caller may see a part.
+pub(super) fn recording_bodies(loaded: &AuctionRecordings, own: bool) -> Vec<RecordingBody> {
+    let auction = &loaded.view.id;
     let visible = loaded
         .recordings
         .iter()
@@ -105,17 +99,14 @@ pub(crate) async fn list(
                 bytes: stored.map(|segment| segment.bytes).sum(),
                 lossy: segments.iter().any(|segment| segment.lossy || segment.missing),
                 codecs: codecs(recording, &segments),
-                playlist: path(&auction, &recording.stream, "index.m3u8"),
+                playlist: path(auction, &recording.stream, "index.m3u8"),
                 hls: hls_plays(recording, &segments),
                 file: recording
                     .single_file(&segments, None)
-                    .map(|_| path(&auction, &recording.stream, ALL)),
+                    .map(|_| path(auction, &recording.stream, ALL)),
             }
         });
-    Ok(axum::Json(RecordingList {
-        items: items.collect(),
-        shared: state.recordings.is_shared(),
-    }))
+    items.collect()
 }
 
 fn digest(bytes: impl Iterator<Item = u8>) -> String {

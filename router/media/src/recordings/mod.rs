@@ -3,3 +3,4 @@
 pub mod cache;
 pub(crate) mod handlers;
 pub(crate) mod receipt;
+pub mod replays;

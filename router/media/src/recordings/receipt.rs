@@ -8,17 +8,22 @@ use super::{
     handlers::{SALE, length_ms, path},
 };
 use auction::{AuctionId, EventKind};
-use axum::extract::{Query, State, rejection::QueryRejection};
+use axum::{
+    extract::{Query, State, rejection::QueryRejection},
+    http::HeaderMap,
+    response::Response,
+};
 use router_core::{
     dto::{EventBody, event_body},
     http::{
         AuctionPath,
         problem::{EdgeCode, Problem, Problems},
+        public_json::PublicJson,
         query,
     },
     playback::{Clip, Part, codecs, hls_plays, metadata_box, sold},
     ports::{Recording, Segment},
-    util::renamed_fields::with_standard_names,
+    viewer_state::{ClipBody, ClipFields, ClipPart},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -26,49 +31,6 @@ use utoipa::{IntoParams, ToSchema};
 
 /// Bids shown on a receipt.
 const MAX_BIDS: usize = 10;
-
-/// A segment file of a clip.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ClipPart {
-    name: String,
-    bytes: u64,
-    sha256: String,
-}
-
-/// A video clip of the close.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Clip)]
-pub(crate) struct ClipFields {
-    stream: String,
-    /// The node that recorded it.
-    node: u64,
-    /// URL of the HLS playlist.
-    playlist: String,
-    /// False if browsers cannot play the playlist (VP8 in MP4, or audio that starts late). Use `file` instead.
-    hls: bool,
-    /// URL of the clip as one MP4 file.
-    file: String,
-    /// Time of the close in Unix milliseconds, by the recording node's clock.
-    sold_at_ms: u64,
-    /// Offset of the close within the clip, in milliseconds.
-    moment_ms: u64,
-    duration_ms: u64,
-    /// False while the last seconds are still being recorded.
-    whole: bool,
-    /// Some media is missing, or the stream did not span the ten seconds before the close.
-    lossy: bool,
-    /// The codecs (RFC 6381).
-    codecs: Vec<String>,
-    /// The segments that follow the initialization segment.
-    parts: Vec<ClipPart>,
-}
-
-with_standard_names! {
-    /// A video clip of the close.
-    pub(crate) struct ClipBody(ClipFields) {
-        complete: bool = whole,
-    }
-}
 
 /// The public facts of a sale.
 ///
@@ -139,7 +101,7 @@ impl SaleBody {
     }
 }
 
-fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> ClipBody {
+pub(super) fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> ClipBody {
     let start_us = clip.segments.first().map_or(clip.moment_us, |segment| segment.start_us);
     let part = |segment: &&Segment| ClipPart {
         name: segment.name.clone(),
@@ -165,18 +127,21 @@ fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> 
 /// Get the receipt of a sale, with its final bids and a clip of the close.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", tag = "receipt",
     params(("id" = String, Path), ReceiptQuery),
-    responses((status = 200, body = ReceiptBody), Problems<404, 503>))]
+    responses((status = 200, body = ReceiptBody), (status = 304), Problems<404, 503>))]
 pub(crate) async fn receipt(
     State(state): State<Arc<RecordingsState>>,
     AuctionPath(auction): AuctionPath,
     params: Result<Query<ReceiptQuery>, QueryRejection>,
-) -> Result<axum::Json<ReceiptBody>, Problem> {
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     let at_least = query(params)?.at_least.unwrap_or(0);
     let loaded = load(&state, &auction, at_least).await?;
-    let sale = SaleBody::of(&auction, &loaded).ok_or_else(|| Problem::edge(EdgeCode::NotSold))?;
-    Ok(axum::Json(ReceiptBody {
-        sale,
-        clip: loaded.clip().map(|clip| clip_body(&auction, clip)),
-        shared: state.recordings.is_shared(),
-    }))
+    let body = loaded.receipt.get_or_init(|| {
+        PublicJson::encode(&ReceiptBody {
+            sale: SaleBody::of(&auction, &loaded).ok_or_else(|| Problem::edge(EdgeCode::NotSold))?,
+            clip: loaded.clip().map(|clip| clip_body(&auction, clip)),
+            shared: state.recordings.is_shared(),
+        })
+    });
+    Ok(body.as_ref().map_err(Problem::clone)?.respond(&headers))
 }

@@ -35,9 +35,10 @@ use commerce::{
 };
 use legacy::service::OrderService;
 use marketplace::outbox::OUTBOX_VERSION;
-use quick_cache::sync::Cache;
 use router_auth::{Tokens, User, rate_limits::RateLimits};
-use router_core::{http::problem::Problem, record_store::RecordStore, routing::ShardRouter};
+use router_core::{
+    http::problem::Problem, record_store::RecordStore, routing::ShardRouter, util::shared_cache::SharedCache,
+};
 use router_services::{account_store::AccountStore, audit::AuditLog, history::HistoryState};
 use std::sync::Arc;
 
@@ -52,8 +53,8 @@ pub struct OrdersState {
     pub history: Arc<HistoryState>,
     pub commerce: Arc<Commerce>,
     pub legacy: Arc<OrderService>,
-    /// The terms of lots that have started, which never change.
-    pub frozen_terms: Cache<AuctionId, SaleTerms>,
+    /// A lot's terms and whether they are frozen, by the lot and whether it has started.
+    pub sale_terms: SharedCache<(AuctionId, bool), (SaleTerms, bool), Problem>,
 }
 
 impl OrdersState {

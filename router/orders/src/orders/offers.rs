@@ -1,4 +1,4 @@
-//! Second-chance offers, and the terms of sale that bidders see.
+//! Second-chance offers.
 
 use super::{OrdersState, caller, dto::OrderPage};
 use auction::AuctionId;
@@ -7,15 +7,11 @@ use commerce::orders::{
     OrderRef, OrderView, actions,
     model::Role,
     offers::{self, OfferConsent},
-    terms,
 };
-use router_auth::{AuthUser, Caller, User, visibility::read_visible};
-use router_core::{
-    http::{
-        AuctionPath, Json, Peer,
-        problem::{Problem, Problems},
-    },
-    ports::Freshness,
+use router_auth::{AuthUser, User};
+use router_core::http::{
+    AuctionPath, Json,
+    problem::{Problem, Problems},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -99,46 +95,4 @@ pub(crate) async fn create(
     };
     let view = state.offer_to_next(&auction, &user, consent).await?;
     Ok(state.action_response(&user, state.page(&view).await).await)
-}
-
-/// What a lot costs beyond its price. Amounts are in minor units.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct SaleTerms {
-    currency: String,
-    /// The shipping fee for a parcel's first lot.
-    shipping_fee: u64,
-    /// The shipping fee for each further lot of the same show.
-    additional_shipping_fee: u64,
-    /// The operator's share of the price in hundredths of a percent, which the seller pays.
-    commission_bps: u32,
-    /// Whether the terms are final, which they are from the lot's start.
-    frozen: bool,
-}
-
-/// Get a lot's shipping fees and commission.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/sale-terms", tag = "orders", params(("id" = String, Path)),
-    responses((status = 200, body = SaleTerms), Problems<404, 409, 429>))]
-pub(crate) async fn sale_terms(
-    State(state): State<Arc<OrdersState>>,
-    AuctionPath(auction): AuctionPath,
-    Peer(peer): Peer,
-    Caller(user): Caller,
-) -> Result<axum::Json<SaleTerms>, Problem> {
-    state.limits.check_read(peer, user.as_ref())?;
-    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
-    // Cached, because every viewer requests the terms when a lot starts.
-    let (terms, frozen) = match state.frozen_terms.get(&auction) {
-        Some(terms) => (terms, true),
-        None => terms::of_lot(&state.commerce, &view).await?,
-    };
-    if frozen {
-        state.frozen_terms.insert(auction, terms);
-    }
-    Ok(axum::Json(SaleTerms {
-        currency: view.definition.terms.currency.as_str().into(),
-        shipping_fee: terms.base_fee,
-        additional_shipping_fee: terms.additional_fee,
-        commission_bps: terms.commission_bps,
-        frozen,
-    }))
 }

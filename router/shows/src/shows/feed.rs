@@ -54,6 +54,7 @@ pub struct ShowUpdate {
     pub current: Option<AuctionId>,
     /// The lots that have started.
     pub started: Vec<AuctionId>,
+    pub has_ended: bool,
 }
 
 impl ShowUpdate {
@@ -214,6 +215,7 @@ impl ShowFeeds {
         updates.send_replace(Some(Arc::new(ShowUpdate {
             number,
             deltas,
+            has_ended: body.phase == api::ShowPhase::Ended,
             frame: encode(&ServerFrame::Show { a, show: body }),
             current: show.first_with(LotStatus::Live).map(|lot| lot.auction.clone()),
             started: show.started().iter().map(|lot| lot.auction.clone()).collect(),
@@ -272,6 +274,7 @@ mod tests {
             deltas: vec!["to 4".into(), "to 5".into()],
             current: None,
             started: Vec::new(),
+            has_ended: false,
         };
         assert_eq!(update.frames_after(Some(4)), ["to 5"]);
         assert_eq!(update.frames_after(Some(3)), ["to 4", "to 5"]);

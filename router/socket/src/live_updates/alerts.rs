@@ -68,7 +68,11 @@ async fn deliver_new(updates: &LiveUpdates, delivered: &mut HashSet<Alert>) -> R
 }
 
 async fn invalidate_followers(updates: &LiveUpdates, seller: &Id) -> Result<(), Problem> {
-    let frame = encode(&ServerFrame::Invalidate { what: "me", a: None });
+    let frame = encode(&ServerFrame::Invalidate {
+        what: "me",
+        a: None,
+        version: None,
+    });
     let mut next = Some(String::new());
     while let Some(after) = next {
         let page = follower_page(&updates.commerce.records, seller, &after).await?;

@@ -7,13 +7,17 @@
 //! All watchers of a topic on this edge share one task, so the shard's work does not depend on their number. Item media
 //! is public and is sent as a value. The other topics are private: a user whose part changed gets `invalidate`, and
 //! fetches it through the HTTP API, which authorizes the read. A watch of a missing or private auction is refused.
+//!
+//! A join with `viewer_state` watches the topics of [`room_topics`] too.
 
 mod alerts;
+mod room_topics;
 mod source;
 
 use auction::{AuctionId, Id};
 use axum::extract::ws::Utf8Bytes;
 use commerce::Commerce;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use router_core::{
     frames::{ServerFrame, encode},
@@ -22,8 +26,9 @@ use router_core::{
     record_store::RecordStore,
     routing::ShardRouter,
 };
-use router_media::item_media::ItemMediaState;
-use router_orders::orders::legacy::service::OrderService;
+use router_live::room::Rooms;
+use router_media::{item_media::ItemMediaState, recordings::cache::RecordingsState};
+use router_orders::orders::{OrdersState, legacy::service::OrderService};
 use router_services::account_store::AccountStore;
 use std::{
     collections::HashMap,
@@ -47,31 +52,62 @@ pub enum WatchTopic {
     Order(AuctionId),
     Bidders(AuctionId),
     Account(Id),
+    /// A lot's sale terms. Only for a socket that has joined the room, which is the authorization.
+    Terms(AuctionId),
+    /// What remains of a closed auction or an ended show. Also only for a socket that has joined the room.
+    Ended(Id),
 }
 
 impl WatchTopic {
     fn auction(&self) -> Option<&AuctionId> {
         match self {
             WatchTopic::Media(id) | WatchTopic::Order(id) | WatchTopic::Bidders(id) => Some(id),
+            WatchTopic::Terms(id) | WatchTopic::Ended(id) => Some(id),
             WatchTopic::Account(_) => None,
         }
+    }
+
+    /// Whether the limit on rooms bounds the number of such topics.
+    fn belongs_to_room(&self) -> bool {
+        matches!(self, WatchTopic::Terms(_) | WatchTopic::Ended(_))
     }
 }
 
 /// One version of a topic.
-struct Update {
-    frame: Utf8Bytes,
-    /// For a private topic, a fingerprint of what each user concerned would read.
-    parties: Option<HashMap<Id, u64>>,
+enum Update {
+    Public(Utf8Bytes),
+    Private {
+        what: &'static str,
+        a: Option<AuctionId>,
+        /// A fingerprint of what each user concerned would read.
+        parties: HashMap<Id, u64>,
+    },
 }
 
 impl Update {
-    /// Whether this version changes anything for `user`, who knows `before`.
-    fn concerns(&self, user: Option<&Id>, before: Option<&Update>) -> bool {
-        let fingerprint = |update: &Update| update.parties.as_ref()?.get(user?).copied();
-        match self.parties {
-            Some(_) => fingerprint(self) != before.and_then(fingerprint),
-            None => before.is_none_or(|before| before.frame != self.frame),
+    fn fingerprint(&self, user: Option<&Id>) -> Option<u64> {
+        match self {
+            Update::Public(_) => None,
+            Update::Private { parties, .. } => parties.get(user?).copied(),
+        }
+    }
+
+    /// The frame for `user`, who knows `before`. `None` if this version changes nothing for them.
+    fn frame_for(&self, user: Option<&Id>, before: Option<&Update>) -> Option<Utf8Bytes> {
+        match self {
+            Update::Public(frame) => {
+                (!matches!(before, Some(Update::Public(old)) if old == frame)).then(|| frame.clone())
+            }
+            Update::Private { what, a, .. } => {
+                let own = self.fingerprint(user);
+                (own != before.and_then(|before| before.fingerprint(user))).then(|| {
+                    encode(&ServerFrame::Invalidate {
+                        what,
+                        a: a.as_ref().map(Id::as_str),
+                        version: own.map(|own| format!("{own:x}")),
+                    })
+                })
+            }
         }
     }
 }
@@ -99,6 +135,9 @@ pub struct LiveUpdates {
     pub item_media: Arc<ItemMediaState>,
     pub commerce: Arc<Commerce>,
     pub legacy: Arc<OrderService>,
+    pub rooms: Arc<Rooms>,
+    pub orders: Arc<OrdersState>,
+    pub recordings: Arc<RecordingsState>,
     pub topics: Mutex<HashMap<WatchTopic, WatchedTopic>>,
     /// Keeps the task of [`alerts`] running. The tasks of the watched accounts own it.
     pub alert_task: Mutex<Weak<DropGuard>>,
@@ -115,21 +154,22 @@ impl LiveUpdates {
         queue: Arc<dyn FrameQueue>,
     ) -> Option<Watch> {
         let number = self.next_watch.fetch_add(1, Ordering::Relaxed);
-        // Enough for the media of every room, and for an account and an order on every socket.
-        let topics_max = self.options.sockets_max.saturating_mul(2);
+        // Enough for the media, terms and end of every room, and for an account and an order on every socket.
+        let of_rooms = self.options.rooms_max.saturating_mul(3);
+        let topics_max = self.options.sockets_max.saturating_mul(2).saturating_add(of_rooms);
         let mut topics = self.topics.lock();
-        if topics.len() >= topics_max.saturating_add(self.options.rooms_max) && !topics.contains_key(&topic) {
+        if topics.len() >= topics_max && !topic.belongs_to_room() && !topics.contains_key(&topic) {
             return None;
         }
         let watched = topics.entry(topic.clone()).or_insert_with(|| WatchedTopic {
             generation: number,
             watchers: HashMap::new(),
             latest: None,
-            task: tokio::spawn(source::run(self.clone(), topic.clone(), number)).abort_handle(),
+            task: self.spawn_source(&topic, number),
         });
         let latest = watched.latest.as_ref();
-        if let Some(latest) = latest.filter(|latest| latest.concerns(user.as_ref(), None)) {
-            queue.enqueue_frame(latest.frame.clone());
+        if let Some(frame) = latest.and_then(|latest| latest.frame_for(user.as_ref(), None)) {
+            queue.enqueue_frame(frame);
         }
         watched.watchers.insert(number, Watcher { user, queue });
         Some(Watch {
@@ -137,6 +177,16 @@ impl LiveUpdates {
             topic,
             number,
         })
+    }
+
+    fn spawn_source(self: &Arc<Self>, topic: &WatchTopic, generation: u64) -> AbortHandle {
+        let updates = self.clone();
+        let task: BoxFuture<'static, ()> = match topic.clone() {
+            WatchTopic::Terms(id) => Box::pin(room_topics::publish_terms(updates, id, generation)),
+            WatchTopic::Ended(id) => Box::pin(room_topics::publish_end(updates, id, generation)),
+            topic => Box::pin(source::run(updates, topic, generation)),
+        };
+        tokio::spawn(task).abort_handle()
     }
 
     /// Ends the topic's watches with numbers below `next_watch` and sends them `problem`. Returns whether none is left,
@@ -178,14 +228,15 @@ impl LiveUpdates {
         let Some(watched) = topics.get_mut(topic).filter(|watched| watched.generation == generation) else {
             return;
         };
-        let concerned = watched.watchers.values();
-        let concerned = concerned.filter(|watcher| update.concerns(watcher.user.as_ref(), watched.latest.as_ref()));
-        let queues: Vec<_> = concerned.map(|watcher| watcher.queue.clone()).collect();
-        let frame = update.frame.clone();
+        let delivery = |watcher: &Watcher| {
+            let frame = update.frame_for(watcher.user.as_ref(), watched.latest.as_ref())?;
+            Some((watcher.queue.clone(), frame))
+        };
+        let deliveries: Vec<_> = watched.watchers.values().filter_map(delivery).collect();
         watched.latest = Some(update);
         drop(topics);
-        for queue in queues {
-            queue.enqueue_frame(frame.clone());
+        for (queue, frame) in deliveries {
+            queue.enqueue_frame(frame);
         }
     }
 }

@@ -99,6 +99,7 @@ async fn follow(updates: &Arc<LiveUpdates>, topic: &WatchTopic, generation: u64)
             let at_once = stream::iter([routes.me()]).chain(stream::pending());
             (at_once.boxed(), Some(BIDDERS_REFRESH))
         }
+        WatchTopic::Terms(_) | WatchTopic::Ended(_) => return,
     };
     let (mut changed_at, mut backoff) = (changes.next().await, MIN_INTERVAL);
     while let Some(node) = changed_at {
@@ -128,21 +129,23 @@ async fn read(updates: &LiveUpdates, topic: &WatchTopic, node: NodeId) -> Result
     let (what, a, parties) = match topic {
         WatchTopic::Media(auction) => {
             let items = gallery::public_after_change(&updates.item_media, auction, node).await?;
-            let a = auction.as_str();
-            return Ok(Update {
-                frame: encode(&ServerFrame::Media { a, items }),
-                parties: None,
-            });
+            let original_items = match items.is_empty() {
+                true => gallery::of_original(&updates.item_media, auction, Duration::ZERO).await?,
+                false => None,
+            };
+            return Ok(Update::Public(encode(&ServerFrame::Media {
+                a: auction.as_str(),
+                items,
+                original_items,
+            })));
         }
+        WatchTopic::Terms(_) | WatchTopic::Ended(_) => return Err(Problem::reason(Reason::NotFound)),
         WatchTopic::Order(auction) => ("order", Some(auction), order_parties(updates, auction).await?),
         WatchTopic::Bidders(auction) => ("bidders", Some(auction), bidders(updates, auction).await?),
         WatchTopic::Account(user) => ("me", None, account(updates, user).await?),
     };
-    let a = a.map(Id::as_str);
-    Ok(Update {
-        frame: encode(&ServerFrame::Invalidate { what, a }),
-        parties: Some(parties),
-    })
+    let a = a.cloned();
+    Ok(Update::Private { what, a, parties })
 }
 
 /// The seller, and the buyer of each offer under all of their ids.

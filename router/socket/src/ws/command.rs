@@ -38,8 +38,15 @@ pub(super) struct JoinCommand {
     /// In a show, the lot to which `from` refers.
     pub(super) lot: Option<Id>,
     pub(super) from: Option<FeedPosition>,
+    pub(super) options: JoinOptions,
+}
+
+/// How a client follows a room. The lots of a show inherit the show's options.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct JoinOptions {
     pub(super) mode: Mode,
     pub(super) is_background: bool,
+    pub(super) wants_viewer_state: bool,
 }
 
 #[derive(Debug)]
@@ -163,14 +170,18 @@ fn parse_join(fields: &Fields) -> Result<JoinCommand, &'static str> {
         Some(mode) if mode == "state" => Mode::State,
         Some(_) => return Err("mode must be events or state"),
     };
+    let is_set = |key: &str| fields.get(key).and_then(Value::as_bool) == Some(true);
     Ok(JoinCommand {
         wants_show: !fields.contains_key("a") || matches!(RoomId::of(&room), RoomId::Show(_)),
-        accepts_deltas: fields.get("deltas").and_then(Value::as_bool) == Some(true),
+        accepts_deltas: is_set("deltas"),
         room,
         lot: id(fields, "lot"),
         from,
-        mode,
-        is_background: fields.get("background").and_then(Value::as_bool) == Some(true),
+        options: JoinOptions {
+            mode,
+            is_background: is_set("background"),
+            wants_viewer_state: is_set("viewer_state"),
+        },
     })
 }
 

@@ -95,6 +95,7 @@ impl Session {
         match self.state.tokens.verify(token) {
             Ok(user) => {
                 let is_other_user = self.user.as_ref().is_some_and(|old| old.id != user.id);
+                let is_first_user = self.user.is_none();
                 self.user = Some(user);
                 let viewer = self.viewer();
                 for subscription in self.joined.iter_mut().filter_map(|joined| joined.subscription.as_mut()) {
@@ -104,6 +105,7 @@ impl Session {
                 if is_other_user {
                     self.rebind_watches();
                 }
+                self.push_viewer_state(|_| is_first_user || is_other_user);
                 Flow::Continue
             }
             Err(why) => {
@@ -121,8 +123,7 @@ impl Session {
             accepts_deltas,
             lot,
             from,
-            mode,
-            is_background,
+            options,
         } = request;
         self.leave_room(&a);
         let joins_max = self.state.options.joins_max;
@@ -142,9 +143,9 @@ impl Session {
         self.joined.push(Joined {
             auction: a.clone(),
             join: self.joins,
-            mode,
-            is_background,
+            options,
             subscription: None,
+            viewer_state: None,
             role: JoinRole::Direct,
         });
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
@@ -162,7 +163,7 @@ impl Session {
             let entered = if wants_show {
                 Box::pin(shows::enter_show(&state, &replies, join, &a, resume, accepts_deltas)).await
             } else {
-                enter(&state, &a, user, from, mode).await
+                enter(&state, &a, user, from, options.mode).await
             };
             match entered {
                 Ok((guard, start)) => replies.push_reply(Reply::Joined { join, guard, start }),
@@ -330,12 +331,20 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
                     .post(&room, message, authorize_chat(&state, &room, sender))
                     .await
             };
-            if let Err(problem) = post.await {
-                replies.push(encode(&ServerFrame::Problem {
-                    problem,
-                    a: Some(room.as_str()),
-                    id: Some(id.as_str()),
-                }));
+            let received = state.rooms.get(&room).and_then(|room| room.chat_position());
+            let posted = post.await;
+            let (a, id) = (room.as_str(), id.as_str());
+            match posted {
+                // The leader does not broadcast a repeat, and its sender has evidently missed the original.
+                Ok(posted) if Some((posted.chat_epoch, posted.cseq)) <= received => {
+                    replies.push(encode(&ServerFrame::Posted { a, id }));
+                }
+                // The broadcast is the confirmation, because a leader that fails now may have sent it to nobody.
+                Ok(_) => {}
+                Err(problem) => {
+                    let (a, id) = (Some(a), Some(id));
+                    replies.push(encode(&ServerFrame::Problem { problem, a, id }));
+                }
             }
         }
     });

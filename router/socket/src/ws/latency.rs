@@ -19,8 +19,8 @@ use router_core::{
 use serde_json::{Map, Value};
 use std::time::Duration;
 
-/// Optional client frames, advertised in `hello` so that a page never sends them to an older edge.
-pub(super) const CAPABILITIES: &[&str] = &["capture", "latency", "seen", "react", "watch"];
+/// Optional client frames and fields, advertised in `hello` so that a page never sends them to an older edge.
+pub(super) const CAPABILITIES: &[&str] = &["capture", "latency", "seen", "react", "watch", "viewer-state"];
 /// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",

@@ -24,9 +24,10 @@ mod reader;
 mod reply_queue;
 mod shows;
 mod upgrade;
+mod viewer_state;
 mod watches;
 
-use self::shows::JoinRole;
+use self::{command::JoinOptions, shows::JoinRole, viewer_state::ViewerState};
 use crate::live_updates::{LiveUpdates, Watch};
 use auction::AuctionId;
 use connection::{Connection, UpgradedStream};
@@ -49,7 +50,7 @@ use router_core::{
 use router_live::{
     auctions::{dispatch::BidDispatcher, submit::CommandSubmitter},
     chat::service::ChatService,
-    room::{Mode, RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer},
+    room::{RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer},
 };
 use router_shows::shows::feed::ShowFeeds;
 use std::{
@@ -158,11 +159,11 @@ fn throttle_delay(lag: Duration, threshold: Duration, messages: usize) -> Option
 struct Joined {
     auction: AuctionId,
     join: u64,
-    mode: Mode,
-    is_background: bool,
+    options: JoinOptions,
     /// `None` while the join is pending.
     subscription: Option<Subscription>,
     role: JoinRole,
+    viewer_state: Option<Box<ViewerState>>,
 }
 
 struct Session {
@@ -446,18 +447,19 @@ impl Session {
         let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) else {
             return;
         };
-        let counted_as = if entry.is_background {
+        let counted_as = if entry.options.is_background {
             Viewer::Background
         } else {
             viewer
         };
-        let mut subscription = guard.subscribe(self.connection.clone(), entry.mode, start.cursor, counted_as);
+        let mut subscription = guard.subscribe(self.connection.clone(), entry.options.mode, start.cursor, counted_as);
         subscription.identify(viewer);
         entry.subscription = Some(subscription);
         start.frames.iter().for_each(|frame| out.push_text(frame));
+        self.push_viewer_state(|entry| entry.join == join);
     }
 
-    fn on_snapshot(&self, join: u64, start: Option<&StartPoint>, out: &mut FrameBuffer) {
+    fn on_snapshot(&mut self, join: u64, start: Option<&StartPoint>, out: &mut FrameBuffer) {
         let entry = self.joined.iter().find(|s| s.join == join);
         if let Some(subscription) = entry.and_then(|entry| entry.subscription.as_ref()) {
             subscription.after_snapshot(start);
@@ -465,6 +467,8 @@ impl Session {
                 out.push_text(frame);
             }
         }
+        // The viewer may have missed their own bids from another device.
+        self.push_viewer_state(|entry| entry.join == join && start.is_some());
     }
 }
 
@@ -498,7 +502,7 @@ mod tests {
 
     #[test]
     fn an_idle_viewer_is_small() {
-        let bytes = size(|state, socket| serve(state, IpAddr::from([0; 16]), socket));
+        let bytes = size(|state, socket| serve(state, IpAddr::from([0; 16]), socket, None));
         assert!(bytes <= 2048, "{bytes} bytes");
     }
 }

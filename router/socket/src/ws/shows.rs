@@ -4,13 +4,15 @@
 
 use super::{
     Joined, Session, SocketState,
+    command::JoinOptions,
     inbound::enter,
     reply_queue::{Reply, ReplyQueue},
 };
+use crate::live_updates::{Watch, WatchTopic};
 use auction::{AuctionId, FeedPosition, Id};
 use commerce::{ids::ShowId, shows::no_such_show};
 use router_core::{http::problem::Problem, routing::changes::retry_delay, util::frame_buffer::FrameBuffer};
-use router_live::room::{Mode, RoomGuard, StartPoint};
+use router_live::room::{RoomGuard, StartPoint};
 use router_shows::shows::feed::ShowSubscription;
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -25,6 +27,8 @@ pub(super) struct JoinedShow {
     accepts_deltas: bool,
     /// The update on which the next delta can build.
     delta_base: Option<usize>,
+    /// With `viewer_state`, the watch of the replays once the show has ended.
+    replays: Option<Watch>,
 }
 
 /// Why a socket is in a room.
@@ -71,6 +75,7 @@ pub(super) async fn enter_show(
         lot: None,
         accepts_deltas,
         delta_base: None,
+        replays: None,
     });
     replies.push_reply(Reply::ShowJoined { join, show });
     Ok((guard, start))
@@ -109,6 +114,10 @@ impl Session {
                 out.push_text(frame);
             }
             show.delta_base = show.accepts_deltas.then_some(update.number());
+            if update.has_ended && entry.options.wants_viewer_state && show.replays.is_none() {
+                let topic = WatchTopic::Ended(entry.auction.clone());
+                show.replays = self.state.live_updates.watch(topic, None, self.replies.clone());
+            }
             let resumed = show.resume.take().filter(|(lot, _)| update.started.contains(lot));
             let resumed = resumed.map(|(lot, from)| (lot, Some(from)));
             for (lot, from) in resumed.into_iter().chain(update.current.clone().map(|lot| (lot, None))) {
@@ -118,8 +127,7 @@ impl Session {
                         previous: show.lot.replace(lot.clone()),
                         lot,
                         from,
-                        mode: entry.mode,
-                        is_background: entry.is_background,
+                        options: entry.options,
                     });
                 }
             }
@@ -136,8 +144,7 @@ impl Session {
             previous,
             lot,
             from,
-            mode,
-            is_background,
+            options,
         } = request;
         self.joined
             .retain(|entry| entry.parent() != Some(&show) || Some(&entry.auction) == previous.as_ref());
@@ -149,9 +156,9 @@ impl Session {
         self.joined.push(Joined {
             auction: lot.clone(),
             join,
-            mode,
-            is_background,
+            options,
             subscription: None,
+            viewer_state: None,
             role: JoinRole::Lot {
                 show,
                 _pending: pending.clone().drop_guard(),
@@ -159,7 +166,7 @@ impl Session {
         });
         let retries = async move {
             loop {
-                if let Ok((guard, start)) = enter(&state, &lot, None, from, mode).await {
+                if let Ok((guard, start)) = enter(&state, &lot, None, from, options.mode).await {
                     replies.push_reply(Reply::Joined { join, guard, start });
                     return;
                 }
@@ -176,6 +183,5 @@ struct LotJoin {
     previous: Option<AuctionId>,
     lot: AuctionId,
     from: Option<FeedPosition>,
-    mode: Mode,
-    is_background: bool,
+    options: JoinOptions,
 }

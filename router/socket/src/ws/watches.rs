@@ -51,7 +51,7 @@ impl Session {
         self.state.live_updates.discard_refused(&mut self.watches);
         for old in std::mem::take(&mut self.watches) {
             let topic = match &old.topic {
-                WatchTopic::Media(_) => {
+                WatchTopic::Media(_) | WatchTopic::Terms(_) | WatchTopic::Ended(_) => {
                     self.watches.push(old);
                     continue;
                 }

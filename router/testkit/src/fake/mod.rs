@@ -186,6 +186,10 @@ impl Fake {
         *self.reads.borrow()
     }
 
+    pub async fn wait_for_reads(&self, count: usize) {
+        self.reads.subscribe().wait_for(|reads| *reads >= count).await.unwrap();
+    }
+
     pub async fn wait_until_unwatched(&self) {
         self.topics.closed().await;
     }

@@ -3,7 +3,7 @@
 use super::{Fake, Inner};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict,
+    AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict,
     rules::phase::Access,
 };
 use bytes::Bytes;
@@ -37,7 +37,21 @@ impl Auctions for Fake {
     ) -> Result<Standing, PortError> {
         let inner = self.inner.lock();
         inner.leads(node)?;
+        self.traffic.count_quorum_read();
         Ok(inner.shard.standing(auction, bidder))
+    }
+
+    async fn bidder_list(
+        &self,
+        node: NodeId,
+        _: ShardId,
+        auction: &AuctionId,
+        after: u64,
+    ) -> Result<BidderList, PortError> {
+        let inner = self.inner.lock();
+        inner.leads(node)?;
+        self.traffic.count();
+        Ok(inner.shard.bidder_list(auction, after))
     }
 
     fn encode(&self, _: &Command) -> Bytes {
@@ -94,7 +108,10 @@ impl Auctions for Fake {
         unblocked.map_err(|_| PortError::Unreachable(node.0))?;
         let mut inner = self.inner.lock();
         match fresh {
-            Freshness::Linearizable => inner.leads(node)?,
+            Freshness::Linearizable => {
+                inner.leads(node)?;
+                self.traffic.count_quorum_read();
+            }
             Freshness::AtLeast(least) => {
                 inner.reach(node)?;
                 inner.max_version_read = least.max(inner.max_version_read);
@@ -222,7 +239,9 @@ impl Accounts for Fake {
         if self.accounts.is_unavailable_for(&command) {
             return Err(PortError::Unreachable(node.0));
         }
-        if !matches!(command, AccountOp::Read) {
+        if matches!(command, AccountOp::Read) {
+            self.traffic.count_quorum_read();
+        } else {
             self.topics.send_replace(());
         }
         let result = self.accounts.apply(person, command.clone());
@@ -243,6 +262,9 @@ impl Records for Fake {
         self.traffic.count_in_chain().await;
         let mut inner = self.inner.lock();
         inner.leads(node)?;
+        if matches!(request, RecordRequest::Query(_)) {
+            self.traffic.count_quorum_read();
+        }
         Ok(match request {
             RecordRequest::Query(query) | RecordRequest::LeaderQuery(query) => {
                 inner.record_reads += 1;
@@ -279,6 +301,7 @@ impl Records for Fake {
 
     /// The edge runs the operation in the leader's place.
     async fn forward_operation(&self, node: NodeId, _: ShardId, _: Bytes) -> Result<Option<Bytes>, PortError> {
+        self.traffic.count_operation();
         self.inner.lock().leads(node).map(|()| None)
     }
 

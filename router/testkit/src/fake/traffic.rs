@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 pub struct Traffic {
     requests: AtomicUsize,
     watches: AtomicUsize,
+    quorum_reads: AtomicUsize,
+    operations: AtomicUsize,
     is_tracing: AtomicBool,
     chain: AtomicUsize,
 }
@@ -14,6 +16,16 @@ impl Traffic {
     /// Reads of auctions and records, commits, commands and account requests so far.
     pub fn requests(&self) -> usize {
         self.requests.load(SeqCst)
+    }
+
+    /// Reads so far that a real leader would confirm with a quorum.
+    pub fn quorum_reads(&self) -> usize {
+        self.quorum_reads.load(SeqCst)
+    }
+
+    /// Commerce operations so far. Each takes its partition's lock.
+    pub fn operations(&self) -> usize {
+        self.operations.load(SeqCst)
     }
 
     /// Watches opened so far.
@@ -32,6 +44,14 @@ impl Traffic {
 
     pub(super) fn count_watch(&self) {
         self.watches.fetch_add(1, SeqCst);
+    }
+
+    pub(super) fn count_quorum_read(&self) {
+        self.quorum_reads.fetch_add(1, SeqCst);
+    }
+
+    pub(super) fn count_operation(&self) {
+        self.operations.fetch_add(1, SeqCst);
     }
 
     pub fn count(&self) {

@@ -4775,6 +4775,8 @@ export interface components {
             show?: string | null;
             /** @enum {string} */
             t: "join";
+            /** @description Requests `terms`, `standing` and `ended` frames. Needs the capability `viewer-state`. */
+            viewer_state?: boolean | null;
         } | {
             a?: string | null;
             show?: string | null;
@@ -8126,7 +8128,7 @@ export interface components {
         SellingMode: "open" | "approval";
         /** @description A WebSocket frame sent by the server. */
         ServerFrame: {
-            /** @description Optional client frames that this edge supports. */
+            /** @description Optional client frames and fields that this edge supports. */
             capabilities?: string[];
             /** @description Base URLs of up to three other edges with room, for failover. */
             edges: string[];
@@ -8261,6 +8263,11 @@ export interface components {
             t: "chat";
         } | {
             a: string;
+            id: string;
+            /** @enum {string} */
+            t: "posted";
+        } | {
+            a: string;
             /** Format: int64 */
             chat_epoch: number;
             /** Format: int64 */
@@ -8313,12 +8320,36 @@ export interface components {
         } | {
             a: string;
             items: components["schemas"]["ItemMedia"][];
+            /** @description For a show's lot that is a copy and has no `items`, those of its original. */
+            original_items?: components["schemas"]["ItemMedia"][] | null;
             /** @enum {string} */
             t: "media";
+        } | {
+            a: string;
+            /** @enum {string} */
+            t: "terms";
+            terms: components["schemas"]["SaleTerms"];
+        } | {
+            a: string;
+            standing: components["schemas"]["OwnStanding"];
+            /** @enum {string} */
+            t: "standing";
+            /** @description The user's id. A frame may still be on its way when a `hello` changes the user. */
+            user: string;
+        } | {
+            a: string;
+            /** @description The reason given by the user who cancelled the auction. */
+            cancel_reason?: string | null;
+            clip?: components["schemas"]["Clip"] | null;
+            recordings: components["schemas"]["Recording"][];
+            /** @enum {string} */
+            t: "ended";
         } | {
             a?: string | null;
             /** @enum {string} */
             t: "invalidate";
+            /** @description Opaque. If it equals that of the previous frame, even one from another edge, nothing has changed. */
+            version?: string | null;
             /** @description `order`, `bidders` or `me`. */
             what: string;
         } | {
@@ -14867,6 +14898,13 @@ export interface operations {
                     "application/json": components["schemas"]["Receipt"];
                 };
             };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
             /** @description Not Found */
             404: {
                 headers: {
@@ -14915,6 +14953,13 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["RecordingList"];
                 };
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Not Found */
             404: {

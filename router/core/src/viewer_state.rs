@@ -1,0 +1,111 @@
+//! The bodies that both an HTTP route and a WebSocket frame carry: a bidder's standing, a lot's terms and its replays.
+
+use crate::util::renamed_fields::with_standard_names;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// Whether the caller leads.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BidderStatus {
+    /// No bid among the auction's last 20,000 events. Also for the losing bidders of an auction that closed long ago.
+    None,
+    Leading,
+    Outbid,
+    Won,
+    Lost,
+}
+
+/// The caller's position in an auction.
+#[derive(Serialize, ToSchema)]
+pub struct OwnStanding {
+    /// The auction's version.
+    pub seq: u64,
+    pub status: BidderStatus,
+    /// The caller's max bid, while they lead and it is above the price.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_bid: Option<u64>,
+}
+
+/// What a lot costs beyond its price. Amounts are in minor units.
+#[derive(Serialize, ToSchema)]
+pub struct SaleTerms {
+    pub currency: String,
+    /// The shipping fee for a parcel's first lot.
+    pub shipping_fee: u64,
+    /// The shipping fee for each further lot of the same show.
+    pub additional_shipping_fee: u64,
+    /// The operator's share of the price in hundredths of a percent, which the seller pays.
+    pub commission_bps: u32,
+    /// Whether the terms are final, which they are from the lot's start.
+    pub frozen: bool,
+}
+
+/// A recording of an auction's stream.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Recording)]
+pub struct RecordingBody {
+    pub stream: String,
+    /// The node that recorded it.
+    pub node: u64,
+    /// `live` (still growing), `whole` (ended with its stream) or `broken_off` (its node failed first).
+    pub state: &'static str,
+    /// Start of the visible part, in Unix milliseconds.
+    pub from_ms: u64,
+    pub duration_ms: u64,
+    pub bytes: u64,
+    /// Some media is missing.
+    pub lossy: bool,
+    /// The codecs (RFC 6381), with one entry per track change.
+    pub codecs: Vec<String>,
+    /// URL of the HLS playlist.
+    pub playlist: String,
+    /// False if browsers cannot play the playlist (VP8 in MP4, or audio that starts late). Use `file` instead.
+    pub hls: bool,
+    /// URL of the recording as one MP4 file. Absent if release 0.2.0 or earlier recorded a change of tracks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+}
+
+/// A segment file of a clip.
+#[derive(Serialize, ToSchema)]
+pub struct ClipPart {
+    pub name: String,
+    pub bytes: u64,
+    pub sha256: String,
+}
+
+/// A video clip of the close.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Clip)]
+pub struct ClipFields {
+    pub stream: String,
+    /// The node that recorded it.
+    pub node: u64,
+    /// URL of the HLS playlist.
+    pub playlist: String,
+    /// False if browsers cannot play the playlist (VP8 in MP4, or audio that starts late). Use `file` instead.
+    pub hls: bool,
+    /// URL of the clip as one MP4 file.
+    pub file: String,
+    /// Time of the close in Unix milliseconds, by the recording node's clock.
+    pub sold_at_ms: u64,
+    /// Offset of the close within the clip, in milliseconds.
+    pub moment_ms: u64,
+    pub duration_ms: u64,
+    /// False while the last seconds are still being recorded.
+    pub whole: bool,
+    /// Some media is missing, or the stream did not span the ten seconds before the close.
+    pub lossy: bool,
+    /// The codecs (RFC 6381).
+    pub codecs: Vec<String>,
+    /// The segments that follow the initialization segment.
+    pub parts: Vec<ClipPart>,
+}
+
+with_standard_names! {
+    /// A video clip of the close.
+    pub struct ClipBody(ClipFields) {
+        complete: bool = whole,
+    }
+}

@@ -1,0 +1,49 @@
+//! The terms of sale that bidders see. A whole audience wants them when a lot starts, so an edge reads them once.
+
+use crate::orders::OrdersState;
+use auction::{AuctionView, Phase};
+use axum::extract::State;
+use commerce::orders::{model, terms};
+use router_auth::{Caller, visibility::read_visible};
+use router_core::{
+    http::{
+        AuctionPath, Peer,
+        problem::{Problem, Problems},
+    },
+    ports::Freshness,
+    viewer_state::SaleTerms,
+};
+use std::{sync::Arc, time::Duration};
+
+/// The lots whose terms an edge caches.
+pub const CAPACITY: usize = 1_024;
+
+/// A lot's terms. Frozen ones are cached. Others are shared only by concurrent callers.
+#[erased::boxed]
+pub async fn of_lot(state: &OrdersState, view: &AuctionView) -> Result<SaleTerms, Problem> {
+    let key = (view.id.clone(), !matches!(view.phase, Phase::Draft | Phase::Scheduled));
+    let is_fresh = |(_, is_frozen): &(model::SaleTerms, bool), age: Duration| *is_frozen || age.is_zero();
+    let load = async { Ok(terms::of_lot(&state.commerce, view).await?) };
+    let (terms, frozen) = state.sale_terms.get(&key, is_fresh, load).await?;
+    Ok(SaleTerms {
+        currency: view.definition.terms.currency.as_str().into(),
+        shipping_fee: terms.base_fee,
+        additional_shipping_fee: terms.additional_fee,
+        commission_bps: terms.commission_bps,
+        frozen,
+    })
+}
+
+/// Get a lot's shipping fees and commission.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/sale-terms", tag = "orders", params(("id" = String, Path)),
+    responses((status = 200, body = SaleTerms), Problems<404, 409, 429>))]
+pub(crate) async fn sale_terms(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    Peer(peer): Peer,
+    Caller(user): Caller,
+) -> Result<axum::Json<SaleTerms>, Problem> {
+    state.limits.check_read(peer, user.as_ref())?;
+    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    Ok(axum::Json(of_lot(&state, &view).await?))
+}
