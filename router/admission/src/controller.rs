@@ -1,4 +1,4 @@
-//! A node's two gates, and the task that samples the scheduler lag and sets their slots.
+//! A node's gates, and the task that samples the scheduler lag and sets their slots.
 //!
 //! Calls from other nodes have their own gate. With a shared one, every slot of two nodes could be held by requests
 //! that wait for a slot of the other node.
@@ -30,12 +30,16 @@ const WAKE_AFTER_ARRIVALS: usize = 8;
 /// The remote gate has this many times the slots of the local one. Refusing a call wastes the work that its request has
 /// already done, so under equal load every refusal should happen on arrival.
 const REMOTE_FACTOR: usize = 4;
+/// The refusals that may be on their way out, per slot. Each takes two passes through the run queue.
+const REFUSALS_PER_SLOT: usize = 2;
 /// A slot counts as used for between one and two of these.
 const LEASE_INTERVAL: Duration = Duration::from_millis(500);
 
 struct Shared {
     local: Gate,
     remote: Gate,
+    /// Paces refusals.
+    refusals: Gate,
     lag_us: AtomicU64,
     arrivals: AtomicUsize,
     wake: Notify,
@@ -52,6 +56,7 @@ impl Controller {
         Controller(Arc::new(Shared {
             local: Gate::new(slots),
             remote: Gate::new(slots),
+            refusals: Gate::new(slots),
             lag_us: AtomicU64::new(0),
             arrivals: AtomicUsize::new(0),
             wake: Notify::new(),
@@ -64,7 +69,11 @@ impl Controller {
     /// If the node is overloaded.
     #[erased::boxed]
     pub async fn admit(&self, class: Class) -> Result<Permit, Busy> {
-        self.pass(&self.0.local, class).await
+        let admitted = self.pass(&self.0.local, class).await;
+        if admitted.is_err() {
+            self.pace_refusal().await;
+        }
+        admitted
     }
 
     /// Admits a call that another node makes for a client's request.
@@ -83,6 +92,34 @@ impl Controller {
         let permit = self.0.local.admit_job(class).await;
         metrics::admitted(class);
         permit
+    }
+
+    /// Whether a request of this class would be refused without waiting.
+    #[must_use]
+    pub fn is_refusing(&self, class: Class) -> bool {
+        self.0
+            .local
+            .update(|scheduler| scheduler.wait_max(class, Instant::now()).is_none())
+    }
+
+    /// Refuses a request that the caller has not passed to [`Controller::admit`], because of `is_refusing`.
+    #[must_use]
+    pub fn refuse(&self, class: Class) -> Busy {
+        self.0.local.refuse(class)
+    }
+
+    /// Waits for the turn to send a refusal. Refusing costs CPU too, and lets the client send its next request. So in
+    /// one pass through the run queue, a node refuses no more requests than it has slots, and the others wait for free.
+    #[erased::boxed]
+    pub async fn pace_refusal(&self) {
+        let _turn = self.0.refusals.admit_job(Class::Command).await;
+        tokio::task::yield_now().await;
+    }
+
+    /// The current number of slots for clients' requests.
+    #[must_use]
+    pub fn slots(&self) -> usize {
+        self.0.local.update(|scheduler| scheduler.slots)
     }
 
     /// The smoothed scheduler lag of the runtime that serves clients.
@@ -131,7 +168,12 @@ impl Controller {
             };
             let lag = edge_lag.max(consensus_lag);
             limit.update(lag, demand);
-            for (gate, factor) in gates.into_iter().zip([1, REMOTE_FACTOR]) {
+            let factors = [
+                (gates[0], 1),
+                (gates[1], REMOTE_FACTOR),
+                (&self.0.refusals, REFUSALS_PER_SLOT),
+            ];
+            for (gate, factor) in factors {
                 gate.update(|scheduler| scheduler.slots = limit.slots * factor);
             }
             if limit.is_idle() && demand.in_use <= limit.floor && lag <= LAG_TARGET {

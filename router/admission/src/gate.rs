@@ -90,8 +90,12 @@ impl Gate {
         {
             return Ok(permit);
         }
+        Err(self.refuse(class))
+    }
+
+    pub(crate) fn refuse(&self, class: Class) -> Busy {
         let spread = self.0.lock().refuse(class, Instant::now());
-        Err(Busy::new(class, spread))
+        Busy::new(class, spread)
     }
 
     /// Waits for a slot for a job, for as long as it takes. The caller must bound the number of jobs that wait.

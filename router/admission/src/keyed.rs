@@ -2,19 +2,21 @@
 
 use crate::{Busy, Class, Gate, Permit, work};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
+
+/// Each key's gate, and the number of its users.
+type Gates = Arc<Mutex<HashMap<String, (Gate, usize)>>>;
 
 /// A gate for each key that has work running or waiting.
 pub struct KeyedGates {
     slots: usize,
-    /// Each gate, and the number of its users.
-    gates: Mutex<HashMap<String, (Gate, usize)>>,
+    gates: Gates,
 }
 
 /// A slot of one key's gate. The last one to be dropped removes the gate.
-pub struct KeyedPermit<'a> {
-    gates: &'a KeyedGates,
-    key: &'a str,
+pub struct KeyedPermit {
+    gates: Gates,
+    key: String,
     permit: Option<Permit>,
 }
 
@@ -22,51 +24,57 @@ impl KeyedGates {
     /// Gates with this many slots each.
     #[must_use]
     pub fn new(slots: usize) -> KeyedGates {
-        let gates = Mutex::default();
+        let gates = Gates::default();
         KeyedGates { slots, gates }
     }
 
-    /// Whether any key has work waiting.
+    /// Whether some key has no free slot.
     #[must_use]
-    pub fn has_waiters(&self) -> bool {
-        self.gates.lock().values().any(|(_, users)| *users > self.slots)
+    pub fn is_any_full(&self) -> bool {
+        self.gates.lock().values().any(|(_, users)| *users >= self.slots)
     }
 
-    /// Waits for a slot of the key's gate, unless the current request already holds one.
+    /// Waits for a slot of the key's gate, unless the current request has reserved one.
     ///
     /// # Errors
     /// If none becomes free in time.
-    pub async fn admit<'a>(&'a self, key: &'a str, class: Class) -> Result<Option<KeyedPermit<'a>>, Busy> {
-        if work::holds_key(key) {
-            return Ok(None);
+    #[erased::boxed]
+    pub async fn admit(&self, key: &str, class: Class) -> Result<KeyedPermit, Busy> {
+        if let Some(reserved) = work::take_reserved().filter(|reserved| reserved.key == key) {
+            return Ok(reserved);
         }
         let (gate, mut keyed) = self.join(key);
         keyed.permit = Some(gate.admit(class).await?);
-        work::set_held_key(Some(key));
-        Ok(Some(keyed))
+        Ok(keyed)
     }
 
-    fn join<'a>(&'a self, key: &'a str) -> (Gate, KeyedPermit<'a>) {
+    /// Waits for a slot now, which the current request's next [`KeyedGates::admit`] then returns.
+    ///
+    /// # Errors
+    /// If none becomes free in time.
+    pub async fn reserve(&self, key: &str, class: Class) -> Result<(), Busy> {
+        self.admit(key, class).await.map(work::reserve)
+    }
+
+    fn join(&self, key: &str) -> (Gate, KeyedPermit) {
         let mut gates = self.gates.lock();
         let (gate, users) = gates
             .entry(key.to_owned())
             .or_insert_with(|| (Gate::new(self.slots), 0));
         *users += 1;
-        let (gates, permit) = (self, None);
+        let (gates, key, permit) = (self.gates.clone(), key.to_owned(), None);
         (gate.clone(), KeyedPermit { gates, key, permit })
     }
 }
 
-impl Drop for KeyedPermit<'_> {
+impl Drop for KeyedPermit {
     fn drop(&mut self) {
-        if self.permit.take().is_some() {
-            work::set_held_key(None);
-        }
-        let mut gates = self.gates.gates.lock();
-        if let Some((_, users)) = gates.get_mut(self.key) {
+        self.permit = None;
+        let mut gates = self.gates.lock();
+        if let Some((_, users)) = gates.get_mut(&self.key) {
             *users -= 1;
             if *users == 0 {
-                gates.remove(self.key);
+                gates.remove(&self.key);
             }
         }
     }
@@ -90,9 +98,13 @@ mod tests {
     async fn a_request_does_not_wait_for_its_own_slot() {
         let gates = KeyedGates::new(1);
         let request = async {
-            let _early = gates.admit("hot", Class::Order).await.unwrap();
-            assert!(gates.admit("hot", Class::Order).await.is_ok());
+            gates.reserve("hot", Class::Order).await.unwrap();
+            assert!(gates.is_any_full());
+            drop(gates.admit("hot", Class::Order).await.unwrap());
+            assert!(!gates.is_any_full());
+            gates.reserve("unused", Class::Order).await.unwrap();
         };
         work::Work::new(Class::Order, None).run(request).await;
+        assert!(gates.gates.lock().is_empty());
     }
 }

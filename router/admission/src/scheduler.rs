@@ -1,7 +1,7 @@
 //! The policy of a gate: which waiter gets a free slot, and how long a request may wait. It does no I/O.
 //!
 //! Priorities are strict, except that jobs keep a share of the slots. Each class queues first in, first out, until a
-//! request times out. The class is then *congested*: requests wait only briefly, and the newest goes first. This is
+//! request times out. The class is then *congested*: only a few requests wait, briefly, and the newest goes first. This is
 //! CoDel with adaptive LIFO, as in "Fail at Scale" (Maurer, 2015), except that a standing queue is not congestion by
 //! itself. A burst that the node can serve within the longer wait is never refused.
 
@@ -11,6 +11,9 @@ use tokio::time::Instant;
 
 /// How long a request may wait in a class that is not congested.
 const WAIT_MAX: Duration = Duration::from_millis(800);
+/// The same for commands, bids and orders. A burst of listings reaches them a second later, and refusing them would
+/// waste it.
+const IN_PROGRESS_WAIT_MAX: Duration = Duration::from_millis(1_500);
 /// How long a request may wait in a congested class.
 const CONGESTED_WAIT_MAX: Duration = Duration::from_millis(50);
 /// A class is congested for this long after a refusal.
@@ -164,8 +167,13 @@ impl<T> Scheduler<T> {
     /// How long a request that arrives now may wait, or `None` if its queue is full.
     pub(crate) fn wait_max(&self, class: Class, now: Instant) -> Option<Duration> {
         let queue = &self.queues[class as usize];
-        let is_congested = now < queue.congested_until;
-        (queue.requests.len() < WAITERS_MAX).then_some(if is_congested { CONGESTED_WAIT_MAX } else { WAIT_MAX })
+        let (waiters_max, wait_max) = match class {
+            // These are enough to keep the slots busy, and a refusal is cheapest if it needs no timer.
+            _ if now < queue.congested_until => (self.slots, CONGESTED_WAIT_MAX),
+            Class::Command | Class::Bid | Class::Order => (WAITERS_MAX, IN_PROGRESS_WAIT_MAX),
+            Class::Read | Class::Listing | Class::Background => (WAITERS_MAX, WAIT_MAX),
+        };
+        (queue.requests.len() < waiters_max.max(1)).then_some(wait_max)
     }
 
     pub(crate) fn enqueue(&mut self, class: Class, kind: Kind, waiter: T) -> Ticket {
@@ -276,7 +284,7 @@ mod tests {
             let (mut scheduler, held) = full(1, began);
             scheduler.refuse(Class::Read, began);
             assert_eq!(scheduler.wait_max(Class::Read, now), Some(wait));
-            assert_eq!(scheduler.wait_max(Class::Order, now), Some(WAIT_MAX));
+            assert_eq!(scheduler.wait_max(Class::Order, now), Some(IN_PROGRESS_WAIT_MAX));
             scheduler.enqueue(Class::Read, Kind::Request, "old");
             scheduler.enqueue(Class::Read, Kind::Request, "new");
             assert_eq!(serve_all(&mut scheduler, held[0], now), order);
@@ -353,5 +361,7 @@ mod tests {
         assert_eq!(scheduler.wait_max(Class::Read, now), None);
         assert!(scheduler.cancel(tickets[7]).is_some());
         assert_eq!(scheduler.wait_max(Class::Read, now), Some(WAIT_MAX));
+        scheduler.refuse(Class::Read, now);
+        assert_eq!(scheduler.wait_max(Class::Read, now), None);
     }
 }

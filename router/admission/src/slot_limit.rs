@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 /// The lag above which slots are taken away. A request has tens of task hops, and waits this long at each.
-pub(crate) const LAG_TARGET: Duration = Duration::from_millis(10);
+pub(crate) const LAG_TARGET: Duration = Duration::from_millis(20);
 /// Slots per worker thread that remain however high the lag is, for example when bids or fan-out cause it.
 const FLOOR_PER_WORKER: usize = 4;
 /// Slots per worker thread of an idle node: what a sudden crowd gets before the first sample.
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn the_limit_settles_where_the_lag_meets_its_target() {
-        for (lag_us, best) in [(1_000, 10), (100, 100), (2, 5_000)] {
+        for (lag_us, best) in [(2_000, 10), (200, 100), (4, 5_000)] {
             let settled = saturate(&mut SlotLimit::new(1), lag_us).split_off(100);
             let is_near = |slots: &usize| (best * 3 / 4..=best * 5 / 4).contains(slots);
             assert!(settled.iter().all(is_near), "{lag_us} µs per slot: {settled:?}");
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_limit_returns_to_idle_from_both_sides() {
-        for lag_us in [2, 1_000_000] {
+        for lag_us in [4, 1_000_000] {
             let mut limit = SlotLimit::new(1);
             saturate(&mut limit, lag_us);
             assert!(!limit.is_idle());

@@ -3,11 +3,8 @@
 //! A request is *sheddable* until it may have written something. From then on no node refuses its calls, because the
 //! client could not be told that nothing happened. Code outside a [`Work`], such as a job, is never sheddable.
 
-use crate::{Busy, Class};
-use std::{
-    cell::{Cell, RefCell},
-    time::Duration,
-};
+use crate::{Busy, Class, KeyedPermit};
+use std::{cell::Cell, time::Duration};
 use tokio::time::Instant;
 
 tokio::task_local! {
@@ -22,8 +19,8 @@ pub struct Work {
     has_effect: Cell<bool>,
     pending_writes: Cell<u32>,
     refusal: Cell<Option<Busy>>,
-    /// The key whose gate the request has passed.
-    held_key: RefCell<Option<String>>,
+    /// A turn that the request took early, and has not used yet.
+    reserved: Cell<Option<KeyedPermit>>,
 }
 
 impl Work {
@@ -37,7 +34,7 @@ impl Work {
             has_effect: Cell::new(false),
             pending_writes: Cell::new(0),
             refusal: Cell::new(None),
-            held_key: RefCell::default(),
+            reserved: Cell::new(None),
         }
     }
 
@@ -97,12 +94,13 @@ pub fn stop_shedding() {
     update(|work| work.has_effect.set(true));
 }
 
-pub(crate) fn holds_key(key: &str) -> bool {
-    with(|work| Some(work.held_key.borrow().as_deref() == Some(key))).unwrap_or(false)
+/// Keeps a turn until the current request needs it or ends.
+pub(crate) fn reserve(permit: KeyedPermit) {
+    update(|work| work.reserved.set(Some(permit)));
 }
 
-pub(crate) fn set_held_key(key: Option<&str>) {
-    update(|work| *work.held_key.borrow_mut() = key.map(String::from));
+pub(crate) fn take_reserved() -> Option<KeyedPermit> {
+    with(|work| work.reserved.take())
 }
 
 /// A write of the current request that another node may still refuse. Dropping it counts the write as an effect.

@@ -50,7 +50,7 @@ pub struct NodeActivity {
     pub id: u64,
     /// The rate of bids that its edge handled.
     pub bids_per_s: f64,
-    /// How long a runnable task waits for a thread. Admission control limits the node's work above 10 ms.
+    /// How long a runnable task waits for a thread. Admission control limits the node's work above 20 ms.
     #[serde(default)]
     pub scheduler_lag_ms: f64,
     /// The rate of refusals, for each priority class that had any: `command`, `bid`, `order`, `read` or `listing`.

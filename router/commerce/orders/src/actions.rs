@@ -228,15 +228,6 @@ pub async fn act(
     let is_payment = action.name() == ActionName::Pay;
     let request = format!("{} {} {:?}", caller.id, target.auction, action.name());
     let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
-    // In a rush most actions are refused, so queue before the quorum reads. Otherwise, save the extra round trip.
-    let hot_seller = match cx.has_hot_partition() {
-        true => cx.ports.cluster.seller_of(&target.auction).await?,
-        false => None,
-    };
-    let slot = match &hot_seller {
-        Some(seller) => cx.admit_write(seller).await?,
-        None => None,
-    };
     let (access, action) = tokio::try_join!(Access::new(cx, target, caller), with_card(cx, caller, action))?;
     let operation = ApplyAction {
         access,
@@ -251,7 +242,6 @@ pub async fn act(
         }
         view => view?,
     };
-    drop(slot);
     let authorization = view.order.lines[view.line].payment().filter(|_| is_payment);
     if let Some(payment) = authorization {
         provider::collect(cx, &mut view.order, payment).await?;

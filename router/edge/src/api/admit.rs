@@ -6,13 +6,14 @@ use super::{
 };
 use crate::app_state::AppState;
 use admission::{Busy, Work, work};
+use auction::AuctionId;
 use axum::{
     extract::{MatchedPath, Request, State},
     http::{HeaderValue, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use router_core::http::problem::Problem;
+use router_core::http::{extract, problem::Problem};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -53,6 +54,25 @@ pub(super) async fn admit(State(state): State<AppState>, mut request: Request, n
         (response, Some(busy)) if response.status().is_server_error() => refusal(busy),
         (response, _) => response,
     }
+}
+
+/// While a seller is hot, most checkouts and order actions are refused. This makes them queue for their seller first, so
+/// that a refused one costs none of the quorum reads that authenticate and prepare it.
+pub(super) async fn queue_for_seller(state: &AppState, request: Request) -> Result<Request, Problem> {
+    let commerce = &state.services.commerce;
+    let Some(auction) = order_to_write(&request).filter(|_| commerce.has_hot_partition()) else {
+        return Ok(request);
+    };
+    // Read first, or a slow client would hold up the seller's queue.
+    let (parts, body) = request.into_parts();
+    let body = extract::body(Request::new(body), state.services.options.body_max).await?;
+    commerce.queue_early(&auction).await?;
+    Ok(Request::from_parts(parts, body.into()))
+}
+
+fn order_to_write(request: &Request) -> Option<AuctionId> {
+    let (id, action) = request.uri().path().strip_prefix("/api/v1/orders/")?.split_once('/')?;
+    AuctionId::parse(id).filter(|_| matches!(action, "checkout" | "actions"))
 }
 
 /// It has only the headers that a page needs to read it, because an overloaded node sends many.

@@ -4,6 +4,7 @@
 //! that applies before memory is allocated. A connection beyond the limit gets a 503 response from a small, separate
 //! pool. Accept errors, such as running out of file descriptors, never end the loop.
 
+mod early_refusal;
 mod head_timer;
 mod slots;
 
@@ -50,6 +51,9 @@ const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Backoff after a failed accept, because causes such as `EMFILE` persist for a while.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
+/// How many early refusals cost as much as one connection that is served.
+const EARLY_REFUSALS_PER_CONNECTION: usize = 8;
+
 /// Maximum connections that are being refused at once. Further ones wait in the accept backlog.
 const REFUSALS_MAX: usize = 128;
 /// How long a refused connection has to send its request and read the response.
@@ -66,6 +70,7 @@ pub async fn serve(
     let server = Arc::new(Server {
         app,
         refusing_app: refusing_app(edge.clone()),
+        admission: edge.admission.clone(),
         slots: ConnectionSlots::new(edge),
         refusals: Arc::new(Semaphore::new(REFUSALS_MAX)),
         tls: tls.map(TlsAcceptor::from),
@@ -75,7 +80,13 @@ pub async fn serve(
     });
     let graceful = GracefulShutdown::new();
 
+    let mut batch = 0;
     loop {
+        // Connections cost nothing in the kernel's backlog, whereas each accepted one lengthens the run queue.
+        if batch >= server.admission.slots().max(1) * EARLY_REFUSALS_PER_CONNECTION {
+            batch = 0;
+            tokio::task::yield_now().await;
+        }
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             () = async { let _ = draining.wait_for(|d| *d).await; } => break,
@@ -88,6 +99,11 @@ pub async fn serve(
                 continue;
             }
         };
+        if server.tls.is_none() && early_refusal::try_refuse(&server.admission, &stream) {
+            batch += 1;
+            continue;
+        }
+        batch += EARLY_REFUSALS_PER_CONNECTION;
         let Some(permit) = server.slots.take() else {
             metrics::connection("turned_away");
             server.spawn_refusal(stream, peer, graceful.watcher()).await;
@@ -131,6 +147,7 @@ fn refusing_app(edge: Arc<SocketState>) -> Router {
 struct Server {
     app: Router,
     refusing_app: Router,
+    admission: admission::Controller,
     slots: ConnectionSlots,
     refusals: Arc<Semaphore>,
     tls: Option<TlsAcceptor>,
@@ -140,10 +157,11 @@ struct Server {
 }
 
 impl Server {
-    /// Waits for a refusal slot, at most `REFUSAL_TIMEOUT`, and sends the 503 response in the background.
+    /// Waits for a refusal slot, and sends the 503 response in the background.
     async fn spawn_refusal(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, watcher: Watcher) {
         let (server, slot) = (self.clone(), self.refusals.clone().acquire_owned().await);
         erased::spawn(async move {
+            server.admission.pace_refusal().await;
             let refusing = server.serve_connection(&server.refusing_app, stream, peer, Arc::default(), watcher);
             let _ = time::timeout(REFUSAL_TIMEOUT, refusing).await;
             drop(slot);

@@ -6449,7 +6449,7 @@ export interface components {
             };
             /**
              * Format: double
-             * @description How long a runnable task waits for a thread. Admission control limits the node's work above 10 ms.
+             * @description How long a runnable task waits for a thread. Admission control limits the node's work above 20 ms.
              */
             scheduler_lag_ms?: number;
         };

@@ -19,9 +19,9 @@ use crate::{
     ports::Ports,
     records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
 };
-use admission::{Busy, KeyedGates, KeyedPermit, work};
+use admission::{Busy, KeyedGates, work};
 use async_trait::async_trait;
-use auction::Id;
+use auction::{AuctionId, Id};
 use commerce_types::error::{Error, Result};
 use futures_util::future::BoxFuture;
 use locks::PartitionLocks;
@@ -115,26 +115,33 @@ impl Context {
         self.ports.cluster.version() >= OUTBOX_VERSION
     }
 
-    /// Whether this node's clients are waiting to write to some partition.
+    /// Whether this node's clients are writing to some partition as fast as it can commit.
     #[must_use]
     pub fn has_hot_partition(&self) -> bool {
-        self.writers.has_waiters()
+        self.writers.is_any_full()
     }
 
-    /// Waits for the current request's turn to write to a partition. [`Context::call`] does this itself, so call it only
-    /// to queue before expensive preparations.
-    pub async fn admit_write<'a>(&'a self, partition: &'a Id) -> Result<Option<KeyedPermit<'a>>> {
-        match work::sheddable_class() {
-            Some(class) => self.writers.admit(partition.as_str(), class).await.map_err(shed),
-            None => Ok(None),
+    /// Takes the current request's turn to write to the partition of an auction's seller, ahead of [`Context::call`].
+    #[erased::boxed]
+    pub async fn queue_early(&self, auction: &AuctionId) -> Result<()> {
+        if let Some(class) = work::sheddable_class()
+            && let Some(seller) = self.ports.cluster.seller_of(auction).await?
+        {
+            self.writers.reserve(seller.as_str(), class).await.map_err(shed)?;
         }
+        Ok(())
     }
 
     /// Runs an operation at the leader of its partition. After a transient error it may or may not have committed.
     pub async fn call<O: Operation>(&self, operation: &O) -> Result<O::Output> {
-        let _slot = match O::IS_READ_ONLY {
-            true => None,
-            false => self.admit_write(operation.partition()).await?,
+        let _slot = match work::sheddable_class().filter(|_| !O::IS_READ_ONLY) {
+            Some(class) => Some(
+                self.writers
+                    .admit(operation.partition().as_str(), class)
+                    .await
+                    .map_err(shed)?,
+            ),
+            None => None,
         };
         if self.has_outbox() {
             let request = serde_json::value::to_raw_value(operation).and_then(|input| {
