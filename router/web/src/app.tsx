@@ -124,8 +124,9 @@ function Outlet({ route }: { route: Route }) {
 
 /** Rooms fill the viewport, so the header does not flash while their chunk loads. */
 function Loading({ route }: { route: Route }) {
-  useImmersive(route.page === 'room' || route.page === 'show');
-  return <p class="loading" role="status" aria-label={t('ui.loading')}><span class="spinner" /></p>;
+  const isRoom = route.page === 'room' || route.page === 'show';
+  useImmersive(isRoom);
+  return <p class="loading" role="status" aria-label={t(isRoom ? 'room.loading' : 'ui.loading')}><span class="spinner" />{isRoom && t('room.loading')}</p>;
 }
 
 function Sorry() {

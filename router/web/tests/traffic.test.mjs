@@ -77,10 +77,10 @@ test(
     await page.goto(`${base}/a/${auction.id}`);
     await page.waitForSelector(browser.at('watch'));
     await untilPings(traffic, FIRST_PINGS);
-    assert.deepEqual(aboutAuction(), new Set(['sale-terms']));
+    assert.deepEqual(aboutAuction(), new Set());
     assert.deepEqual(
       traffic.sent.filter((frame) => frame.t === 'join'),
-      [{ t: 'join', a: auction.id, mode: 'state' }],
+      [{ t: 'join', a: auction.id, mode: 'state', viewer_state: true }],
     );
 
     const [requests, sent] = [traffic.requests.length, traffic.sent.length];
@@ -90,14 +90,12 @@ test(
     assert.deepEqual([first.t, second.t, rest], ['ping', 'ping', []]);
     assert.ok(second.c - first.c >= IDLE_PING_MS, `pings ${second.c - first.c} ms apart`);
 
-    const recordings = page.waitForResponse((response) => response.url().endsWith('/recordings'));
     await (
       await bidder(auction, 'Buyer')
     )(900_000);
     await page.waitForSelector(browser.at('outcome'));
     while (!traffic.sent.some((frame) => frame.what === 'order')) await once(traffic.events, 'sent');
-    await recordings;
-    assert.deepEqual(aboutAuction(), new Set(['sale-terms', 'receipt', 'recordings']));
+    assert.deepEqual(aboutAuction(), new Set());
     assert.equal(traffic.sockets, 1);
     assert.deepEqual(errors, []);
     await context.close();

@@ -45,3 +45,10 @@ export function advised({ retryAfterS, edges }: Advice, random: number): { after
   const edge = edges[Math.floor(random * edges.length)];
   return { afterMs: edge === undefined ? Math.min(60, retryAfterS) * 1_000 * (1 + random) : 500 * random, edge };
 }
+
+/** A page gives up on an edge that has refused its connection or its join as `busy` for this long. */
+export const BUSY_PATIENCE_MS = 300_000;
+
+/** The delay after a `busy` problem. The edge has already added jitter to its own. */
+export const busyDelayMs = ({ retry_after_ms: toldMs }: { retry_after_ms?: number | null }, random: number): number =>
+  toldMs ?? 1_000 * (1 + random);

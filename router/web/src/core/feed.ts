@@ -264,7 +264,9 @@ export function applyEvent(auction: Auction, event: AuctionEvent): Auction {
 
 function onChat(feed: Feed, line: ChatLine): Feed {
   const last = feed.chat.findLast((c) => !c.bid);
-  const known = feed.chat.some((c) => c.chat_epoch === line.chat_epoch && c.cseq === line.cseq);
+  // A new leader may number a repeated message again.
+  const isRepeat = (c: ChatLine) => c.chat_epoch !== line.chat_epoch && c.from === line.from && c.id === line.id && c.text === line.text;
+  const known = feed.chat.some((c) => (c.chat_epoch === line.chat_epoch && c.cseq === line.cseq) || isRepeat(c));
   if (known) return feed;
   const breaks = last && last.chat_epoch !== line.chat_epoch
     ? [...feed.chatBreaks, `${line.chat_epoch}/${line.cseq}`].slice(-CHAT_KEPT)

@@ -5,6 +5,7 @@ import type { Activity, AuditEntry, MapNode, Overview } from '../core/cluster';
 import type { components } from '../core/openapi';
 import type { Problem } from '../core/types';
 import { tabStore } from '../storage';
+import { sendPatiently } from './busy';
 import { elsewhere, origin } from './origins';
 import { lapsed, ready, session } from './session';
 
@@ -45,7 +46,7 @@ interface RequestOptions {
   timeoutMs?: number;
 }
 
-/** Never retries, because a change is not idempotent. */
+/** Repeats only a request that the edge has shed, because a change is not idempotent. */
 async function send(path: string, { method = 'GET', body, base, timeoutMs }: RequestOptions = {}): Promise<Response> {
   await ready();
   const token = apiToken.peek() || session('bidder').peek()?.token;
@@ -53,12 +54,9 @@ async function send(path: string, { method = 'GET', body, base, timeoutMs }: Req
   if (body !== undefined) headers.set('Content-Type', 'application/json');
   const edge = base ?? origin();
   const abort = withTimeout(timeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS));
-  const response = await fetch(`${edge}/api/v1/${path}`, {
-    method,
-    headers,
-    signal: abort,
-    body: body === undefined ? null : JSON.stringify(body),
-  }).catch((caught: unknown) => {
+  const init = { method, headers, signal: abort, body: body === undefined ? null : JSON.stringify(body) };
+  const sent = sendPatiently(`${edge}/api/v1/${path}`, (url) => fetch(url, init), { signal: abort });
+  const response = await sent.catch((caught: unknown) => {
     if (edge === origin()) elsewhere();
     throw adminError(caught);
   });

@@ -1,4 +1,5 @@
 /** The HTTP calls of this site's own page: as whoever is signed in, at whichever edge answers (`client.ts`). */
+import { computed, signal as createSignal } from '@preact/signals';
 import type { paths } from '../core/openapi';
 import type { Auction, Cluster, Problem } from '../core/types';
 import { type Body, client, Refused } from './client';
@@ -17,6 +18,10 @@ export function ignoreNotFound(caught: unknown): undefined {
   return undefined;
 }
 
+const waitingCalls = createSignal(0);
+/** Whether a call is waiting for an overloaded edge. */
+export const isSiteBusy = computed(() => waitingCalls.value > 0);
+
 const { ask, call } = client({
   base: origin,
   token: async (hat) => {
@@ -26,6 +31,11 @@ const { ask, call } = client({
   },
   lapsed: (hat) => hat && lapsed(hat),
   unreachable: elsewhere,
+  alwaysWaits: true,
+  busy: () => {
+    waitingCalls.value += 1;
+    return () => void (waitingCalls.value -= 1);
+  },
 });
 export { ask, call, Refused };
 
@@ -114,6 +124,8 @@ export const getSnapshot = (id: string) => ask('get', '/api/v1/auctions/{id}/sna
 export const getHome = (signal: AbortSignal) => ask('get', '/api/v1/home', { signal })
   .catch((caught: unknown) => (problemOf(caught).status === 404 ? undefined : Promise.reject(caught)));
 export const getOwnStanding = (id: string, signal: AbortSignal) => ask('get', '/api/v1/auctions/{id}/standing', { at: { id }, hat: 'bidder', signal });
+/** `seq`: that of the close, which excludes replicas that have not reached it. */
+export const getReceipt = (id: string, seq: number) => ask('get', '/api/v1/auctions/{id}/receipt', { at: { id }, query: { at_least: seq } });
 export const listEvents = (id: string, after: number, limit: number) => ask('get', '/api/v1/auctions/{id}/events', { at: { id }, query: { after, limit } });
 export const createAuction = (draft: Draft) => ask('post', '/api/v1/auctions', { body: draft, hat: 'seller' });
 /** `version`: the one that was changed. */

@@ -7,15 +7,18 @@
  *     await ask('put', '/api/v1/me/auctions/{id}', { at: { id: 'lot-1' }, body: { watching: true } });
  *
  * Each call answers with its object or throws a `Refused` that carries the coded problem; a network failure is the problem `unavailable`,
- * so callers know one kind of error only. What leaves the outcome open is repeated under the same key.
+ * so callers know one kind of error only. What leaves the outcome open is repeated under the same key, no earlier than
+ * `Retry-After` says. An overloaded edge's `busy` is repeated at the same edge for up to 30 s.
  */
 import { withTimeout } from '../core/abort';
 import { freshId } from '../core/names';
 import type { paths } from '../core/openapi';
 import type { Problem } from '../core/types';
+import { retryAfterMs, sendPatiently, sleep } from './busy';
 
 export class Refused extends Error {
-  constructor(readonly problem: Problem) {
+  /** `waitMs`: how long the server asked its client to wait. */
+  constructor(readonly problem: Problem, readonly waitMs?: number) {
     super(problem.title);
   }
 }
@@ -32,16 +35,20 @@ export interface Site {
   lapsed?: (hat: Hat | undefined) => void;
   /** Nobody answers there, and it is tried again. */
   unreachable?: () => void;
+  /** A call has begun to wait for an overloaded edge. Returns the function to call when it stops waiting. */
+  busy?: () => () => void;
+  /** Calls with `once` wait for an overloaded edge too, because its refusal has no effect. */
+  alwaysWaits?: boolean;
 }
 
 /** Answers that leave the outcome open; safe to repeat under the same key. */
 const REPEATABLE = new Set(['timeout', 'unavailable', 'busy']);
 const TRIES = 4;
 const CALL_MS = 8_000;
+/** A call fails instead of waiting longer than this between those tries. */
+const PAUSE_MAX_MS = 10_000;
 
 interface Call { method?: string; body?: unknown; headers?: Record<string, string>; hat?: Hat; raw?: { type: string; text: string | Blob }; signal?: AbortSignal | undefined; once?: boolean; ms?: number }
-
-const nap = (ms: number) => new Promise((done) => setTimeout(done, ms));
 
 async function refusal(response: Response): Promise<Problem> {
   try {
@@ -70,16 +77,18 @@ interface Wish extends Omit<Call, 'method' | 'raw'> { at?: Record<string, string
 /** `ask`: one operation as its description has it; `call`: anything else that is there. */
 export function client(site: Site) {
   async function attempt(path: string, init: RequestInit, options: Call): Promise<Response> {
-    const signal = withTimeout(options.ms ?? CALL_MS, options.signal);
+    const url = site.base() + path;
+    const request = () => fetch(url, { ...init, signal: withTimeout(options.ms ?? CALL_MS, options.signal) });
     let response: Response;
     try {
-      response = await fetch(site.base() + path, { ...init, signal });
+      response = await (options.once && !site.alwaysWaits ? request() : sendPatiently(url, request, { signal: options.signal, onWait: site.busy }));
     } catch {
       throw new Refused({ code: 'unavailable', title: 'unreachable', status: 0 });
     }
     if (response.ok) return response;
     if (response.status === 401) site.lapsed?.(options.hat);
-    throw new Refused(await refusal(response));
+    const problem = await refusal(response);
+    throw new Refused(problem, retryAfterMs(response, problem));
   }
 
   async function call(path: string, options: Call = {}): Promise<Response> {
@@ -98,8 +107,11 @@ export function client(site: Site) {
         if (options.signal?.aborted) throw error;
         const refused = error instanceof Refused ? error : undefined;
         if (!refused || !REPEATABLE.has(refused.problem.code) || options.once || tries >= TRIES) throw error;
+        const pauseMs = Math.max(200 * tries, refused.waitMs ?? 0);
+        const hasWaited = refused.problem.code === 'busy' && refused.problem.retry_after_ms != null;
+        if (hasWaited || pauseMs > PAUSE_MAX_MS) throw error;
         if (refused.problem.status === 0) site.unreachable?.();
-        await nap(200 * tries);
+        await sleep(pauseMs, options.signal);
       }
     }
   }

@@ -7,6 +7,7 @@ import type { HlsConfig, LoadPolicy } from 'hls.js/light';
 import { isFarBehind, judgeHls, refusalStatus } from '../core/livehls';
 import type { HlsStatus } from '../core/transport';
 import { origin } from './origins';
+import { sendPatiently } from './busy';
 
 type NativeVideo = HTMLVideoElement & { getStartDate?: () => Date };
 
@@ -102,7 +103,7 @@ export class HlsPlayer {
   async #load(url: string): Promise<void> {
     const { signal } = this.#abort;
     // A native player does not say why a playlist was refused, and hls.js is not worth downloading for one that is.
-    const response = await fetch(url, { signal });
+    const response = await sendPatiently(url, () => fetch(url, { signal }), { signal });
     const body = await response.text();
     if (!response.ok) return this.#fail(refusalStatus((JSON.parse(body) as { code?: unknown }).code));
     if ('MediaSource' in window || 'ManagedMediaSource' in window) return this.#attach(url);

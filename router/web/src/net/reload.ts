@@ -5,6 +5,7 @@
  */
 import { grown } from '../core/backoff';
 import { tabStore } from '../storage';
+import { sendPatiently } from './busy';
 
 /** How often in a row, kept over the reloads: files that never come must not have a page reload for ever. */
 const KEY = 'rushroom.reloads';
@@ -22,10 +23,10 @@ export async function reloadWhenBack(wanted: () => boolean, sorry: () => void): 
   else sorry();
 }
 
-/** Whether anything comes from where this page came from. */
+/** Whether anything comes from where this page came from. A reload that is refused would replace the page with the refusal. */
 function answers(): Promise<boolean> {
-  return fetch(location.href, { cache: 'no-store' }).then(
-    () => true,
+  return sendPatiently(location.href, (url) => fetch(url, { cache: 'no-store' })).then(
+    (response) => response.status !== 503,
     () => false,
   );
 }

@@ -6,26 +6,27 @@
  * one file; a browser without that way for pages knows HLS itself.
  */
 import type { Receipt, Recording, RecordingList, Tape } from '../core/types';
+import { sendPatiently } from './busy';
 import { everywhere } from './origins';
 
 /** What was found; all addresses are whole. */
-export interface Found { receipt: Receipt | undefined; recordings: Recording[] }
+export interface Found { receipt?: Receipt | undefined; clip: Receipt['clip']; recordings: Recording[] }
 
 async function ask<T>(url: string, signal: AbortSignal): Promise<T | undefined> {
   try {
-    const response = await fetch(url, { signal });
+    const response = await sendPatiently(url, () => fetch(url, { signal }), { signal });
     return response.ok ? ((await response.json()) as T) : undefined;
   } catch {
     return undefined;
   }
 }
 
-const whole = <T extends Tape>(at: string, tape: T): T => ({ ...tape, playlist: at + tape.playlist, ...(tape.file && { file: at + tape.file }) });
+export const whole = <T extends Tape>(at: string, tape: T): T => ({ ...tape, playlist: at + tape.playlist, ...(tape.file && { file: at + tape.file }) });
 
 /** `seq`: of the close, so that nobody answers who hasn't heard of it. A show has none, and no receipt. */
 export async function find(auction: string, seq: number | undefined, signal: AbortSignal): Promise<Found> {
   const path = `/api/v1/auctions/${encodeURIComponent(auction)}`;
-  const found: Found = { receipt: undefined, recordings: [] };
+  const found: Found = { clip: undefined, recordings: [] };
   for (const at of everywhere()) {
     const [receipt, list] = await Promise.all([
       seq === undefined ? undefined : ask<Receipt>(`${at}${path}/receipt?at_least=${seq}`, signal), ask<RecordingList>(`${at}${path}/recordings`, signal),
@@ -37,7 +38,7 @@ export async function find(auction: string, seq: number | undefined, signal: Abo
     if (list?.shared) break;
   }
   found.recordings.sort((a, b) => a.from_ms - b.from_ms);
-  return found;
+  return { ...found, clip: found.receipt?.clip };
 }
 
 const pieceByPiece = typeof MediaSource !== 'undefined';

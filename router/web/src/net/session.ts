@@ -11,6 +11,7 @@ import { learnName } from '../core/names';
 import { dueAt, lifeOf } from '../core/token';
 import type { User } from '../core/types';
 import { localStore } from '../storage';
+import { sendPatiently } from './busy';
 import type { Hat } from './client';
 import { elsewhere, origin } from './origins';
 
@@ -121,7 +122,7 @@ async function alone(work: () => Promise<void>): Promise<void> {
 
 async function post(path: string, body: unknown, token?: string): Promise<Response> {
   const headers = { 'Content-Type': 'application/json', ...(token && { Authorization: `Bearer ${token}` }) };
-  return fetch(origin() + path, { method: 'POST', headers, body: JSON.stringify(body), signal: AbortSignal.timeout(CALL_MS) });
+  return sendPatiently(origin() + path, (url) => fetch(url, { method: 'POST', headers, body: JSON.stringify(body), signal: AbortSignal.timeout(CALL_MS) }));
 }
 
 /** Gets the account's next token, if the one that is held ends soon or `isOutdated`. What can't be reached is asked again; a refusal signs out. */

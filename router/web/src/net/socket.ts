@@ -13,15 +13,17 @@
  */
 import { batch, signal } from '@preact/signals';
 import { withTimeout } from '../core/abort';
-import { advised, comeBack } from '../core/backoff';
+import { advised, BUSY_PATIENCE_MS, busyDelayMs, comeBack, type Return } from '../core/backoff';
 import { OffsetEstimator } from '../core/clock';
 import { type Heartbeat, isUnanswered, nextBeat } from '../core/heartbeat';
-import type { ServerMessage } from '../core/types';
+import type { Problem, ServerMessage } from '../core/types';
 import { getCluster } from './api';
+import { retryAfterMs, sleep } from './busy';
 import { elsewhere, learn, moveTo, origin, socketAddress } from './origins';
 import { hasAccount, type Hat, lapsed, session } from './session';
 
-export type Link = 'connecting' | 'open' | 'retrying' | 'stopped';
+/** `busy`: the edge is up, but has refused the connection for now. */
+export type Link = 'connecting' | 'open' | 'busy' | 'retrying' | 'stopped';
 
 export interface Subscriber {
   /** The socket is (again) open and signed in as far as it will be: join, re-send. */
@@ -41,8 +43,29 @@ const BEAT_MS = 120;
 /** A probe makes the connection urgent for this long. */
 const PROBE_MS = 5_000;
 const OPEN_MS = 4_000;
+/** How long the next attempt waits to learn why an upgrade failed. */
+const ADVICE_MS = 1_000;
+/** Failed upgrades in a row after which the page leaves an edge that reports free capacity. */
+const REFUSALS_MAX = 4;
 /** The node closes its sockets, and soon itself (docs/api/websocket.md). */
 const DRAINING = 4503;
+
+/** What a plain request to `/ws` says about a failed upgrade. `free`: the edge would accept one now. */
+type Advice = { is: 'busy'; delayMs: number } | { is: 'full'; retryAfterS: number; edges: string[] } | { is: 'free' };
+
+/** Browsers hide the response to a failed upgrade, so a plain request asks for the reason. */
+async function askAdvice(edge: string): Promise<Advice | undefined> {
+  try {
+    const response = await fetch(`${edge}/ws`, { signal: withTimeout(OPEN_MS) });
+    if (response.status !== 503) return response.status === 400 ? { is: 'free' } : undefined;
+    const problem = (await response.json()) as Problem & { edges?: string[] };
+    const toldMs = retryAfterMs(response, problem);
+    if (problem.code === 'busy') return { is: 'busy', delayMs: toldMs ?? busyDelayMs(problem, Math.random()) };
+    return toldMs ? { is: 'full', retryAfterS: toldMs / 1_000, edges: problem.edges ?? [] } : undefined;
+  } catch {
+    return undefined;
+  }
+}
 
 const connections = new Map<Hat, Connection>();
 
@@ -61,6 +84,8 @@ export class Connection {
   readonly rtt = signal<number | undefined>(undefined);
   /** Counts the nodes that asked us to go elsewhere since they are about to end. */
   readonly moves = signal(0);
+  /** Whether the latest edge accepts `viewer_state` in a join. */
+  readonly hasViewerState = signal(false);
   readonly clock = new OffsetEstimator();
   /** From the latest `hello`. */
   hlsBaseUrl: string | undefined;
@@ -73,6 +98,9 @@ export class Connection {
   #holds = new Map<string, number>();
   #hat: Hat;
   #tries = 0;
+  /** The edge that last asked us to wait, and until when. */
+  #wait: { edge: string; until: number } | undefined;
+  #busySince: number | undefined;
   #heartbeat: Heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
   #seemsDead = false;
   #urgentUntil = 0;
@@ -185,15 +213,21 @@ export class Connection {
   }
 
   #open(): void {
+    window.clearTimeout(this.#retryTimer);
     const socket = new WebSocket(socketAddress());
     const edge = origin();
     let wasOpen = false;
+    let isTimedOut = false;
     this.#socket = socket;
-    const giveUp = window.setTimeout(() => socket.close(), OPEN_MS);
+    const giveUp = window.setTimeout(() => {
+      isTimedOut = true;
+      socket.close();
+    }, OPEN_MS);
     socket.onopen = () => {
       window.clearTimeout(giveUp);
       this.clock.reset();
       wasOpen = true;
+      this.#busySince = undefined;
       this.#hears = undefined;
       this.#heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
       const token = session(this.#hat).value?.token;
@@ -207,8 +241,9 @@ export class Connection {
     socket.onclose = (event) => {
       window.clearTimeout(giveUp);
       if (this.#socket !== socket) return;
-      this.#closed(event.code);
-      if (!wasOpen && !this.#ended) void this.#askAdvice(edge);
+      if (wasOpen) this.#closed(event.code);
+      // An edge that has already been silent for seconds must not hold up the failover any longer.
+      else void this.#failedToOpen(edge, event.code, isTimedOut ? 0 : ADVICE_MS);
     };
   }
 
@@ -233,6 +268,7 @@ export class Connection {
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
       this.#hears = new Set(message.hears ?? []);
+      this.hasViewerState.value = this.#hears.has('viewer-state');
       this.hlsBaseUrl = message.hls_base_url;
       this.#unixOffsetMs = message.unix_ms === undefined ? undefined : message.unix_ms - message.s;
     }
@@ -256,28 +292,40 @@ export class Connection {
     else if (next === 'ping') this.#ping();
   }
 
-  /** Browsers hide the response to a failed upgrade, so a plain request asks whether the edge is full. */
-  async #askAdvice(edge: string): Promise<void> {
-    try {
-      const response = await fetch(`${edge}/ws`, { signal: withTimeout(OPEN_MS) });
-      const retryAfterS = Number(response.headers.get('Retry-After'));
-      if (response.status !== 503 || !(retryAfterS > 0)) return;
-      const { edges = [] } = (await response.json()) as { edges?: string[] };
-      // The page may already be trying another edge.
-      if (this.#ended || this.#socket || origin() !== edge) return;
-      const next = advised({ retryAfterS, edges }, Math.random());
-      if (next.edge !== undefined) moveTo(next.edge);
-      // A pending bid keeps the shorter backoff: a load balancer may choose another edge.
-      else if (this.isUrgent) return;
-      this.#retry(next.afterMs);
-    } catch {
-      // No advice: the usual backoff applies.
-    }
+  async #failedToOpen(edge: string, code: number, patienceMs: number): Promise<void> {
+    const usual = this.#detach(code);
+    if (!usual) return;
+    // Advice that comes too late for the next attempt still delays the one after it.
+    const asked = askAdvice(edge).then((advice) => {
+      if (advice?.is === 'busy') this.#wait = { edge, until: performance.now() + advice.delayMs };
+      return advice;
+    });
+    const advice = await Promise.race([asked, sleep(patienceMs).then(() => undefined)]);
+    // The page may have woken up and be trying again.
+    if (this.#ended || this.#socket) return;
+    if (advice?.is === 'busy') return this.#waitForEdge();
+    if (advice?.is === 'free' && this.#tries < REFUSALS_MAX) return this.#retry(usual.go ? usual.afterMs : 0, 'busy');
+    const next = advice?.is === 'full' ? advised(advice, Math.random()) : undefined;
+    // A pending bid keeps the shorter backoff: a load balancer may choose another edge.
+    if (!next || (next.edge === undefined && this.isUrgent)) return this.#comeBack(usual);
+    if (next.edge !== undefined) moveTo(next.edge);
+    this.#retry(next.afterMs, 'retrying');
   }
 
-  #retry(afterMs: number): void {
+  /** Stays with an overloaded edge, because a crowd that moves would overload the next one too. */
+  #waitForEdge(): void {
+    this.#tries = 0;
+    this.#busySince ??= performance.now();
+    if (performance.now() - this.#busySince > BUSY_PATIENCE_MS) this.link.value = 'stopped';
+    else this.#retry(0, 'busy');
+  }
+
+  /** Connects after `afterMs`, and no earlier than the edge has asked. */
+  #retry(afterMs: number, link: Link): void {
+    const owedMs = () => (this.#wait?.edge === origin() ? this.#wait.until - performance.now() : 0);
+    this.link.value = link;
     window.clearTimeout(this.#retryTimer);
-    this.#retryTimer = window.setTimeout(() => this.#open(), afterMs);
+    this.#retryTimer = window.setTimeout(() => (owedMs() > 0 ? this.#retry(0, 'busy') : this.#open()), Math.max(afterMs, Math.ceil(owedMs())));
   }
 
   #abandon(): void {
@@ -286,23 +334,32 @@ export class Connection {
     socket?.close();
   }
 
-  #closed(code: number): void {
+  /** Tells the subscribers that the socket is gone. Returns the usual way to come back, unless the connection has ended. */
+  #detach(code: number): Return | undefined {
     this.#socket = undefined;
     window.clearInterval(this.#pingTimer);
-    if (this.#ended) return;
+    if (this.#ended) return undefined;
     const crowd = Math.max(0, ...[...this.#subscribers].map((one) => one.crowd?.() ?? 0));
     this.#each((one) => one.closed());
-    const next = comeBack(code, this.#tries, Math.random(), crowd);
     this.#tries += 1;
+    return comeBack(code, this.#tries - 1, Math.random(), crowd);
+  }
+
+  #closed(code: number): void {
+    const next = this.#detach(code);
+    if (!next) return;
+    this.#comeBack(next);
+    if (code === DRAINING) this.moves.value += 1;
+  }
+
+  #comeBack(next: Return): void {
     if (!next.go) {
       this.link.value = 'stopped';
       return;
     }
     if (next.signOut) lapsed(this.#hat);
     if (next.elsewhere) elsewhere();
-    if (code === DRAINING) this.moves.value += 1;
-    this.link.value = 'retrying';
-    this.#retry(next.afterMs);
+    this.#retry(next.afterMs, 'retrying');
   }
 
   /** The network or the tab came back: look at once instead of waiting out a pause. */
@@ -310,9 +367,8 @@ export class Connection {
     if (document.hidden || this.#ended) return;
     if (this.isOpen) this.probe();
     else if (this.link.value === 'retrying' && !this.#socket) {
-      window.clearTimeout(this.#retryTimer);
       this.#tries = 0;
-      this.#open();
+      this.#retry(0, 'retrying');
     }
   };
 }

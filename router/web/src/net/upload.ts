@@ -9,6 +9,7 @@ import { withTimeout } from '../core/abort';
 import type { Problem } from '../core/types';
 import { localStore } from '../storage';
 import { call, Refused } from './api';
+import { sendPatiently } from './busy';
 import { elsewhere, origin } from './origins';
 import { ready, session } from './session';
 
@@ -27,9 +28,10 @@ async function ask(at: string, method: string, headers: Record<string, string>, 
   await ready();
   const url = at.startsWith('/') ? origin() + at : at;
   const token = session('seller').value?.token ?? '';
-  const response = await fetch(url, {
+  const request = () => fetch(url, {
     method, headers: { 'Tus-Resumable': '1.0.0', Authorization: `Bearer ${token}`, ...headers }, signal: withTimeout(CALL_MS, signal), ...(body && { body }),
   });
+  const response = await sendPatiently(url, request, { signal });
   if (response.ok) return response;
   const problem = (await response.json().catch(() => null)) as Problem | null;
   throw new Refused(typeof problem?.code === 'string' ? problem : { code: 'other', title: '', status: response.status });

@@ -6,6 +6,8 @@ import { connect, type Subscriber } from './socket';
 /** The first and the longest delay before a refused watch is sent again. */
 const RETRY_MS = 1_000;
 const RETRY_MAX_MS = 30_000;
+/** A version does not cover the announcements of followed sellers, so it is not trusted after a longer outage. */
+const VERSION_TTL_MS = 10_000;
 
 export type Topic = { what: 'me' } | { what: 'media' | 'order' | 'bidders'; a: string };
 
@@ -15,6 +17,10 @@ export type Topic = { what: 'me' } | { what: 'media' | 'order' | 'bidders'; a: s
  */
 export type Change = Extract<ServerMessage, { t: 'media' | 'invalidate' }> | { t: 'reconnected' } | { t: 'poll' };
 
+/** Whether a frame may refuse a watch of auction `a`. `busy` refuses only joins and chat. */
+const isRefusal = (message: ServerMessage, a: string | undefined): boolean =>
+  message.t === 'problem' && message.id == null && message.problem.code !== 'busy' && (message.a ?? a) === a;
+
 /** Returns the function that ends the watch. */
 export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: Change) => void): () => void {
   const a = 'a' in topic ? topic.a : undefined;
@@ -23,6 +29,8 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   let poll = 0;
   let retry = 0;
   let refusals = 0;
+  let version: string | undefined;
+  let interruptedAt = 0;
   // A refusal does not name its topic. Repeating a watch that the edge did accept is harmless.
   const retryLater = (): void => {
     if (retry !== 0 || state !== 'started' || !connection.hears('watch')) return;
@@ -43,6 +51,7 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   const start = (): void => {
     if (state === 'started' || !connection.isGreeted) return;
     const isResumed = state === 'interrupted';
+    if (isResumed && Date.now() - interruptedAt > VERSION_TTL_MS) version = undefined;
     state = 'started';
     if (connection.hears('watch')) {
       connection.send({ t: 'watch', ...topic });
@@ -56,14 +65,17 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
     opened: start,
     closed: () => {
       stopTimers();
-      if (state === 'started') state = 'interrupted';
+      if (state === 'started') [state, interruptedAt] = ['interrupted', Date.now()];
     },
     message: (message) => {
       if (message.t === 'hello') start();
-      else if (message.t === 'problem' && message.id == null && (message.a ?? a) === a) retryLater();
+      else if (isRefusal(message, a)) retryLater();
       else if (message.t === 'media' && topic.what === 'media' && message.a === a) changed(message);
-      else if (message.t === 'invalidate' && message.what === topic.what && (message.a ?? undefined) === a)
-        changed(message);
+      else if (message.t === 'invalidate' && message.what === topic.what && (message.a ?? undefined) === a) {
+        // After a reconnect the edge reports the current version, which is usually the one that we have.
+        if (message.version == null || message.version !== version) changed(message);
+        version = message.version ?? (message.what === 'me' ? version : undefined);
+      }
     },
   };
   const connection = connect(hat, subscriber);

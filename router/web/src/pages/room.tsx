@@ -9,7 +9,7 @@ import type { Auction } from '../core/types';
 import { t, withStrings } from '../i18n';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
-import { useSaleTerms } from '../state/saleterms';
+import { useRoomTerms } from '../state/saleterms';
 import { closeSheet, sheetValue } from '../state/sheets';
 import { useWinOrders } from '../state/wins';
 import { coverOf } from '../ui/cover';
@@ -43,10 +43,10 @@ export default function RoomPage({ id = '' }: { id?: string }): VNode {
 function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; show: Feed['show'] }): VNode {
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isClosed = auction.phase === 'closed';
-  const found = useRecordings(auction.id, isClosed, { seq: auction.seq, isSold: auction.outcome === 'sold', hadStream: auction.stream != null || show !== undefined });
+  const found = useRecordings(room, { seq: auction.seq, isSold: auction.outcome === 'sold', hadStream: auction.stream != null || show !== undefined });
   const me = room.me.value?.id;
   const cover = coverOf(room.media.value ?? []);
-  const terms = useSaleTerms(auction, room.hat);
+  const terms = useRoomTerms(room);
   const wins = wonBy([{ ...asLot(auction), cover: cover ?? null }], me);
   useWinOrders(wins, me);
   const [isPreBidding, isScheduled] = [sheetValue('lot') !== null, auction.phase === 'scheduled'];
@@ -67,7 +67,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   const details = (
     <>
       <ItemDetails room={room} auction={auction} terms={terms} show={show?.id} mayBeCopy>{me !== auction.seller && <WatchStar id={auction.id} />}</ItemDetails>
-      {found?.receipt && <SaleRecord receipt={found.receipt} id={auction.id} me={me} />}
+      {auction.outcome === 'sold' && <SaleRecord auction={auction} found={found} me={me} />}
       <TechnicalDetails channel={room} lot={room} />
     </>
   );

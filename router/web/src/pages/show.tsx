@@ -5,7 +5,8 @@ import { href } from '../core/routes';
 import { lastClosed, listedLots, type Lot, type Show, upcoming, wonBy } from '../core/show';
 import { t, tn, when, withStrings } from '../i18n';
 import { isModerator } from '../net/session';
-import { useSaleTerms } from '../state/saleterms';
+import { usePaymentSetup } from '../state/payments';
+import { useRoomTerms } from '../state/saleterms';
 import { closeSheet, sheetValue } from '../state/sheets';
 import { ShowRoom } from '../state/show';
 import { useWinOrders } from '../state/wins';
@@ -40,11 +41,13 @@ export default function ShowPage({ id = '' }: { id?: string }): VNode {
 function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isEnded = show.phase === 'ended';
-  const found = useRecordings(show.id, isEnded, { hadStream: show.live_at_ms != null });
+  const found = useRecordings(room, { hadStream: show.live_at_ms != null });
   const me = room.me.value?.id;
   const lot = room.lot.value;
   const auction = lot?.auction.value;
-  const terms = useSaleTerms(auction);
+  const terms = useRoomTerms(lot);
+  // Loaded now, or the whole audience would request it when the first lot starts.
+  usePaymentSetup();
   const listed = listedLots(show);
   const current = listed.find((one) => one.auction === show.current);
   const wins = wonBy(show.lots, me);

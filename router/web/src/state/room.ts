@@ -8,6 +8,7 @@ import * as bids from '../core/bids';
 import { Countdown } from '../core/countdown';
 import * as feed from '../core/feed';
 import { freshId } from '../core/names';
+import type { SaleTerms } from '../core/order';
 import { refetcher } from '../core/refetch';
 import { NO_OWN_BIDS, standingOf } from '../core/standing';
 import type { Auction, AuctionEvent, ChatLine, Good, Problem, ServerMessage } from '../core/types';
@@ -66,6 +67,10 @@ export class Room extends Channel {
   });
   /** The item's images and videos, for viewers. */
   readonly media = signal<Good[] | undefined>(undefined);
+  /** For a copy without media of its own, its original's. Only if `isPushed`. */
+  readonly originalMedia = signal<Good[] | undefined>(undefined);
+  /** Only if `isPushed`. */
+  readonly terms = signal<SaleTerms | undefined>(undefined);
   readonly countdown = new Countdown();
   #host: LotHost | undefined;
   #ownSeq = signal(0);
@@ -88,7 +93,7 @@ export class Room extends Channel {
       this.bids.value = bids.restore(this.#stored(), performance.now());
       this.#tracker.peek()?.end();
       this.#tracker.value = user && hat === 'bidder' ? new OwnBidsTracker(id, user.id) : undefined;
-      this.#refreshOwnBids();
+      if (!this.isPushed.peek()) this.#refreshOwnBids();
     });
     this.#timer = window.setInterval(() => this.#tick(), TICK_MS);
   }
@@ -115,16 +120,19 @@ export class Room extends Channel {
   }
 
   /** Looks for the user's bids among new events. One that this tab did not place may have changed their max bid. */
-  #trackOwnBids(before: feed.Feed, { auction, events }: feed.Feed): void {
+  #trackOwnBids(before: feed.Feed, { auction, events }: feed.Feed, isSnapshot: boolean): void {
     const me = this.#bidder;
     if (me === undefined) return;
     // A pre-bid that is outbid at the opening may have no event.
-    if (before.auction?.phase === 'scheduled' && auction?.phase === 'live') this.#tracker.peek()?.refresh();
+    const isOpening = before.auction?.phase === 'scheduled' && auction?.phase === 'live';
+    if (isOpening && !this.isPushed.peek()) this.#tracker.peek()?.refresh();
     const own = events.filter(({ ty, actor, seq }) => (ty === 'bid' || ty === 'raise') && actor === me && seq > before.offset);
     // State mode may skip the bid with which the user took the lead.
     const newestSeq = own.at(-1)?.seq ?? (auction?.leader === me && before.auction?.leader !== me ? auction.seq : undefined);
     if (newestSeq === undefined) return;
     this.#tracker.peek()?.learn({ hasBid: true, max: 0 });
+    // A `standing` frame follows the opening and each snapshot.
+    if (this.isPushed.peek() && (isOpening || isSnapshot)) return;
     if (!this.pending.peek() && newestSeq > this.#ownSeq.peek()) this.#refreshOwnBids();
   }
 
@@ -133,7 +141,7 @@ export class Room extends Channel {
       this.media.value = await listGoods(this.id, undefined, stopped);
     });
     const unwatch = watch(this.hat, { what: 'media', a: this.id }, MEDIA_POLL_MS, (change) => {
-      if (change.t === 'media') this.media.value = change.items;
+      if (change.t === 'media') [this.media.value, this.originalMedia.value] = [change.items, change.original_items ?? undefined];
       else if (change.t === 'poll') poll.run();
     });
     return () => {
@@ -259,7 +267,7 @@ export class Room extends Channel {
         const { do: _, ...from } = effect;
         // The seller's console keeps every event, and is not counted as a viewer.
         if (this.#host) this.#host.rejoin();
-        else this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' ? { mode: 'state' } : { background: true }) });
+        else this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' ? { mode: 'state', viewer_state: true } : { background: true }) });
       } else {
         this.#shownCount += 1;
         const leftBefore = this.left();
@@ -284,6 +292,17 @@ export class Room extends Channel {
     if (now !== undefined && reading !== undefined && !this.countdown.isHeld) (this.#host ?? this).meter.peek()?.hammer(now - (reading - ct));
   }
 
+  #receiveViewerState(message: ServerMessage): void {
+    const { auction } = this.feed.peek();
+    if (message.t === 'terms') {
+      this.terms.value = message.terms;
+    } else if (message.t === 'standing' && message.user === this.#bidder) {
+      this.#tracker.peek()?.learn({ hasBid: message.standing.status !== 'none', max: message.standing.max_bid ?? 0 });
+    } else if (message.t === 'ended' && message.cancel_reason && auction) {
+      this.feed.value = { ...this.feed.peek(), auction: { ...auction, cancel_reason: message.cancel_reason } };
+    }
+  }
+
   protected override receive(message: ServerMessage): void {
     const before = this.feed.value;
     const step = feed.reduce(before, message);
@@ -295,18 +314,19 @@ export class Room extends Channel {
       const auction = step.feed.auction;
       if (auction) {
         this.missing.value = false;
-        this.#trackOwnBids(before, step.feed);
+        this.#trackOwnBids(before, step.feed, message.t === 'snap');
         if (this.hat === 'bidder' && auction.phase !== 'draft') this.#unwatchMedia ??= this.#watchMedia();
         this.countdown.rule(auction.phase, auction.ends_at ?? undefined, auction.left_ms ?? undefined);
       }
     }
     const ended = this.feed.value.auction;
-    if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy) void this.#why();
+    if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy && !this.isPushed.peek()) void this.#why();
+    if ('a' in message && message.a === this.id) this.#receiveViewerState(message);
     if (message.t === 'snap' && message.a === this.id) {
       this.countdown.held();
       // After a restore, the feed may never reach it.
       this.#ownSeq.value = 0;
-      this.#refreshOwnBids();
+      if (!this.isPushed.peek()) this.#refreshOwnBids();
       if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0) void this.#history(message.epoch, message.offset);
     }
     if (message.t === 'clock' && message.a === this.id) {

@@ -3,11 +3,12 @@ import { Fragment, type VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { overlayLines } from '../core/feed';
 import { hue, isGuest, tailIfAmbiguous } from '../core/names';
+import { isFull, type OutgoingLine } from '../core/outbox';
 import type { AuctionEvent, ChatLine } from '../core/types';
 import { reason, t, when, withStrings } from '../i18n';
 import { pastChat } from '../net/api';
 import { isModerator } from '../net/session';
-import { type Channel, OUTBOX_MAX } from '../state/channel';
+import type { Channel } from '../state/channel';
 import { openSignIn } from '../state/chrome';
 import { Down, Gavel, More, Send, Shield } from './icons';
 import { lazy } from './kit/lazy';
@@ -78,8 +79,8 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
               </li>
             </Fragment>
           )))}
-          {me && outbox.map(({ id, text }) => (
-            <li key={id} data-testid="chat-sending"><Message from={me.id} name={me.name} text={text} /> <span class="chat-sending">{t('chat.sending')}</span></li>
+          {me && outbox.map((line) => (
+            <li key={line.id} class="unconfirmed" data-testid={line.isFailed ? 'chat-failed' : 'chat-sending'}><Message from={me.id} name={me.name} text={line.text} /> <Delivery room={room} line={line} /></li>
           ))}
         </ol>
       </div>
@@ -103,6 +104,17 @@ function Message({ from, name, text, isSeller = false }: { from: string; name: s
   );
 }
 
+function Delivery({ room, line }: { room: Channel; line: OutgoingLine }): VNode {
+  if (!line.isFailed) return <span class="chat-sending">{t('chat.sending')}</span>;
+  return (
+    <span class="chat-failed">
+      <span role="alert">{t('chat.notSent')}</span>
+      <button type="button" class="link" data-testid="chat-retry" onClick={() => room.say(line.text, line.id)}>{t('ui.retry')}</button>
+      <button type="button" class="link" onClick={() => room.discardLine(line.id)}>{t('chat.discard')}</button>
+    </span>
+  );
+}
+
 function BidLine({ bid, currency, me }: { bid: AuctionEvent; currency: string; me: string | undefined }): VNode {
   return <li class="chat-bid" data-bid={bid.ty === 'bid' ? bid.seq : undefined}><Gavel />{eventText(bid, currency, me)}</li>;
 }
@@ -122,7 +134,7 @@ function Composer({ room, canModerate, onSend }: { room: Channel; canModerate: b
   if (!room.me.value) return <button type="button" class="chat-field" data-testid="room-signin" onClick={() => openSignIn({ hat: room.hat })}>{t('room.chatSignin')}</button>;
   const send = (event: Event) => {
     event.preventDefault();
-    if (text.trim() === '' || room.outbox.value.length >= OUTBOX_MAX) return;
+    if (text.trim() === '' || isFull(room.outbox.value)) return;
     room.say(text.trim());
     setText('');
     onSend();

@@ -4,10 +4,11 @@
  */
 import { effect, signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { BUSY_PATIENCE_MS, busyDelayMs } from '../core/backoff';
 import { type Notice, offers, ofEvent, soon } from '../core/notices';
 import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
-import type { Auction, AuctionEvent, ServerMessage } from '../core/types';
+import type { Auction, AuctionEvent, Problem, ServerMessage } from '../core/types';
 import { money, t } from '../i18n';
 import { ignoreNotFound, listMine } from '../net/api';
 import { claimGuest } from '../net/orders';
@@ -120,12 +121,21 @@ function follow(me: string): () => void {
     const auction = 'a' in told && told.a != null ? auctions.get(told.a) : undefined;
     if (!auction) return;
     if (told.t === 'snap' || told.t === 'changed') auctions.set(told.a, told.auction);
+    if (told.t === 'snap') firstRefusalAt = undefined;
     if (told.t === 'snap') leaders.set(told.a, told.auction.leader ?? undefined);
+    // It sold while the socket was down.
+    if (told.t === 'snap' && told.auction.outcome === 'sold' && auction.seller !== me) watchOrder(auction.id);
+    if (told.t === 'problem' && told.id == null && told.problem.code === 'busy') rejoin(auction.id, told.problem);
     for (const event of told.t === 'event' ? [told.event] : told.t === 'state' ? (told.events ?? []) : []) onEvent(auction, event);
   };
   // The edge keeps one join per auction and socket. While the page shows an auction's room, that join serves us too.
   const send = (a: string, frame: Record<string, unknown>) => connection.isHeld(`room/${a}`) || connection.send({ ...frame, a });
   const join = (a: string) => send(a, { t: 'join', mode: 'state', background: true });
+  let firstRefusalAt: number | undefined;
+  const rejoin = (a: string, problem: Problem) => {
+    firstRefusalAt ??= performance.now();
+    if (performance.now() - firstRefusalAt < BUSY_PATIENCE_MS) window.setTimeout(() => auctions.has(a) && join(a), busyDelayMs(problem, Math.random()));
+  };
   const subscriber: Subscriber = {
     opened: () => [...auctions.keys()].forEach(join),
     closed: () => leaders.clear(),
@@ -169,6 +179,7 @@ function follow(me: string): () => void {
   const timer = window.setInterval(announce, LOOK_MS);
   return () => {
     stop();
+    auctions.clear();
     window.clearInterval(timer);
     fetcher.stop();
     shows.stop();

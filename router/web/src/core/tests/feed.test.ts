@@ -126,8 +126,8 @@ describe('feed', () => {
   });
 
   it('marks where the chat changed hands and drops repeats', () => {
-    const line = (chat_epoch: number, cseq: number): ServerMessage => ({ t: 'chat', a: 'a1', chat: { chat_epoch, cseq, from: 'b', name: 'B', id: `${cseq}`, text: 'hi' } });
-    const { feed } = run([snap(1), line(1, 1), line(1, 2), line(1, 2), line(2, 1)]);
+    const line = (chat_epoch: number, cseq: number, id = `${chat_epoch}-${cseq}`): ServerMessage => ({ t: 'chat', a: 'a1', chat: { chat_epoch, cseq, from: 'b', name: 'B', id, text: 'hi' } });
+    const { feed } = run([snap(1), line(1, 1), line(1, 2), line(1, 2), line(2, 1), line(2, 2, '1-2')]);
     expect(feed.chat.length).toBe(3);
     expect(feed.chatBreaks).toEqual(['2/1']);
   });

@@ -65,6 +65,7 @@ export const orders = {
   'checkout.place': 'Place order',
   'checkout.direct':
     'You won’t be charged now. You’ll pay the seller directly, using the instructions on the next page.',
+  'checkout.busy': 'The site is busy. Retrying automatically, so please stay on this page.',
   'checkout.stale': 'The total has changed. Review it and try again.',
   'checkout.details': 'View or cancel this order',
   'address.title': 'Shipping address',

@@ -163,6 +163,7 @@ export const room = {
   'replay.gone': 'This replay is unavailable right now.',
 
   'receipt.title': 'Sale record',
+  'receipt.show': 'Show sale record',
   'receipt.price': 'Winning bid',
   'receipt.winner': 'Winner',
   'receipt.when': 'Sold',
@@ -183,6 +184,7 @@ export const room = {
 
   'link.connecting': 'Connecting…',
   'link.open': 'Connected',
+  'link.busy': 'Joining…',
   'link.retrying': 'Reconnecting…',
   'link.stopped': 'Disconnected. Reload the page.',
   'link.via': '{region}, node {node}',
@@ -218,6 +220,8 @@ export const room = {
   'chat.messages': 'Messages',
   'chat.earlier': 'Load earlier messages',
   'chat.latest': 'Latest',
+  'chat.notSent': 'Not sent',
+  'chat.discard': 'Discard',
   'chat.sending': 'Sending…',
   'chat.pinned': 'Pinned',
   'chat.slow': 'Slow mode: one message every {s}s',

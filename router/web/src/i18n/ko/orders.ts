@@ -65,6 +65,7 @@ export const orders: Record<keyof typeof english, string> = {
   'checkout.summary': '결제 금액',
   'checkout.place': '주문하기',
   'checkout.direct': '지금은 결제되지 않아요. 다음 화면의 안내에 따라 판매자에게 직접 입금해 주세요.',
+  'checkout.busy': '접속자가 많아 자동으로 다시 시도하고 있어요. 이 화면에서 잠시만 기다려 주세요.',
   'checkout.stale': '결제 금액이 바뀌었어요. 확인한 뒤 다시 주문해 주세요.',
   'checkout.details': '주문 상세·취소',
   'address.title': '배송지',

@@ -165,6 +165,7 @@ export const room: Record<keyof typeof english, string> = {
   'replay.gone': '지금은 다시보기를 불러올 수 없어요.',
 
   'receipt.title': '낙찰 내역',
+  'receipt.show': '낙찰 내역 보기',
   'receipt.price': '낙찰가',
   'receipt.winner': '낙찰자',
   'receipt.when': '낙찰 시각',
@@ -185,6 +186,7 @@ export const room: Record<keyof typeof english, string> = {
 
   'link.connecting': '연결 중…',
   'link.open': '연결됨',
+  'link.busy': '입장하는 중…',
   'link.retrying': '다시 연결하는 중…',
   'link.stopped': '연결이 끊겼어요. 새로고침해 주세요.',
   'link.via': '{region} · 노드 {node}',
@@ -220,6 +222,8 @@ export const room: Record<keyof typeof english, string> = {
   'chat.messages': '메시지',
   'chat.earlier': '이전 메시지 보기',
   'chat.latest': '최신 메시지',
+  'chat.notSent': '전송 실패',
+  'chat.discard': '삭제',
   'chat.sending': '보내는 중…',
   'chat.pinned': '고정',
   'chat.slow': '슬로우 모드: {s}초에 한 번 보낼 수 있어요',

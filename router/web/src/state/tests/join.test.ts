@@ -1,4 +1,4 @@
-// The join that a shopper's room and a seller's studio send.
+// The joins and chat messages that a shopper's room and a seller's studio send.
 import { signal } from '@preact/signals';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Lot, Show } from '../../core/show';
@@ -12,12 +12,16 @@ const edge = vi.hoisted(() => ({
 }));
 
 vi.mock('../../net/api', () => ({}));
+vi.mock('../../net/origins', () => ({}));
 vi.mock('../../net/session', () => ({ session: () => signal(undefined) }));
 vi.mock('../../net/socket', () => ({
   connect: (_hat: string, subscriber: Subscriber) => {
     edge.subscriber = subscriber;
     return {
       moves: signal(0),
+      link: signal('open'),
+      isOpen: true,
+      hasViewerState: signal(true),
       send: (frame: Record<string, unknown>) => edge.sent.push(frame),
       hold: () => undefined,
       drop: () => false,
@@ -30,12 +34,15 @@ beforeEach(() => {
   vi.stubGlobal('window', globalThis);
   edge.sent = [];
 });
-afterEach(() => vi.unstubAllGlobals());
+afterEach(() => {
+  vi.unstubAllGlobals();
+  vi.useRealTimers();
+});
 
 it.each([
-  ['bidder', Room, { a: 'jar', mode: 'state' }],
+  ['bidder', Room, { a: 'jar', mode: 'state', viewer_state: true }],
   ['seller', Room, { a: 'jar', background: true }],
-  ['bidder', ShowRoom, { show: 'jar', deltas: true, mode: 'state' }],
+  ['bidder', ShowRoom, { show: 'jar', deltas: true, mode: 'state', viewer_state: true }],
   ['seller', ShowRoom, { show: 'jar', deltas: true, mode: 'events', background: true }],
 ] as const)('counts only shoppers as viewers (%s, case %#)', (hat, Channel, fields) => {
   const channel = new Channel('jar', hat);
@@ -85,5 +92,69 @@ it('applies deltas to the show that the socket sent, even if an HTTP response is
   delta(3, [], 0, 'c');
   delta(4, [], 3, 'e');
   expect(order()).toBe('cade');
+  room.end();
+});
+
+const busy = (retryAfterMs: number) =>
+  ({ type: '', ko: '', title: '', code: 'busy', status: 503, retry_after_ms: retryAfterMs }) as const;
+const count = (t: string): number => edge.sent.filter((frame) => frame.t === t).length;
+
+it('repeats a shed join when it is told to, and gives up after five minutes', () => {
+  vi.useFakeTimers();
+  const room = new ShowRoom('jar');
+  edge.subscriber?.opened();
+  for (let joins = 1; joins <= 30; joins += 1) {
+    edge.subscriber?.message({ t: 'problem', a: 'jar', problem: busy(10_000) });
+    vi.advanceTimersByTime(9_999);
+    expect([count('join'), room.link.value]).toEqual([joins, 'busy']);
+    vi.advanceTimersByTime(1);
+  }
+  edge.subscriber?.message({ t: 'problem', a: 'jar', problem: busy(10_000) });
+  vi.advanceTimersByTime(60_000);
+  expect([count('join'), room.link.value]).toEqual([31, 'stopped']);
+  room.end();
+});
+
+it('repeats an unconfirmed chat message under its id, until it fails', () => {
+  vi.useFakeTimers();
+  const room = new ShowRoom('jar');
+  const others = (epoch: number) =>
+    edge.subscriber?.message({
+      t: 'chat',
+      a: 'jar',
+      chat: { chat_epoch: epoch, cseq: 1, from: 'bob', name: 'Bob', id: 'b', text: 'Hi' },
+    });
+  others(1);
+  room.say('Hello', 'm');
+  vi.advanceTimersByTime(1_999);
+  expect(count('chat')).toBe(1);
+  vi.advanceTimersByTime(1);
+  expect(count('chat')).toBe(2);
+  others(2);
+  expect([count('chat'), room.feed.value.chat.length]).toEqual([3, 1]);
+
+  edge.subscriber?.message({ t: 'problem', a: 'jar', id: 'm', problem: busy(3_000) });
+  others(3);
+  vi.advanceTimersByTime(2_999);
+  expect(count('chat')).toBe(3);
+  vi.advanceTimersByTime(1);
+  edge.subscriber?.message({ t: 'problem', a: 'jar', id: 'm', problem: { ...busy(0), code: 'rate' } });
+  expect([count('chat'), room.refusedLine.value]).toEqual([4, undefined]);
+
+  vi.advanceTimersByTime(60_000);
+  expect([count('chat'), room.outbox.value.map((line) => line.isFailed)]).toEqual([5, [true]]);
+  room.say('Hello', 'm');
+  edge.subscriber?.message({ t: 'posted', a: 'jar', id: 'm' });
+  vi.advanceTimersByTime(60_000);
+  expect(room.outbox.value).toEqual([]);
+  expect(edge.sent).toEqual(Array(6).fill({ t: 'chat', a: 'jar', id: 'm', text: 'Hello' }));
+  room.end();
+});
+
+it('returns a chat message that the edge refuses for good', () => {
+  const room = new ShowRoom('jar');
+  room.say('Hello', 'm');
+  edge.subscriber?.message({ t: 'problem', a: 'jar', id: 'm', problem: { ...busy(0), code: 'rate' } });
+  expect([room.outbox.value, room.refusedLine.value?.text]).toEqual([[], 'Hello']);
   room.end();
 });

@@ -5,7 +5,7 @@ import { type AddressField, blankAddress, cleanAddress, missingFields, refusedFi
 import type { OrderPage, Quote, ShippingAddress } from '../../core/order';
 import { href } from '../../core/routes';
 import { money, t } from '../../i18n';
-import { problemOf } from '../../net/api';
+import { isSiteBusy, problemOf } from '../../net/api';
 import { actOnOrder, checkOut, getOrderPage, getQuote, listOrders } from '../../net/orders';
 import { getWallet } from '../../net/payments';
 import { hasAccount } from '../../net/session';
@@ -64,7 +64,21 @@ export function CheckoutFlow(props: CheckoutProps): VNode {
         </button>
       </div>
     );
-  return start && 'quote' in start ? <CheckoutForm {...props} start={start} /> : <SkeletonRows />;
+  if (start && 'quote' in start) return <CheckoutForm {...props} start={start} />;
+  return (
+    <>
+      <BusyNotice />
+      <SkeletonRows />
+    </>
+  );
+}
+
+function BusyNotice(): VNode | null {
+  return isSiteBusy.value ? (
+    <p class="banner warn" role="status" data-testid="site-busy">
+      {t('checkout.busy')}
+    </p>
+  ) : null;
 }
 
 function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { start: Start }): VNode {
@@ -122,6 +136,7 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
       ) : (
         <ErrorLine problem={problem} />
       )}
+      {isBusy && <BusyNotice />}
       <GuardedButton meaning={quote.total} type="submit" class="button big" aria-disabled={isBusy}>
         {quote.payment_mode === 'direct'
           ? t('checkout.place')

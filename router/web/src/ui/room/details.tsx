@@ -32,7 +32,7 @@ interface ItemDetailsProps {
 function useMedia({ room, show, mayBeCopy }: ItemDetailsProps): Good[] | undefined {
   const [shared, setShared] = useState<Good[] | undefined>(undefined);
   const own = room.media.value;
-  const source = mayBeCopy && own?.length === 0 ? show : undefined;
+  const source = mayBeCopy && own?.length === 0 && !room.isPushed.value ? show : undefined;
   useEffect(() => {
     const abort = new AbortController();
     if (source)
@@ -42,7 +42,7 @@ function useMedia({ room, show, mayBeCopy }: ItemDetailsProps): Good[] | undefin
       );
     return () => abort.abort();
   }, [source, room]);
-  return source ? shared : own;
+  return source ? shared : (room.originalMedia.value ?? own);
 }
 
 export function ItemDetails(props: ItemDetailsProps): VNode {

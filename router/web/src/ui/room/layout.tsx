@@ -164,7 +164,7 @@ export function RoomLoading({ room }: { room: Channel }): VNode {
         <span class="spinner" aria-hidden="true" />
         {t('room.loading')}
       </h1>
-      <LinkState room={room} />
+      {room.link.value !== 'busy' && <LinkState room={room} />}
       <a class="link" href="/">
         {t('room.back')}
       </a>

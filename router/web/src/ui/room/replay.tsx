@@ -1,10 +1,14 @@
 /** The replays and the sale record of an auction or show that is over. */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { Receipt, Tape } from '../../core/types';
+import type { Auction, Receipt, Tape } from '../../core/types';
 import { money, t, when } from '../../i18n';
-import { type Found, find, play } from '../../net/replay';
+import { getReceipt } from '../../net/api';
+import { type Found, find, play, whole } from '../../net/replay';
+import { useSingleAction } from '../../state/action';
+import type { Channel } from '../../state/channel';
 import { Play } from '../icons';
+import { ErrorLine } from '../kit/states';
 import { personName } from '../log';
 
 export interface Watched {
@@ -16,22 +20,22 @@ export interface Watched {
 const POLL_MS = 3_000;
 const POLLS = 8;
 
-/** `seq` is that of an auction's close. A show has none, and no sale record. */
+/** Polls only an edge that does not push the replays. `seq` is that of an auction's close. A show has none. */
 export function useRecordings(
-  id: string,
-  isOver: boolean,
+  room: Channel,
   { seq, isSold = false, hadStream }: { seq?: number; isSold?: boolean; hadStream: boolean },
 ): Found | undefined {
   const [found, setFound] = useState<Found>();
+  const [isPolled, ended] = [room.isOver.value && !room.isPushed.value, room.ended.value];
   useEffect(() => {
-    if (!isOver) return undefined;
+    if (!isPolled) return undefined;
     const abort = new AbortController();
     let timer = 0;
     const poll = async (left: number): Promise<void> => {
-      const next = await find(id, seq, abort.signal);
+      const next = await find(room.id, seq, abort.signal);
       if (abort.signal.aborted) return;
       setFound(next);
-      const isComplete = isSold ? next.receipt?.clip?.whole === true : next.recordings.length > 0;
+      const isComplete = isSold ? next.clip?.whole === true : next.recordings.length > 0;
       if (!isComplete && left > 0 && (hadStream || next.recordings.length > 0))
         timer = window.setTimeout(() => void poll(left - 1), POLL_MS);
     };
@@ -40,8 +44,16 @@ export function useRecordings(
       abort.abort();
       window.clearTimeout(timer);
     };
-  }, [id, isOver, seq]);
-  return found;
+  }, [room, isPolled, seq]);
+  const pushed = useMemo(
+    () =>
+      ended && {
+        clip: ended.clip && whole(ended.edge, ended.clip),
+        recordings: ended.recordings.map((recording) => whole(ended.edge, recording)),
+      },
+    [ended],
+  );
+  return isPolled ? (found ?? pushed) : (pushed ?? found);
 }
 
 export function ReplayButtons({
@@ -53,7 +65,7 @@ export function ReplayButtons({
   watched: Watched | undefined;
   onWatch: (what: Watched) => void;
 }): VNode | null {
-  const clip = found?.receipt?.clip;
+  const clip = found?.clip;
   const parts = found?.recordings ?? [];
   if (!clip && parts.length === 0) return null;
   const button = (tape: Tape, what: Watched['what'], label: string) => (
@@ -86,7 +98,38 @@ export function ReplayButtons({
   );
 }
 
-export function SaleRecord({ id, receipt, me }: { id: string; receipt: Receipt; me: string | undefined }): VNode {
+/** The winner and the seller get the record at once. An audience would ask all together, so it gets a button. */
+export function SaleRecord({
+  auction,
+  found,
+  me,
+}: {
+  auction: Auction;
+  found: Found | undefined;
+  me: string | undefined;
+}): VNode {
+  const [fetched, setFetched] = useState<Receipt>();
+  const { isBusy, problem, run } = useSingleAction();
+  const load = () => run(async () => setFetched(await getReceipt(auction.id, auction.seq)));
+  const isParty = me !== undefined && (me === auction.seller || me === auction.leader);
+  useEffect(() => void (isParty && load()), [isParty]);
+  // The clip completes a few seconds after the close.
+  const receipt = useMemo(
+    () => found?.receipt ?? (fetched && { ...fetched, ...(found?.clip && { clip: found.clip }) }),
+    [found, fetched],
+  );
+  if (receipt) return <SaleFacts id={auction.id} receipt={receipt} me={me} />;
+  return (
+    <section class="room-section">
+      <button type="button" class="link" data-testid="show-receipt" aria-disabled={isBusy} onClick={load}>
+        {t('receipt.show')}
+      </button>
+      <ErrorLine problem={problem} />
+    </section>
+  );
+}
+
+function SaleFacts({ id, receipt, me }: { id: string; receipt: Receipt; me: string | undefined }): VNode {
   const file = useMemo(
     () => URL.createObjectURL(new Blob([JSON.stringify(receipt, undefined, 2)], { type: 'application/json' })),
     [receipt],
