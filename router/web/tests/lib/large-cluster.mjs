@@ -100,6 +100,13 @@ const CASCADE = [
   [24, 6],
 ];
 
+/** The first nodes' admission control. The others report none, as release 0.3.0 does. */
+const ADMISSION = [
+  { scheduler_lag_ms: 0.4, refused_per_s: {} },
+  { scheduler_lag_ms: 18, refused_per_s: { order: 12, read: 2_400, listing: 35 } },
+  { scheduler_lag_ms: 11, refused_per_s: { read: 310 } },
+];
+
 function activity() {
   const now = Math.floor(Date.now() / 1_000);
   const relays = CASCADE.map(([id, parent]) => ({
@@ -112,7 +119,7 @@ function activity() {
   }));
   return {
     samples: range(600, (index) => sample(now - 600 + index)),
-    nodes: range(26, (index) => ({ id: index + 1, bids_per_s: 300 + index * 7 })),
+    nodes: range(26, (index) => ({ id: index + 1, bids_per_s: 300 + index * 7, ...ADMISSION[index] })),
     shards: range(60, (rank) => ({
       id: 1 + ((40 + rank * 37) % 128),
       bids_per_s: 1_900 / (rank + 1),

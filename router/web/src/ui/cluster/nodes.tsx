@@ -18,6 +18,7 @@ import { Confirm, Sheet } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { toast } from '../kit/toast';
 import { formatNumber, LoadMeter, NodeLink, nodeName, Section, StatusBadge, Table } from './parts';
+import { refusalRateOf, schedulerLagOf } from './shedding';
 
 const DEMO_NODES_MAX = 8;
 
@@ -40,6 +41,7 @@ export function NodesTab(): VNode {
     `#${t('cluster.replicas')}`,
     `#${t('cluster.leaders')}`,
     `#${t('cluster.bidRate')}`,
+    `#${t('cluster.col.refused')}`,
     t('cluster.chart.sockets'),
     t('cluster.chart.video'),
     t('cluster.col.build'),
@@ -68,6 +70,7 @@ export function NodesTab(): VNode {
             <td class="num">{node.isStateless ? '–' : node.replicas}</td>
             <td class="num">{node.isStateless ? '–' : node.leaders}</td>
             <td class="num">{bidRateOf(node.id)}</td>
+            <td class="num">{refusalRateOf(node.id)}</td>
             <td>{loadOf(node, 'sockets')}</td>
             <td>{loadOf(node, 'viewers')}</td>
             <td class="faint">{buildOf(node.id)}</td>
@@ -182,6 +185,10 @@ export function NodePanel({ id, overview }: { id: number; overview: Overview }):
         )}
         <dt>{t('cluster.bidRate')}</dt>
         <dd>{bidRateOf(id)}</dd>
+        <dt>{t('cluster.col.refused')}</dt>
+        <dd>{refusalRateOf(id)}</dd>
+        <dt>{t('cluster.col.lag')}</dt>
+        <dd>{schedulerLagOf(id)}</dd>
         <dt>{t('cluster.chart.sockets')}</dt>
         <dd>{loadOf(node, 'sockets')}</dd>
         <dt>{t('cluster.chart.video')}</dt>

@@ -6,6 +6,7 @@ import { activity, nodes, pending, versions } from '../../state/cluster';
 import { Charts } from './charts';
 import { PlacementMap } from './map';
 import { formatNumber, Meter, nodeName, Section, ShardLink, Table } from './parts';
+import { Shedding } from './shedding';
 import { StreamTitle } from './video';
 
 const TOP = 5;
@@ -169,6 +170,7 @@ export function OverviewTab({ overview }: { overview: Overview }): VNode {
   return (
     <>
       <Summary overview={overview} />
+      <Shedding />
       <PlacementMap overview={overview} />
       <Charts />
       <div class="ops-pair">
