@@ -162,8 +162,12 @@ enum Benchmark {
 
 /// Runs a benchmark and returns its results. A load process reports to its parent through `print_line`.
 pub fn run(options: &Options, print_line: fn(&str)) -> anyhow::Result<Value> {
-    // Heap sizes do not depend on the optimisation level.
-    if !options.debug_build && !matches!(options.benchmark, Benchmark::Memory(_)) {
+    // Heap sizes do not depend on the optimisation level, and a load process's parent has already checked.
+    let is_exempt = matches!(
+        options.benchmark,
+        Benchmark::Memory(_) | Benchmark::AudienceLoad | Benchmark::StormLoad
+    );
+    if !options.debug_build && !is_exempt {
         ensure_release_build()?;
     }
     let mut results = match &options.benchmark {

@@ -16,9 +16,10 @@ mod socket;
 mod tally;
 mod workload;
 
-use crate::{resource_usage::CpuSnapshot, setup::raise_open_file_limit};
+use crate::resource_usage::CpuSnapshot;
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
+use harness::process::raise_open_file_limit;
 use metrics::Metrics;
 use quiet::QuietAuctions;
 use report::Measurement;
@@ -116,7 +117,7 @@ impl Load {
                     (Checkout, 5),
                     (Sale, 1),
                 ],
-                64,
+                192,
             ),
             Load::QuorumReads => return None,
         })

@@ -7,7 +7,6 @@ use client::{
 };
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use harness::cluster::{self, Cluster};
-use rustix::process::{Resource, getrlimit, setrlimit};
 use std::{
     path::Path,
     time::{Duration, Instant},
@@ -25,14 +24,6 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let upper = values.get(values.len() / 2)?;
     Some(upper.midpoint(values[(values.len() - 1) / 2]))
-}
-
-/// Raises this process's limit of open files to the hard limit, and returns it.
-pub(crate) fn raise_open_file_limit() -> Result<u64> {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit)?;
-    Ok(limit.current.unwrap_or(u64::MAX))
 }
 
 /// Starts a cluster in a temporary directory and waits until it is ready.

@@ -5,7 +5,6 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    sync::atomic::{AtomicU32, Ordering},
 };
 
 const MOUNT: &str = "/sys/fs/cgroup";
@@ -33,10 +32,9 @@ impl CpuQuota {
     }
 
     fn create_under(mount: &Path, cores: f64) -> Result<CpuQuota> {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
         let (parent, version) = cpu_hierarchy(mount)?;
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let dir = parent.join(format!("rushroom-chaos-{}-{number}", std::process::id()));
+        // Not the process id, which is 1 in every sandbox.
+        let dir = parent.join(format!("rushroom-chaos-{:016x}", rand::random::<u64>()));
         fs::create_dir(&dir).with_context(|| {
             let dir = dir.display();
             format!("cannot create the cgroup {dir}; a CPU quota needs root and a writable cgroup file system")
@@ -69,11 +67,6 @@ impl CpuQuota {
         command.args(["-ec", r#"echo $$ > "$0"; exec "$@""#]);
         command.arg(self.dir.join("cgroup.procs")).arg(program);
         command
-    }
-
-    /// Moves a running process into the cgroup.
-    pub fn add(&self, pid: u32) -> Result<()> {
-        self.write("cgroup.procs", &pid.to_string())
     }
 
     fn write(&self, file: &str, value: &str) -> Result<()> {

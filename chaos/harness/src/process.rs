@@ -4,6 +4,7 @@
 //! main thread, because the kernel ties that signal to the spawning thread.
 
 use anyhow::{Context as _, Result, bail};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::{ffi::OsStr, process::Stdio, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, Lines},
@@ -23,6 +24,14 @@ pub fn supervised_command(program: impl AsRef<OsStr>) -> Command {
     };
     command.stdin(Stdio::null()).kill_on_drop(true);
     command
+}
+
+/// Raises this process's limit of open files to the hard limit, and returns it.
+pub fn raise_open_file_limit() -> Result<u64> {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit)?;
+    Ok(limit.current.unwrap_or(u64::MAX))
 }
 
 /// A child process that exchanges one message per line.

@@ -2,15 +2,16 @@
 //!
 //! It reads a [`LoadConfig`] from stdin and prints `ready` once every viewer has joined. It then answers each line with
 //! [`LoadStats`]. A viewer that loses its edge resumes on a random one after a jittered delay, as the web app does.
+//! After a refusal, it first waits for as long as the edge asks.
 
 use super::{AUCTION, progress::Progress};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail};
 use client::SeededRng;
 use futures_util::{SinkExt as _, StreamExt as _};
+use harness::process::raise_open_file_limit;
 use parking_lot::Mutex;
-use rustix::process::{Resource, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
     net::{Ipv4Addr, SocketAddr},
@@ -25,11 +26,12 @@ use tokio::{
 };
 use tokio_tungstenite::{
     WebSocketStream,
-    tungstenite::{Message, protocol::WebSocketConfig},
+    tungstenite::{Error as SocketError, Message, protocol::WebSocketConfig},
 };
 
-/// Viewers that load the page or connect at the same time.
-const CONNECT_CONCURRENCY: usize = 64;
+/// Viewers that load the page or connect at the same time. Their HTTP connections must fit beside the sockets.
+const CONNECT_CONCURRENCY: usize = 512;
+const IDLE_CONNECTIONS_PER_EDGE: usize = 256;
 const RECONNECT_JITTER_MS: u64 = 2_000;
 /// The requests of an anonymous viewer's room page when it loads.
 const PAGE_LOAD: [&str; 1] = ["auth/providers"];
@@ -65,7 +67,7 @@ pub(super) struct LoadStats {
     pub(super) joined: u64,
     pub(super) reconnects: u64,
     pub(super) gaps: u64,
-    /// Pages that have loaded the receipt.
+    /// Pages that have the receipt, or the `ended` frame that replaces it.
     pub(super) receipts: u64,
     /// WebSocket frames of any kind.
     pub(super) frames: u64,
@@ -83,10 +85,37 @@ struct ViewerState {
     progress: Progress,
     publications: u64,
     has_receipt: bool,
+    /// The current edge pushes what a page would otherwise request at the close.
+    has_viewer_state: bool,
     joins: u64,
     frames: u64,
     bytes: u64,
 }
+
+/// The edge is overloaded or full, and asks the viewer to wait this long.
+#[derive(Debug)]
+struct Refusal(Duration);
+
+impl Refusal {
+    /// Fails if `document`, a problem or a `problem` frame, has the status 503.
+    fn check(document: &[u8]) -> Result<(), Refusal> {
+        let document: Value = serde_json::from_slice(document).unwrap_or_default();
+        let problem = document.get("problem").unwrap_or(&document);
+        let after_ms = problem["retry_after_ms"].as_u64().unwrap_or_default();
+        match problem["status"].as_u64() {
+            Some(503) => Err(Refusal(Duration::from_millis(after_ms))),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "refused for {:?}", self.0)
+    }
+}
+
+impl std::error::Error for Refusal {}
 
 struct Shared {
     config: LoadConfig,
@@ -95,14 +124,15 @@ struct Shared {
 }
 
 /// Runs a load process until stdin ends.
-pub(crate) async fn run(print: impl Fn(&str)) -> Result<serde_json::Value> {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit)?;
+pub(crate) async fn run(print: impl Fn(&str)) -> Result<Value> {
+    raise_open_file_limit()?;
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let shared = Arc::new(Shared {
         config: serde_json::from_str(&lines.next_line().await?.context("no configuration on stdin")?)?,
-        http: reqwest::Client::builder().no_proxy().build()?,
+        http: reqwest::Client::builder()
+            .no_proxy()
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_PER_EDGE)
+            .build()?,
         connecting: Semaphore::new(CONNECT_CONCURRENCY),
     });
     let mut states = Vec::new();
@@ -168,14 +198,17 @@ impl Viewer {
         let servers = self.shared.config.urls.len();
         let mut server = self.n % servers;
         loop {
+            let mut pause = Duration::from_millis(self.rng.below(RECONNECT_JITTER_MS));
             if let Err(error) = self.follow(server).await {
-                if self.state.lock().joins == 0 {
+                if let Some(Refusal(advice)) = error.downcast_ref() {
+                    pause += *advice;
+                } else if self.state.lock().joins == 0 {
                     tracing::warn!(viewer = self.n, "the first join failed: {error:#}");
                 }
                 tracing::debug!(viewer = self.n, "disconnected: {error:#}");
             }
             self.state.lock().progress.joined = false;
-            time::sleep(Duration::from_millis(self.rng.below(RECONNECT_JITTER_MS))).await;
+            time::sleep(pause).await;
             server = self.rng.below(servers as u64) as usize;
         }
     }
@@ -217,8 +250,20 @@ impl Viewer {
         tcp.set_nodelay(true)?;
         let config = WebSocketConfig::default().read_buffer_size(2_048).write_buffer_size(0);
         let handshake = tokio_tungstenite::client_async_with_config(format!("ws://{address}/ws"), tcp, Some(config));
-        let (mut socket, _) = handshake.await?;
+        let handshake = handshake.await;
+        if let Err(SocketError::Http(response)) = &handshake {
+            Refusal::check(response.body().as_deref().unwrap_or_default())?;
+        }
+        let (mut socket, _) = handshake?;
+        let mut has_viewer_state = false;
+        if self.protocol == Protocol::Page {
+            let hello = socket.next().await.context("closed")??;
+            has_viewer_state = hello.to_text()?.contains(r#""viewer-state""#);
+            self.receive(hello, &mut socket).await?;
+        }
+        self.state.lock().has_viewer_state = has_viewer_state;
         let mut join = match self.protocol {
+            _ if has_viewer_state => json!({"t": "join", "a": AUCTION, "mode": "state", "viewer_state": true}),
             Protocol::Complete => json!({"t": "join", "a": AUCTION}),
             Protocol::State | Protocol::Page => json!({"t": "join", "a": AUCTION, "mode": "state"}),
             Protocol::Centrifuge => json!({"id": 1, "connect": {}}),
@@ -239,7 +284,7 @@ impl Viewer {
         Ok(socket)
     }
 
-    /// Requests the receipt and the recordings, as the page does at the close.
+    /// Requests the receipt and the recordings, as the page does at the close if the edge does not push them.
     async fn load_receipt(&self, server: usize) -> Result<()> {
         let _permit = self.shared.connecting.acquire().await?;
         let seq = self.state.lock().progress.seq();
@@ -254,7 +299,12 @@ impl Viewer {
     async fn get(&self, url: &str, paths: &[&str]) -> Result<()> {
         for path in paths {
             let request = self.shared.http.get(format!("{url}/api/v1/{path}"));
-            request.send().await?.error_for_status()?.bytes().await?;
+            let response = request.send().await?;
+            let (status, body) = (response.status(), response.bytes().await?);
+            if !status.is_success() {
+                Refusal::check(&body)?;
+                bail!("GET {path} failed with {status}");
+            }
         }
         Ok(())
     }
@@ -262,7 +312,8 @@ impl Viewer {
     /// Whether this page has seen the close and has not loaded the receipt yet.
     fn lacks_receipt(&self) -> bool {
         let state = self.state.lock();
-        self.protocol == Protocol::Page && !state.has_receipt && state.progress.result().is_some()
+        let requests_it = self.protocol == Protocol::Page && !state.has_viewer_state;
+        requests_it && !state.has_receipt && state.progress.result().is_some()
     }
 
     async fn receive(&self, message: Message, socket: &mut WebSocketStream<TcpStream>) -> Result<()> {
@@ -285,7 +336,15 @@ impl Viewer {
             state.publications += text.lines().filter(|line| line.starts_with(r#"{"push""#)).count() as u64;
             return Ok(text.lines().any(|line| line == "{}"));
         }
-        ensure!(!text.starts_with(r#"{"t":"problem""#), "refused: {text}");
+        if text.starts_with(r#"{"t":"problem""#) {
+            // A page that has joined stays, even if its reaction or watch is refused.
+            match Refusal::check(text.as_bytes()) {
+                Err(_) if state.progress.joined => return Ok(false),
+                refusal => refusal?,
+            }
+            bail!("refused: {text}");
+        }
+        state.has_receipt |= text.starts_with(r#"{"t":"ended""#);
         state.progress.apply(serde_json::from_str(text)?);
         Ok(false)
     }

@@ -139,7 +139,13 @@ impl Measurement {
             let samples = self.samples.iter().filter(|sample| sample.kind == *kind);
             let share_of_peak = self.peak * *weight as f64 / total as f64;
             let name = format!("{kind:?}_goodput_percent").to_lowercase();
-            report.add(name, 100.0 * tally::goodput(samples, self.phases) / share_of_peak);
+            let goodput = 100.0 * tally::goodput(samples, self.phases) / share_of_peak;
+            // Cheap reads alone could meet the target of the total.
+            if *kind == Kind::Bid {
+                report.judge(&name, goodput, target);
+            } else {
+                report.add(name, goodput);
+            }
         }
         let served = || self.offered().filter(|sample| sample.result.is_ok());
         for (name, quantile) in [("served_p50_ms", 0.5), ("served_p99_ms", 0.99)] {

@@ -21,6 +21,8 @@ use tokio_tungstenite::{
 
 const UPGRADE: &[u8] = b"GET /ws HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
     sec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+/// The frames that complete a room after its snapshot. They arrive in any order.
+const PUSHED: [&str; 3] = ["media", "terms", "standing"];
 /// Bids that wait for their socket's task. More mean that the generator or the connection is stuck.
 const BID_QUEUE: usize = 256;
 
@@ -29,6 +31,8 @@ pub(super) struct PageSocket {
     stream: WebSocketStream<TcpStream>,
     /// The node pushes the sale terms and the user's standing, so the page requests neither.
     pub(super) has_viewer_state: bool,
+    /// Which of `PUSHED` have arrived.
+    received: [bool; PUSHED.len()],
     _slot: OwnedSemaphorePermit,
 }
 
@@ -70,6 +74,7 @@ impl PageSocket {
         let mut socket = PageSocket {
             stream: stream.await,
             has_viewer_state: false,
+            received: Default::default(),
             _slot: connection.slot,
         };
         socket.feed(format!(r#"{{"t":"hello","token":"{token}"}}"#)).await?;
@@ -79,7 +84,7 @@ impl PageSocket {
     }
 
     /// Joins an auction in state mode, and returns its snapshot.
-    pub(super) async fn join(&mut self, auction: &str) -> Result<Utf8Bytes, Failure> {
+    async fn join(&mut self, auction: &str) -> Result<Utf8Bytes, Failure> {
         let state = if self.has_viewer_state {
             r#","viewer_state":true"#
         } else {
@@ -96,8 +101,21 @@ impl PageSocket {
         socket.join(auction).await?;
         let watch = format!(r#"{{"t":"watch","what":"media","a":"{auction}"}}"#);
         socket.send(watch).await?;
-        socket.wait_for("media").await?;
+        socket.wait_for_push("media").await?;
         Ok(socket)
+    }
+
+    /// Waits for the frames that replace the requests for a live lot's sale terms and the user's standing.
+    pub(super) async fn wait_for_viewer_state(&mut self) -> Result<(), Failure> {
+        self.wait_for_push("terms").await?;
+        self.wait_for_push("standing").await
+    }
+
+    async fn wait_for_push(&mut self, name: &str) -> Result<(), Failure> {
+        if !PUSHED.into_iter().zip(self.received).any(|push| push == (name, true)) {
+            self.wait_for(name).await?;
+        }
+        Ok(())
     }
 
     /// The next text frame. Cancel safe.
@@ -116,6 +134,9 @@ impl PageSocket {
     async fn wait_for(&mut self, name: &str) -> Result<Utf8Bytes, Failure> {
         loop {
             let frame = self.next().await?;
+            if let Some(index) = PUSHED.iter().position(|push| has_type(&frame, push)) {
+                self.received[index] = true;
+            }
             if has_type(&frame, name) {
                 return Ok(frame);
             }

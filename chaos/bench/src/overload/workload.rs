@@ -7,20 +7,27 @@ use super::{
     socket::{Bidder, PageSocket},
 };
 use anyhow::{Result, ensure};
-use client::wire::NewAuction;
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use client::{Search, wire::NewAuction};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
 };
 
 /// Enough that no user reaches the limit of 50 commands or searches a second.
 const USERS: usize = 512;
+/// A socket may have 64 bids in flight, and that limit must not be what refuses the load. Only each user's first socket
+/// follows the room, so that fan-out does not outweigh the bids.
+const BID_SOCKETS: usize = 4 * USERS;
 /// Live auctions. All can be read and found, and the first ones also get bids and viewers.
 const CATALOG: usize = 128;
 const BID_AUCTIONS: usize = 32;
 /// The one seller's orders, each with a buyer of its own. Their setup fits into the seller's burst of commands.
 const ORDERS: usize = 96;
 const BUY_NOW_PRICE: u64 = 1_000;
+const INDEX_TIMEOUT: Duration = Duration::from_secs(30);
 const WORDS: [&str; 8] = [
     "camera",
     "jacket",
@@ -49,7 +56,7 @@ pub(super) struct Workload {
     turns: Vec<Kind>,
     tokens: Vec<String>,
     catalog: Vec<String>,
-    /// One per user, if the load bids.
+    /// Socket `n` belongs to user `n % USERS`.
     bidders: Vec<Bidder>,
     operations: AtomicU64,
     /// Operations so far, by kind.
@@ -80,6 +87,23 @@ fn checkout_request(lot: &str, buyer: &str, unit: u64) -> Request {
     Request::write("PUT", format_args!("orders/{lot}/checkout"), buyer, &body)
 }
 
+/// A search that finds nothing would be too cheap.
+async fn wait_for_search_index(site: &Site) -> Result<()> {
+    let search = Search {
+        q: Some(WORDS[WORDS.len() - 1].into()),
+        ..Search::default()
+    };
+    let deadline = Instant::now() + INDEX_TIMEOUT;
+    while site.api.search(&search, None).await?.items.len() < CATALOG / WORDS.len() {
+        ensure!(
+            Instant::now() < deadline,
+            "the search does not find the listed auctions"
+        );
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(())
+}
+
 impl Workload {
     pub(super) async fn prepare(site: &Site, mix: &[(Kind, usize)], retries: bool) -> Result<Workload> {
         let mut workload = Workload {
@@ -100,7 +124,12 @@ impl Workload {
             workload.create_orders(site).await?;
         }
         if has(&[Kind::Bid, Kind::Sale]) {
-            workload.bidders = for_each(USERS, |user| workload.connect_bidder(user, has(&[Kind::Bid]))).await?;
+            let bids = has(&[Kind::Bid]);
+            let sockets = if bids { BID_SOCKETS } else { USERS };
+            workload.bidders = for_each(sockets, |n| workload.connect_bidder(n, bids && n < USERS)).await?;
+        }
+        if has(&[Kind::Search]) {
+            wait_for_search_index(site).await?;
         }
         Ok(workload)
     }
@@ -139,7 +168,7 @@ impl Workload {
     }
 
     async fn connect_bidder(&self, user: usize, joins: bool) -> Result<Bidder> {
-        let (token, auction) = (&self.tokens[user], &self.catalog[user % BID_AUCTIONS]);
+        let (token, auction) = (self.token(user), &self.catalog[user % BID_AUCTIONS]);
         let mut requests = Requests::new(Retry::Refusals);
         let connect = || async move {
             if joins {
@@ -187,7 +216,7 @@ impl Workload {
 
     /// An auction's bids rise and come from different users, so each one leads unless a later one overtakes it.
     async fn bid(&self, n: usize, requests: &mut Requests) -> Result<(), Failure> {
-        let (bidder, auction) = (&self.bidders[n % USERS], &self.catalog[n % BID_AUCTIONS]);
+        let (bidder, auction) = (&self.bidders[n % BID_SOCKETS], &self.catalog[n % BID_AUCTIONS]);
         let amount = START_PRICE + 1 + (n / BID_AUCTIONS) as u64;
         requests.send(|| bidder.bid(auction, 2 * n as u64, amount)).await
     }
@@ -195,7 +224,13 @@ impl Workload {
     /// The viewer leaves as soon as the room is complete, so that the audience does not grow with the goodput.
     async fn join(&self, n: usize, requests: &mut Requests) -> Result<(), Failure> {
         let (token, auction) = (self.token(n), &self.catalog[0]);
-        let enter = || PageSocket::enter(&self.http, n, token, auction);
+        let enter = || async move {
+            let mut socket = PageSocket::enter(&self.http, n, token, auction).await?;
+            if socket.has_viewer_state {
+                socket.wait_for_viewer_state().await?;
+            }
+            Ok(socket)
+        };
         let socket = requests.send(enter).await?;
         if !socket.has_viewer_state {
             for route in ["sale-terms", "standing"] {
