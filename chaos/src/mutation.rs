@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn every_checker_has_a_mutant() {
         let caught: BTreeSet<_> = MUTANTS.iter().flat_map(|row| row.caught.iter().copied()).collect();
-        let all: BTreeSet<_> = (1..=12).chain([14]).map(|n| format!("C{n}")).collect();
+        let all: BTreeSet<_> = (1..=12).chain([14, 27]).map(|n| format!("C{n}")).collect();
         assert_eq!(caught.into_iter().map(String::from).collect::<BTreeSet<_>>(), all);
         // C13 never fails a run. It makes it unknown.
         assert!(

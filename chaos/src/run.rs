@@ -7,6 +7,7 @@
 //!                    '--- marketplace: shows, proxy bids, orders, a webhook receiver
 //!                    '--- cards: sales that are charged through a stand-in for Stripe
 //!                    '--- video: a WHIP publisher, and WHEP viewers at every edge
+//!                    '--- overload: an open loop against nodes with a CPU quota
 //!   with regions: a delay between them, the auctions and the video in one show, and first a quiet period
 //!   finally: heal, wait for all closes, dump every replica's log, read every seller's books, restore every backup
 //!   or, with a disaster: destroy all nodes and disks, restore from continuous backup, and finish there
@@ -19,6 +20,7 @@ mod disaster;
 mod dump;
 mod marketplace;
 mod nemesis;
+mod overload;
 mod plan;
 mod readiness_log;
 mod recorder;
@@ -39,13 +41,15 @@ pub(crate) use recorder::Recorder;
 
 use anyhow::{Context as _, Result, bail};
 use disaster::{BackOffice, Disaster};
+use futures_util::future::OptionFuture;
 use harness::{clock, cluster};
 use judge::{
     check::{Status, check},
     history::{End, History, Record},
 };
 use marketplace::{CardSales, CardServices, WebhookReceiver};
-use nemesis::Nemesis;
+use nemesis::{Backup, Nemesis};
+use overload::Overload;
 use regions::HostedShow;
 use rolling_upgrade::{NEXT_RULES_VERSION, RulesProbe};
 use std::{
@@ -56,7 +60,7 @@ use std::{
     time::Instant,
 };
 use testbed::{Environment, Testbed, sandbox};
-use trade::{Trade, api_options};
+use trade::{FinishedTrade, Trade, api_options};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -285,6 +289,7 @@ async fn execute(
         Some(video) => Some(video::start(plan, video, seed, &api, recorder, show.as_ref()).await?),
         None => None,
     };
+    let overload = Overload::prepare(plan, &api).await?;
     let cards = services.start_card_sales(plan, api.nodes(), recorder, seed).await?;
     let shard_api = testbed.api(&testbed.member_ids(), api_options(seed, 1 << 63))?;
     let rules_probe = match plan.upgrade_to {
@@ -309,7 +314,9 @@ async fn execute(
         errors.extend(regions::quiet_period(spec, testbed, show, recorder, seed).await.err());
     }
     let is_selling = || plan.disaster.is_none() && cards.as_ref().is_some_and(|it| !it.finished.is_cancelled());
-    errors.extend(nemesis.run(seed, is_selling).await.err());
+    let overload = OptionFuture::from(overload.map(|it| Box::pin(it.run(testbed, recorder))));
+    let (faults, overload) = tokio::join!(nemesis.run(seed, is_selling), overload);
+    errors.extend(faults.err().into_iter().chain(overload.and_then(Result::err)));
     drop(probes);
     if let Some(broadcast) = broadcast {
         broadcast.finish().await;
@@ -331,12 +338,16 @@ async fn execute(
         rolling_upgrade::check_downgrade_refused(testbed).await?;
     }
     testbed.shut_down();
-    for backup in backups.take() {
+    record_restores(backups.take(), testbed, &trade, recorder).await;
+    Ok(())
+}
+
+async fn record_restores(backups: Vec<Backup>, testbed: &Testbed, trade: &FinishedTrade, recorder: &Recorder) {
+    for backup in backups {
         tracing::info!("restoring {}", backup.name);
         let restored = restore::restore(&backup, &testbed.options, &trade.auctions, &trade.hosts).await;
         recorder.write(&Record::RestoredBackup(restored));
     }
-    Ok(())
 }
 
 /// Checks the history, writes the reports and appends a summary to `out`.

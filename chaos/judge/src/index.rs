@@ -5,10 +5,10 @@
 
 use crate::history::{
     AcknowledgedWrite, Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockFrame, ClockStall, CommandResult,
-    Completion, Destruction, End, ExternalEffects, FaultEvent, History, Invocation, Isolation, LastBid, Located,
-    Location, Log, Meta, Nanos, OrderAction, OrderState, OrderWebhook, ParcelState, ProviderCharge, ProviderFaults,
-    ProxyBid, QuietPeriod, ReadinessProbe, Record, RegionLoss, RestoredBackup, RestoredCluster, Role, Sale,
-    SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
+    Completion, CrowdRequest, Destruction, End, ExternalEffects, FaultEvent, History, Invocation, Isolation, LastBid,
+    Located, Location, Log, Meta, Nanos, OrderAction, OrderState, OrderWebhook, OverloadPeriod, ParcelState,
+    ProviderCharge, ProviderFaults, ProxyBid, QuietClose, QuietPeriod, ReadinessProbe, Record, RegionLoss,
+    RestoredBackup, RestoredCluster, Role, Sale, SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -113,6 +113,14 @@ pub(crate) struct RegionRecords<'h> {
     pub(crate) losses: Vec<(&'h RegionLoss, Location)>,
 }
 
+/// The records of an overload.
+#[derive(Debug, Default)]
+pub(crate) struct OverloadRecords<'h> {
+    pub(crate) period: Option<(&'h OverloadPeriod, Location)>,
+    pub(crate) requests: Vec<(&'h CrowdRequest, Location)>,
+    pub(crate) closes: Vec<(&'h QuietClose, Location)>,
+}
+
 /// A history's records, grouped by type and linked to each other.
 #[derive(Debug, Default)]
 pub(crate) struct HistoryIndex<'h> {
@@ -149,6 +157,7 @@ pub(crate) struct HistoryIndex<'h> {
     pub(crate) backups: Vec<(&'h RestoredBackup, Location)>,
     pub(crate) disaster: DisasterRecords<'h>,
     pub(crate) regions: RegionRecords<'h>,
+    pub(crate) overload: OverloadRecords<'h>,
     /// Sorted by time.
     pub(crate) probes: Vec<(&'h ReadinessProbe, Location)>,
     pub(crate) isolations: Vec<(&'h Isolation, Location)>,
@@ -242,6 +251,9 @@ impl<'h> HistoryIndex<'h> {
             Record::ClockFrame(frame) => self.regions.clock_frames.push((frame, at.location)),
             Record::LastBid(bid) => self.regions.last_bids.push((bid, at.location)),
             Record::RegionLoss(loss) => self.regions.losses.push((loss, at.location)),
+            Record::OverloadPeriod(period) => self.overload.period = Some((period, at.location)),
+            Record::CrowdRequest(request) => self.overload.requests.push((request, at.location)),
+            Record::QuietClose(close) => self.overload.closes.push((close, at.location)),
             Record::Log(log) if log.ty != "chat" => {
                 let auction = self.auctions.entry(&log.a).or_default();
                 auction.shard = log.shard;

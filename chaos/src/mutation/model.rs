@@ -5,10 +5,11 @@
 //! is evaluated on arrival, and its response and events take a few milliseconds. After an unknown outcome a client
 //! retries under a new process id with the same idempotency key. Viewers reconnect and resume.
 //!
-//! This file has the event loop, `clients` the workload, and `service` the rules and the log. Each mutant is an `if` at
-//! the place where the real bug would be.
+//! This file has the event loop, `clients` the workload, `service` the rules and the log, and `crowd` an overload.
+//! Each mutant is an `if` at the place where the real bug would be.
 
 mod clients;
+mod crowd;
 mod service;
 
 use super::Mutant;
@@ -119,6 +120,7 @@ pub(super) fn simulate(seed: u64, mutant: Mutant) -> Vec<Record> {
         model.now = t;
         model.step(step);
     }
+    model.overload();
     model.dump();
     model.records
 }

@@ -76,4 +76,11 @@ mutants! {
     NoFrames,        Fail    ["C12"],     "a viewer never receives a frame";
     NoisyNeighbour,  Fail    ["C14"],     "bids queue behind those of a hot auction";
     SlowRepublish,   Fail    ["C12"],     "a seller takes seconds to republish";
+    NoAdmission,     Fail    ["C27"],     "an overload waits in an unbounded queue";
+    RefusedApplied,  Fail    ["C27"],     "a request is refused as busy, and applied";
+    SlowRefusals,    Fail    ["C27"],     "a refusal takes seconds";
+    CostlyRefusals,  Fail    ["C27"],     "refusals use up the capacity";
+    KeepsShedding,   Fail    ["C27"],     "refusals continue after the overload";
+    StarvedClock,    Fail    ["C27"],     "an overload stalls a shard clock";
+    LateQuietClose,  Fail    ["C27"],     "an overload delays a quiet auction's close";
 }

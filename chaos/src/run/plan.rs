@@ -63,6 +63,8 @@ pub(crate) struct Plan {
     pub(crate) payments: Option<Payments>,
     /// With it the cluster has continuous backup, and is destroyed after `seconds`.
     pub(crate) disaster: Option<DisasterSpec>,
+    /// With it the nodes have a CPU quota, and a crowd overloads them.
+    pub(crate) overload: Option<OverloadSpec>,
     #[serde(default, rename = "fault")]
     pub(crate) faults: Vec<Fault>,
     /// Faults that the seed chooses. They follow the written ones.
@@ -115,6 +117,7 @@ impl Plan {
                 || (plan.workload.relist && plan.payments.as_ref().is_some_and(|it| it.sellers > 1)),
             "[disaster] needs `relist`, and [payments] with at least two sellers"
         );
+        plan.overload.as_ref().map_or(Ok(()), |it| it.validate(plan.seconds))?;
         plan.payments.as_ref().map_or(Ok(()), Payments::validate)?;
         plan.random.as_ref().map_or(Ok(()), RandomSchedule::validate)?;
         Ok(plan)
@@ -210,6 +213,27 @@ pub(crate) struct DisasterSpec {
     pub(crate) earlier_ms: u64,
     /// Duration of the workload after the first restore.
     pub(crate) resume_seconds: u64,
+}
+
+/// An open loop at a multiple of the peak, which a closed loop finds before `at_ms`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OverloadSpec {
+    /// The CPU quota of each node.
+    pub(crate) cores: f64,
+    pub(crate) multiple: f64,
+    pub(crate) at_ms: u64,
+    pub(crate) for_ms: u64,
+}
+
+impl OverloadSpec {
+    fn validate(&self, plan_seconds: u64) -> Result<()> {
+        ensure!(
+            self.at_ms >= 5_000 && self.at_ms + self.for_ms + 5_000 <= plan_seconds * 1_000,
+            "[overload] needs 5 s before it to find the peak, and 5 s after it to show the recovery"
+        );
+        Ok(())
+    }
 }
 
 /// Rounds of one fault each, some of them during an operation.
@@ -361,6 +385,10 @@ mod tests {
             (fault("f = 'kill-edge'\nfor_ms = 2"), "an edge without the shard role"),
             (fault("f = 'upgrade'\nfor_ms = 2"), "upgrade_to"),
             (fault("f = 'hang-backup'\nfor_ms = 2"), "[disaster]"),
+            (
+                format!("{plan}\n[overload]\ncores = 1\nmultiple = 4\nat_ms = 1\nfor_ms = 1"),
+                "to find the peak",
+            ),
             (format!("nodes = []\n{plan}"), "at least one shard node"),
             (
                 format!("{plan}\n[random]\nfaults = ['join']\nfor_ms = [1, 1]\npause_ms = [1, 1]"),

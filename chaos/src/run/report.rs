@@ -13,7 +13,7 @@ use timeline::Timeline;
 const STYLE: &str = include_str!("report/style.css");
 
 /// The checkers of each guarantee in `docs/guarantees.md`.
-const GUARANTEES: [(&str, &[&str]); 18] = [
+const GUARANTEES: [(&str, &[&str]); 19] = [
     ("G1 Durability", &["C3", "C15"]),
     ("G2 Linearizability", &["C2", "C4", "C6", "C7", "C8", "C16"]),
     ("G3 Arrival time decides", &[]),
@@ -32,6 +32,7 @@ const GUARANTEES: [(&str, &[&str]); 18] = [
     ("G16 Webhooks are delivered", &["C20"]),
     ("G19 Card payments settle once", &["C21"]),
     ("G20 A disaster loses at most 10 s", &["C22"]),
+    ("G21 Overload is shed", &["C4", "C27"]),
 ];
 
 /// What the harness knows about a run beyond its history.

@@ -92,6 +92,8 @@ impl Testbed {
             testbed.join(node)?;
             testbed.wait_until_ready(node.id).await?;
         }
+        // The nodes have sized themselves for their quota. An overload applies it again.
+        testbed.environment.limit_cpu(None)?;
         Ok(testbed)
     }
 

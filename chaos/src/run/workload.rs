@@ -2,6 +2,7 @@
 //!
 //! Each client is sequential, and records every operation just before sending it and just after parsing the response.
 //! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
+//! A `busy` refusal is a definite failure, after which a bidder waits and also retries.
 //! In a plan with regions, each bidder keeps one WebSocket to the edge of its region.
 
 mod seller;
@@ -23,6 +24,9 @@ use tokio_util::sync::CancellationToken;
 
 /// Attempts per bid before the bidder gives up.
 const MAX_ATTEMPTS: u32 = 4;
+const BUSY: &str = "busy";
+/// Minimum and maximum pause after a `busy` refusal.
+const BUSY_PAUSE_MS: [u64; 2] = [200, 1_000];
 
 /// The tasks of all clients.
 pub(crate) struct Workload(JoinSet<()>);
@@ -69,6 +73,13 @@ pub(crate) async fn start(
         }
     }
     Ok(Workload(tasks))
+}
+
+/// How one attempt at a bid ended.
+enum Attempt {
+    Decided,
+    Busy,
+    Unknown,
 }
 
 struct Client {
@@ -127,11 +138,15 @@ impl Client {
             };
             let idem = self.rng.id("i-");
             for _ in 0..MAX_ATTEMPTS {
-                if self.attempt(&a, amt, &idem, socket.as_ref()).await {
-                    break;
+                match self.attempt(&a, amt, &idem, socket.as_ref()).await {
+                    Attempt::Decided => break,
+                    Attempt::Busy => {
+                        let [min, max] = BUSY_PAUSE_MS;
+                        tokio::time::sleep(Duration::from_millis(self.rng.between(min, max))).await;
+                    }
+                    // The operation may still take effect, so its process id must not be reused.
+                    Attempt::Unknown => self.p = self.recorder.new_process(),
                 }
-                // The operation may still take effect, so its process id must not be reused.
-                self.p = self.recorder.new_process();
                 self.n += 1;
                 if self.stop.is_cancelled() {
                     break;
@@ -140,8 +155,8 @@ impl Client {
         }
     }
 
-    /// Makes one attempt at a bid. Returns whether its outcome is known.
-    async fn attempt(&mut self, a: &str, amt: u64, idem: &str, socket: Option<&Socket>) -> bool {
+    /// Makes one attempt at a bid.
+    async fn attempt(&mut self, a: &str, amt: u64, idem: &str, socket: Option<&Socket>) -> Attempt {
         let at = self.n % self.api.nodes().len();
         let node = if socket.is_some() { None } else { Some(at as u64 + 1) };
         let inv = Invocation {
@@ -164,14 +179,15 @@ impl Client {
             None => match self.api.pinned(at).bid(a, amt, idem).await {
                 Ok(verdict) => Some(verdict_completion(&verdict)),
                 Err(ApiError::Refused(problem)) => Some(rejection(problem.code)),
-                Err(_) => None,
+                Err(error) => is_busy(&error).then(|| rejection(BUSY.into())),
             },
         };
         match outcome {
             Some(ret) => {
                 self.auctions.observe_response(a, &ret);
+                let is_busy = ret.code.as_deref() == Some(BUSY);
                 self.recorder.complete(pending, Completion { node, ..ret });
-                true
+                if is_busy { Attempt::Busy } else { Attempt::Decided }
             }
             None => {
                 self.recorder.complete(
@@ -182,7 +198,7 @@ impl Client {
                         ..Completion::default()
                     },
                 );
-                false
+                Attempt::Unknown
             }
         }
     }
@@ -212,6 +228,10 @@ impl Client {
                             ..read_completion(&auction)
                         },
                     );
+                }
+                Err(error) if is_busy(&error) => {
+                    let ret = rejection(BUSY.into());
+                    self.recorder.complete(pending, Completion { node, ..ret });
                 }
                 Err(_) => {
                     self.recorder.complete(
@@ -303,6 +323,12 @@ fn verdict_completion(verdict: &Verdict) -> Completion {
     }
 }
 
+/// Whether a pinned client's single attempt was refused as `busy`. The client reports every retryable problem as an
+/// unknown outcome, with the problem's code first.
+fn is_busy(error: &ApiError) -> bool {
+    matches!(error, ApiError::Unknown(why) if why.split(' ').next() == Some(BUSY))
+}
+
 fn rejection(code: String) -> Completion {
     Completion {
         st: "fail".into(),
@@ -322,5 +348,30 @@ fn read_completion(auction: &Auction) -> Completion {
         dl: auction.ends_at,
         h: Some(auction.h.clone()),
         ..Completion::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::{Json, Router, extract::Path, http::StatusCode, routing::get};
+    use client::ApiOptions;
+    use serde_json::json;
+
+    #[tokio::test]
+    async fn only_a_busy_refusal_is_a_definite_failure() {
+        let refuse = async |Path(code): Path<String>| (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "code": code })));
+        let routes = Router::new().route("/api/v1/auctions/{code}", get(refuse));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let nodes = vec![format!("http://{}", listener.local_addr().unwrap())];
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        for code in ["busy", "unavailable", "timeout"] {
+            let options = ApiOptions {
+                nodes: nodes.clone(),
+                ..ApiOptions::default()
+            };
+            let error = Api::new(options).unwrap().pinned(0).auction(code).await.unwrap_err();
+            assert_eq!(is_busy(&error), code == "busy", "{error}");
+        }
     }
 }

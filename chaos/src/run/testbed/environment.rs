@@ -12,6 +12,7 @@ use super::{
 use crate::run::plan::{FaultKind, NodeSpec, Plan, Role};
 use anyhow::{Context as _, Result, ensure};
 use harness::{backup_store::BackupStore, services::Service};
+use harness::{cpu_quota::CpuQuota, process::raise_open_file_limit};
 use std::{
     collections::BTreeMap,
     net::Ipv4Addr,
@@ -38,6 +39,8 @@ pub(crate) struct Environment {
     item_store: Option<PathBuf>,
     /// Environment variables of every node.
     variables: Vec<(String, String)>,
+    /// The cgroup of each initial node, in a plan with an overload.
+    quotas: BTreeMap<u64, CpuQuota>,
     /// The faults that are impossible here, with the reason.
     pub(crate) skipped: BTreeMap<FaultKind, String>,
 }
@@ -63,6 +66,7 @@ impl Environment {
             backup_store: None,
             item_store: None,
             variables: Vec::new(),
+            quotas: BTreeMap::new(),
             skipped: BTreeMap::new(),
         }
     }
@@ -104,6 +108,12 @@ impl Environment {
                 "a plan with [regions] needs network namespaces"
             );
             environment.wan = Some(Wan::start(setup, seed)?);
+        }
+        if let Some(overload) = &plan.overload {
+            raise_open_file_limit()?;
+            for node in plan.nodes.nodes() {
+                environment.quotas.insert(node.id, CpuQuota::create(overload.cores)?);
+            }
         }
         if plan.disaster.is_some() {
             environment.start_backup(dir)?;
@@ -226,6 +236,11 @@ impl Environment {
             true => network::command_in(id, binary),
             false => Command::new(binary),
         };
+        if let Some(quota) = self.quotas.get(&id) {
+            let inner = command;
+            command = quota.command(Path::new(inner.get_program()));
+            command.args(inner.get_args());
+        }
         command.env_remove("RUSHROOM_BIN").env("RUST_BACKTRACE", "1");
         command.envs(self.variables.iter().cloned());
         let clock_file = home.join(CLOCK_FILE);
@@ -237,6 +252,11 @@ impl Environment {
             command.env("FAKETIME_CACHE_DURATION", "1").envs(only_the_wall_clock);
         }
         command
+    }
+
+    /// Changes the nodes' CPU quota, if the plan has one. `None` lifts it.
+    pub(crate) fn limit_cpu(&self, cores: Option<f64>) -> Result<()> {
+        self.quotas.values().try_for_each(|quota| quota.set(cores))
     }
 
     /// Sets the offset of a shard node's wall clock. The node sees it within two seconds.

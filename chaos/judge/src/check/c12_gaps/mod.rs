@@ -3,7 +3,7 @@
 //!
 //! Both are always measured. They fail the run only if its metadata sets a limit (`rto_max_ms`, `frozen_max_ms`),
 //! because the acceptable value depends on the plan's faults. Time without a quorum (an `outage` fault) does not count,
-//! and neither do requests to the edge of a lost region.
+//! and neither do requests to the edge of a lost region. A `busy` refusal is no service, so it does not end a gap.
 
 mod video;
 
@@ -67,7 +67,8 @@ fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<L
         let list = points.entry((&op.inv.a, only_bids)).or_default();
         list.push((op.inv.t, true, false, op.inv_at));
         if let Some((ret, location)) = op.ret {
-            list.push((ret.t, false, ret.st != "unk", location));
+            let is_definite = ret.st != "unk" && ret.code.as_deref() != Some("busy");
+            list.push((ret.t, false, is_definite, location));
         }
     }
     let outages: Vec<_> = index.faults.iter().filter(|f| f.nem.d["outage"] == true).collect();
@@ -139,6 +140,21 @@ mod tests {
             let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
             let (gap, _) = longest_gap(&HistoryIndex::of(&history), &mut CheckResult::new("C12", ""));
             assert_eq!(gap, expected);
+        }
+    }
+
+    #[test]
+    fn a_busy_refusal_does_not_end_a_gap() {
+        for (code, expected) in [("busy", 9), ("low", 4)] {
+            let records = json!([
+                {"k": "inv", "t": 1, "p": 1, "op": 1, "f": "read", "a": "x"},
+                {"k": "ret", "t": 5, "p": 1, "op": 1, "st": "fail", "code": code},
+                {"k": "inv", "t": 6, "p": 1, "op": 2, "f": "read", "a": "x"},
+                {"k": "ret", "t": 10, "p": 1, "op": 2, "st": "ok"},
+            ]);
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
+            let (gap, _) = longest_gap(&HistoryIndex::of(&history), &mut CheckResult::new("C12", ""));
+            assert_eq!(gap, expected, "{code}");
         }
     }
 
