@@ -102,7 +102,7 @@ async fn join_auctions<'a>(
         );
         Ok((socket, deadline.at))
     };
-    try_join_all(deadlines.iter().map(|deadline| join(deadline))).await
+    try_join_all(deadlines.iter().map(join)).await
 }
 
 async fn watch(mut socket: PageSocket, deadline: Instant, stop: &CancellationToken) -> Option<Duration> {

@@ -75,7 +75,7 @@ async fn run_lot(site: &Site, lot: &'static str, audience: &[String]) -> Result<
         Ok(Requests::new(Retry::LikePage).send(enter).await?)
     };
     let mut viewers = JoinSet::new();
-    for (node, socket) in for_each(audience.len(), |n| enter(n)).await?.into_iter().enumerate() {
+    for (node, socket) in for_each(audience.len(), enter).await?.into_iter().enumerate() {
         viewers.spawn(follow(site.http.clone(), node, audience[node].clone(), lot, socket));
     }
     time::sleep(SETTLE_TIME).await;

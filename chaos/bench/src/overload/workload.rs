@@ -145,7 +145,7 @@ impl Workload {
             site.open(&sellers[n % sellers.len()], &auction).await?;
             self.opening_bid(site, n, &self.catalog[n], START_PRICE).await
         };
-        for_each(CATALOG, |n| open(n)).await.map(drop)
+        for_each(CATALOG, open).await.map(drop)
     }
 
     async fn create_orders(&self, site: &Site) -> Result<()> {
@@ -157,7 +157,7 @@ impl Workload {
             site.api.with_token(&self.tokens[n]).order(&lot).await?;
             Ok(())
         };
-        for_each(ORDERS, |n| sell(n)).await.map(drop)
+        for_each(ORDERS, sell).await.map(drop)
     }
 
     async fn opening_bid(&self, site: &Site, user: usize, auction: &str, amount: u64) -> Result<()> {
