@@ -57,6 +57,21 @@ async fn no_route_bypasses_admission_control() {
 }
 
 #[tokio::test]
+async fn a_refused_browser_gets_a_page_that_reloads_itself() {
+    let kit = edge_with(&Controller::new(0)).await;
+    let request = kit.http.get(kit.url("/a/tea")).header("accept", "text/html,*/*;q=0.8");
+    let response = request.send().await.unwrap();
+    assert_eq!(response.status(), 503);
+    assert_eq!(response.headers()["content-type"], "text/html; charset=utf-8");
+    let refresh = format!(
+        "refresh content={}>",
+        response.headers()["retry-after"].to_str().unwrap()
+    );
+    let page = response.text().await.unwrap();
+    assert!(page.contains(&refresh) && page.contains("Joining…"), "{page}");
+}
+
+#[tokio::test]
 async fn an_admitted_socket_gets_its_first_room_and_is_told_when_to_retry_the_next() {
     let admission = Controller::new(1);
     let kit = edge_with(&admission).await;

@@ -9,7 +9,7 @@ use admission::{Busy, Work, work};
 use auction::AuctionId;
 use axum::{
     extract::{MatchedPath, Request, State},
-    http::{HeaderValue, header},
+    http::{HeaderValue, Method, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
@@ -18,7 +18,10 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 pub(super) async fn admit(State(state): State<AppState>, mut request: Request, next: Next) -> Response {
-    let route = request.extensions().get().map_or("", MatchedPath::as_str);
+    let route = request
+        .extensions()
+        .get()
+        .map_or(request.uri().path(), MatchedPath::as_str);
     let Some(Priority {
         class,
         slot,
@@ -29,6 +32,7 @@ pub(super) async fn admit(State(state): State<AppState>, mut request: Request, n
     };
     let permit = match state.services.admission.admit(class).await {
         Ok(permit) => permit,
+        Err(busy) if is_navigation(&request) => return waiting_page(busy),
         Err(busy) => return refusal(busy),
     };
     let _held = match slot {
@@ -87,5 +91,24 @@ fn refusal(busy: Busy) -> Response {
     ] {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
+    response
+}
+
+fn is_navigation(request: &Request) -> bool {
+    let accepted = request.headers().get(header::ACCEPT);
+    request.method() == Method::GET && accepted.is_some_and(|types| types.as_bytes().starts_with(b"text/html"))
+}
+
+/// The refusal of a browser that has no web app yet to retry for it.
+fn waiting_page(busy: Busy) -> Response {
+    let seconds = busy.retry_after_ms.div_ceil(1_000).max(1);
+    let page = format!(
+        "<!doctype html><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
+         <meta http-equiv=refresh content={seconds}><title>Joining…</title>\
+         <p lang=en>The site is very busy. Joining…<p lang=ko>접속이 몰리고 있습니다. 입장 중…"
+    );
+    let mut response = refusal(busy).map(|_| page.into());
+    let html = HeaderValue::from_static("text/html; charset=utf-8");
+    response.headers_mut().insert(header::CONTENT_TYPE, html);
     response
 }

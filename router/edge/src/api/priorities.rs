@@ -22,7 +22,7 @@ pub(super) struct Priority {
     pub(super) is_sheddable: bool,
 }
 
-/// `route` is the matched path pattern. `None` exempts the request.
+/// `route` is the matched path pattern, or the path of a static file. `None` exempts the request.
 pub(super) fn priority_of(method: &Method, route: &str) -> Option<Priority> {
     // A load balancer that saw a busy node fail its checks would move the load to the others, and fail them in turn.
     if method == Method::OPTIONS || matches!(route, "/healthz" | "/readyz" | "/metrics") {
@@ -61,6 +61,8 @@ pub(super) fn priority_of(method: &Method, route: &str) -> Option<Priority> {
 fn class_of_read(area: &str, id: &str, action: &str) -> Class {
     match (area, id, action) {
         ("admin" | "cluster", ..) | ("auctions" | "shows", _, "encoder") => Class::Command,
+        // The page that needs these was admitted, and would stay blank without them.
+        ("assets" | "themes", ..) => Class::Order,
         ("orders", "{id}", _) | ("auctions", _, "order") | ("me", "wallet", _) => Class::Order,
         _ => Class::Read,
     }
