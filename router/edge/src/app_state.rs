@@ -348,7 +348,7 @@ fn socket_state(
     wire!(SocketState
         from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, draining)
         from ports(streams, admission): live_updates, show_feeds;
-        sockets: AtomicUsize::new(0), address_sockets: Mutex::default(),
+        sockets: AtomicUsize::new(0), address_sockets: Mutex::default(), read_pacing: Default::default(),
         refusal_log: RateLimiter::new(6, 6, 1, false),
         bids: BidDispatcher::new(services.submitter.clone()))
 }

@@ -20,6 +20,7 @@ mod connection;
 pub(crate) mod handshake;
 mod inbound;
 mod latency;
+pub mod read_pacing;
 mod reader;
 mod reply_queue;
 mod shows;
@@ -70,6 +71,7 @@ use tokio_tungstenite::tungstenite::Message;
 /// State shared by all WebSocket sessions.
 pub struct SocketState {
     pub admission: admission::Controller,
+    pub read_pacing: read_pacing::ReadPacing,
     pub options: Arc<Options>,
     pub routes: Arc<ShardRouter>,
     pub limits: Arc<RateLimits>,
@@ -276,6 +278,9 @@ impl Session {
             let batch = std::mem::take(&mut self.batch_len);
             if batch > 1 {
                 self.throttle(batch).await;
+            }
+            if batch > 0 && self.state.admission.scheduler_lag() > read_pacing::LAG_MIN {
+                self.state.read_pacing.take_turn().await;
             }
         }
     }
