@@ -40,8 +40,9 @@ impl KeyedGates {
     /// If none becomes free in time.
     #[erased::boxed]
     pub async fn admit(&self, key: &str, class: Class) -> Result<KeyedPermit, Busy> {
-        if let Some(reserved) = work::take_reserved().filter(|reserved| reserved.key == key) {
-            return Ok(reserved);
+        let reserved = work::take_reserved().and_then(|reserved| reserved.downcast::<KeyedPermit>().ok());
+        if let Some(reserved) = reserved.filter(|reserved| reserved.key == key) {
+            return Ok(*reserved);
         }
         let (gate, mut keyed) = self.join(key);
         keyed.permit = Some(gate.admit(class).await?);
@@ -53,7 +54,8 @@ impl KeyedGates {
     /// # Errors
     /// If none becomes free in time.
     pub async fn reserve(&self, key: &str, class: Class) -> Result<(), Busy> {
-        self.admit(key, class).await.map(work::reserve)
+        work::reserve(Box::new(self.admit(key, class).await?));
+        Ok(())
     }
 
     fn join(&self, key: &str) -> (Gate, KeyedPermit) {

@@ -3,8 +3,8 @@
 //! A request is *sheddable* until it may have written something. From then on no node refuses its calls, because the
 //! client could not be told that nothing happened. Code outside a [`Work`], such as a job, is never sheddable.
 
-use crate::{Busy, Class, KeyedPermit};
-use std::{cell::Cell, time::Duration};
+use crate::{Busy, Class};
+use std::{any::Any, cell::Cell, time::Duration};
 use tokio::time::Instant;
 
 tokio::task_local! {
@@ -20,7 +20,7 @@ pub struct Work {
     pending_writes: Cell<u32>,
     refusal: Cell<Option<Busy>>,
     /// A turn that the request took early, and has not used yet.
-    reserved: Cell<Option<KeyedPermit>>,
+    reserved: Cell<Option<Box<dyn Any + Send>>>,
 }
 
 impl Work {
@@ -95,11 +95,11 @@ pub fn stop_shedding() {
 }
 
 /// Keeps a turn until the current request needs it or ends.
-pub(crate) fn reserve(permit: KeyedPermit) {
+pub(crate) fn reserve(permit: Box<dyn Any + Send>) {
     update(|work| work.reserved.set(Some(permit)));
 }
 
-pub(crate) fn take_reserved() -> Option<KeyedPermit> {
+pub(crate) fn take_reserved() -> Option<Box<dyn Any + Send>> {
     with(|work| work.reserved.take())
 }
 
