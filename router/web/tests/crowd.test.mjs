@@ -9,6 +9,9 @@ import { ADDRESS } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
+const forward = (to, frame) => frame && to.send(JSON.stringify(frame));
+const without = (names) => names.filter((name) => name !== 'viewer-state');
+
 const stage = stageWithProvider('crowd', { RUSHROOM_PAYMENTS_PROVIDER: 'direct' });
 const { url, member, post } = shopOf(stage, 'crowd');
 const options = { timeout: 120_000 };
@@ -44,8 +47,12 @@ async function proxy({ page }, { up = (frame) => frame, down = (frame) => frame 
   const sockets = [];
   await page.routeWebSocket(/\/ws$/, (socket) => {
     const server = socket.connectToServer();
-    const forward = (to, frame) => frame && to.send(JSON.stringify(frame));
-    socket.onMessage((text) => forward(server, up(JSON.parse(text), (reply) => forward(socket, reply))));
+    socket.onMessage((text) =>
+      forward(
+        server,
+        up(JSON.parse(text), (reply) => forward(socket, reply)),
+      ),
+    );
     server.onMessage((text) => forward(socket, down(JSON.parse(text))));
     sockets.push(socket);
   });
@@ -82,7 +89,10 @@ test('a spectator makes no request at the start, a reconnect or the close of an 
   const [seller, buyer] = [await sellerWithShipping('sora'), await member('bea')];
   const { id } = await post(seller, '/auctions', LOT);
   await post(seller, `/auctions/${id}/schedule`, { start_at_ms: Date.now() + 3_600_000 });
-  const crowd = [await spectate(await member('max'), `/a/${id}`), await spectate(await b.person(stage.chrome), `/a/${id}`)];
+  const crowd = [
+    await spectate(await member('max'), `/a/${id}`),
+    await spectate(await b.person(stage.chrome), `/a/${id}`),
+  ];
 
   await post(seller, `/auctions/${id}/start`);
   await post(buyer, `/auctions/${id}/bids`, { amount: 15_000, max: true });
@@ -110,7 +120,9 @@ test('a spectator of a show makes no request from its first lot to its end', opt
   const [seller, buyer] = [await sellerWithShipping('sue'), await member('ben')];
   const show = await post(seller, '/shows', { title: 'Bowls' });
   const [first, copy] = [(await post(seller, '/auctions', LOT)).id, (await post(seller, '/auctions', LOT)).id];
-  await post(seller, `/shows/${show.id}/lot-batches`, { lots: [{ auction: first }, { auction: copy, media_of: first }] });
+  await post(seller, `/shows/${show.id}/lot-batches`, {
+    lots: [{ auction: first }, { auction: copy, media_of: first }],
+  });
   const path = `/s/${show.id}?panel=details`;
   const crowd = [await spectate(await member('mia'), path), await spectate(await b.person(stage.chrome), path)];
 
@@ -133,11 +145,12 @@ test('with an edge that lacks viewer-state, the page uses the routes', options, 
   const [seller, buyer] = [await sellerWithShipping('sam'), await member('bo')];
   const id = await liveLot(seller);
   await post(buyer, `/auctions/${id}/bids`, { amount: 15_000, max: true });
-  const without = (names) => names.filter((name) => name !== 'viewer-state');
   const { page, requests } = await spectate(buyer, `/a/${id}`, {
     up: (frame) => ({ ...frame, viewer_state: undefined }),
     down: (frame) =>
-      frame.t === 'hello' ? { ...frame, capabilities: without(frame.capabilities), hears: without(frame.hears) } : frame,
+      frame.t === 'hello'
+        ? { ...frame, capabilities: without(frame.capabilities), hears: without(frame.hears) }
+        : frame,
   });
   await page.waitForSelector(TERMS);
   assert.match(await page.textContent(b.at('maximum')), /15,000/);
@@ -159,12 +172,16 @@ test('a shopper sees "Joining…" while the edge sheds requests, upgrades and jo
   const { page } = shopper;
   const [upgrades, joins] = [[], []];
   await page.route(/\/api\/|\/ws$/, (route) =>
-    upgrades.length < 3 ? route.fulfill({ status: 503, json: BUSY, headers: { 'Retry-After': '2' } }) : route.fallback(),
+    upgrades.length < 3
+      ? route.fulfill({ status: 503, json: BUSY, headers: { 'Retry-After': '2' } })
+      : route.fallback(),
   );
   await page.exposeFunction('noteUpgrade', (host) => upgrades.push({ at: performance.now(), host }));
   await proxy(shopper, {
     up: (frame, reply) =>
-      frame.t === 'join' && joins.push(performance.now()) < 3 ? void reply({ t: 'problem', a: id, problem: BUSY }) : frame,
+      frame.t === 'join' && joins.push(performance.now()) < 3
+        ? void reply({ t: 'problem', a: id, problem: BUSY })
+        : frame,
   });
   // Playwright cannot refuse an upgrade, but the edge does refuse one for a path that it lacks.
   await page.addInitScript(() => {
@@ -175,18 +192,25 @@ test('a shopper sees "Joining…" while the edge sheds requests, upgrades and jo
         return new Socket((tries += 1) < 3 ? `${address}/refused` : address);
       },
     });
-    window.texts = new Set();
-    const record = () => window.texts.add(document.querySelector('.room-loading')?.innerText.replace(/\s+/g, ' '));
+    const texts = new Set();
+    window.texts = texts;
+    const record = () => texts.add(document.querySelector('.room-loading')?.innerText.replace(/\s+/g, ' '));
     new MutationObserver(record).observe(document, { subtree: true, childList: true, characterData: true });
   });
   await page.goto(url(`/a/${id}`));
   await page.waitForSelector('.room-loading h1:has-text("입장하는 중…")');
   await page.waitForSelector(`${b.at('room')}[data-phase=live] ${b.at('link')}[data-link=open]`);
-  assertPatient(upgrades.map(({ at }) => at), 'the upgrade');
+  assertPatient(
+    upgrades.map(({ at }) => at),
+    'the upgrade',
+  );
   assertPatient(joins, 'the join');
   assert.equal(new Set(upgrades.map(({ host }) => host)).size, 1);
   const texts = await page.evaluate(() => [...window.texts].filter(Boolean));
-  assert.deepEqual(texts.filter((text) => !text.startsWith('입장하는 중…') || /다시|끊/.test(text)), []);
+  assert.deepEqual(
+    texts.filter((text) => !text.startsWith('입장하는 중…') || /다시|끊/.test(text)),
+    [],
+  );
   await leave(seller, shopper);
 });
 
@@ -229,7 +253,11 @@ test('a lost chat message is sent again, and its sender is told if it never arri
   await act.say(sender, 'Lost for good');
   await sender.page.locator('#chat-text').blur();
   const failed = await sender.page.waitForSelector(`${b.at('chat-failed')}:has-text("Not sent")`, { timeout: 30_000 });
-  assert.equal(await failed.evaluate((line) => getComputedStyle(line).opacity), '1', 'it does not fade like the others');
+  assert.equal(
+    await failed.evaluate((line) => getComputedStyle(line).opacity),
+    '1',
+    'it does not fade like the others',
+  );
   await b.shot(sender.page, 'crowd-chat-en-390');
   losses = 0;
   await sender.page.click(b.at('chat-retry'));

@@ -153,6 +153,7 @@ mod tests {
                 parent,
                 ..Default::default()
             }],
+            ..pb::ActivityReport::default()
         }
     }
 

@@ -36,7 +36,15 @@ export function add(outbox: Outbox, id: string, text: string, now: number): Outb
   const notBefore = outbox.find((line) => line.id === id)?.notBefore ?? now;
   const others = remove(outbox, id);
   const evicted = others.length >= OUTBOX_MAX ? others.find((line) => line.isFailed) : undefined;
-  const line = { id, text, isFailed: false, sends: 0, sendAt: Math.max(now, notBefore), notBefore, until: now + GIVE_UP_MS };
+  const line = {
+    id,
+    text,
+    isFailed: false,
+    sends: 0,
+    sendAt: Math.max(now, notBefore),
+    notBefore,
+    until: now + GIVE_UP_MS,
+  };
   return [...others.filter((other) => other !== evicted), line];
 }
 
@@ -52,7 +60,9 @@ export function refuse(outbox: Outbox, id: string, problem: Problem, now: number
   }
   // A repeat that exceeds the rate limit says nothing about the original.
   const isRepeated = outbox.some((line) => line.id === id && line.sends > 1);
-  return ['timeout', 'unavailable'].includes(problem.code) || (problem.code === 'rate' && isRepeated) ? outbox : undefined;
+  return ['timeout', 'unavailable'].includes(problem.code) || (problem.code === 'rate' && isRepeated)
+    ? outbox
+    : undefined;
 }
 
 /** Fails the messages that have run out of time, and returns those to send now. `wakeAt` is when to call again. */

@@ -32,7 +32,9 @@ export abstract class Channel {
   readonly isPushed = computed(() => this.hat === 'bidder' && this.connection.hasViewerState.value);
   readonly ended = signal<Ended | undefined>(undefined);
   /** The connection's state, or that of a join which an overloaded edge has refused. */
-  readonly link = computed((): Link => (this.connection.link.value === 'open' && this.#refusedJoin.value?.link) || this.connection.link.value);
+  readonly link = computed(
+    (): Link => (this.connection.link.value === 'open' && this.#refusedJoin.value?.link) || this.connection.link.value,
+  );
   /** Set while a video is mounted. */
   readonly meter = signal<DelayMeter | undefined>(undefined);
   abstract readonly seller: ReadonlySignal<string | undefined>;
@@ -129,11 +131,19 @@ export abstract class Channel {
   #sendLines(lines: outbox.Outbox): void {
     if (lines.length === 0 && this.outbox.peek().length === 0) return;
     // One user's message must never go out as another's.
-    const next = outbox.due(this.#sender === this.me.peek()?.id ? lines : [], performance.now(), this.connection.isOpen);
+    const next = outbox.due(
+      this.#sender === this.me.peek()?.id ? lines : [],
+      performance.now(),
+      this.connection.isOpen,
+    );
     this.outbox.value = next.outbox;
     for (const { id, text } of next.send) this.connection.send({ t: 'chat', a: this.id, id, text });
     window.clearTimeout(this.#outboxTimer);
-    if (next.wakeAt !== undefined) this.#outboxTimer = window.setTimeout(() => this.#sendLines(this.outbox.peek()), Math.ceil(next.wakeAt - performance.now()));
+    if (next.wakeAt !== undefined)
+      this.#outboxTimer = window.setTimeout(
+        () => this.#sendLines(this.outbox.peek()),
+        Math.ceil(next.wakeAt - performance.now()),
+      );
   }
 
   #lineRefused(id: string, problem: Problem): void {
@@ -149,7 +159,8 @@ export abstract class Channel {
     this.discardLine(chat.id);
     if (a !== this.id) return;
     // The previous leader may have taken the unconfirmed messages with it.
-    if (chat.chat_epoch !== (this.#chatEpoch ?? chat.chat_epoch)) this.#sendLines(outbox.resend(this.outbox.peek(), performance.now()));
+    if (chat.chat_epoch !== (this.#chatEpoch ?? chat.chat_epoch))
+      this.#sendLines(outbox.resend(this.outbox.peek(), performance.now()));
     this.#chatEpoch = chat.chat_epoch;
   }
 

@@ -43,7 +43,8 @@ export class ShowRoom extends Channel {
     const resume = lot && !lot.isOver.peek() && lot.resumePoint();
     this.#isRejoining = true;
     // The seller's console keeps every event, and is not counted as a viewer.
-    const options = this.hat === 'seller' ? { mode: 'events', background: true } : { mode: 'state', viewer_state: true };
+    const options =
+      this.hat === 'seller' ? { mode: 'events', background: true } : { mode: 'state', viewer_state: true };
     this.connection.send({
       t: 'join',
       show: this.id,

@@ -147,7 +147,7 @@ it('repeats an unconfirmed chat message under its id, until it fails', () => {
   edge.subscriber?.message({ t: 'posted', a: 'jar', id: 'm' });
   vi.advanceTimersByTime(60_000);
   expect(room.outbox.value).toEqual([]);
-  expect(edge.sent).toEqual(Array(6).fill({ t: 'chat', a: 'jar', id: 'm', text: 'Hello' }));
+  expect(edge.sent).toEqual(Array.from({ length: 6 }, () => ({ t: 'chat', a: 'jar', id: 'm', text: 'Hello' })));
   room.end();
 });
 
