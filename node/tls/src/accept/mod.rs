@@ -227,6 +227,6 @@ mod tests {
         let Io::Plain(stream) = incoming.next().await.unwrap().unwrap().io else {
             panic!("expected a plaintext connection")
         };
-        assert!(stream.nodelay().unwrap(), "Nagle's algorithm is still enabled");
+        assert!(stream.has_nodelay(), "Nagle's algorithm is still enabled");
     }
 }

@@ -77,3 +77,10 @@ impl AsyncWrite for MovableSocket {
         true
     }
 }
+
+#[cfg(test)]
+impl MovableSocket {
+    pub(super) fn has_nodelay(&self) -> bool {
+        self.stream.as_ref().is_some_and(|stream| stream.nodelay().unwrap())
+    }
+}
