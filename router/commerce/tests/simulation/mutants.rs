@@ -55,7 +55,7 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 16] = [
     (Mutant::WebhookNotRetried, Checker::Webhooks, "never received", 0),
     (Mutant::DeferredErasureForgotten, Checker::Erasure, "still holds", 0),
     (Mutant::ShowJobsDropped, Checker::Shows, "but its stage is", 0),
-    (Mutant::ShowVersionIgnored, Checker::Shows, "is in two shows", 124),
+    (Mutant::ShowVersionIgnored, Checker::Shows, "is in two shows", 0),
     (
         Mutant::ClaimVersionIgnored,
         Checker::Shows,
