@@ -120,12 +120,18 @@ class ReleasedCommerce(CommerceCase):
             with self.subTest(fixture.path.parts[-3]):
                 self.reopen(fixture)
 
+    def test_data_directory_at_version_7(self):
+        """The release's orders, ledgers and jobs continue in the same way after the upgrade."""
+        for fixture in fixtures():
+            with self.subTest(fixture.path.parts[-3]):
+                self.reopen(fixture, upgrade_to=7)
+
     def test_continuous_backup(self):
         for fixture in fixtures():
             with self.subTest(fixture.path.parts[-3]):
                 self.restore(fixture)
 
-    def reopen(self, fixture):
+    def reopen(self, fixture, upgrade_to=None):
         site = Site(fixture, fixture.cluster(self.scratch()))
         self.succeeds("wal", "verify", site.node.data)
         with webhooks.Receiver() as receiver:
@@ -133,6 +139,8 @@ class ReleasedCommerce(CommerceCase):
             site.set_clock(SOON_S)
             with site.cluster:
                 self.assertEqual(check(fixture.exchanges, site.node.http, site.manifest.tokens), [])
+                if upgrade_to:
+                    self.succeeds("admin", "--node", site.node.grpc, "cluster", "upgrade", "--to", str(upgrade_to))
                 site.note_succeeded_types()
 
             site.set_clock(LATER_S)

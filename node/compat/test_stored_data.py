@@ -103,7 +103,7 @@ class ReleasedData(StoredDataCase):
         tokens = fixture.manifest.tokens
         with webhooks.Receiver() as receiver, fixture.cluster(self.scratch()) as cluster:
             node = cluster.nodes[0]
-            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", "6")
+            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", "7")
             headers = {"Authorization": f"Bearer {tokens['log-seller']}"}
             for url in (f"{each.http}/api/v1/ledger" for each in cluster.nodes):
                 wait_for(url, lambda url=url: request(url, "GET", None, headers).status == 200)

@@ -10,7 +10,7 @@
 //!
 //! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in
 //! one thing: from rules 3 on, a bid of more than a thousand times the minimum is rejected. The `from-release` plans
-//! start from a build of a release and end at cluster version 6, which keeps the rules and migrates the orders.
+//! start from a build of a release and end at cluster version 7, which keeps the rules and migrates the orders.
 //!
 //! What clients observe meanwhile is recorded in the history and left to the checkers.
 
@@ -31,7 +31,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The error code of every version mismatch.
 const VERSION_ERROR: &str = "[version_newer]";
 /// The cluster version of the `next` feature, which changes the rules.
-pub(super) const NEXT_RULES_VERSION: u32 = 7;
+pub(super) const NEXT_RULES_VERSION: u32 = 8;
 
 fn next_binary() -> Result<PathBuf> {
     let path = std::env::var_os("RUSHROOM_NEXT_BIN")

@@ -48,8 +48,8 @@ pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
 /// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
     match version {
-        0..7 => 1,
-        7.. => MAX_ENTRY_FORMAT,
+        0..8 => 1,
+        8.. => MAX_ENTRY_FORMAT,
     }
 }
 
@@ -58,8 +58,8 @@ pub(crate) fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
         2..4 => 2,
-        4..7 => auction::rules::RULES_V3,
-        7.. => auction::RULES_VERSION,
+        4..8 => auction::rules::RULES_V3,
+        8.. => auction::RULES_VERSION,
     }
 }
 
@@ -180,10 +180,11 @@ mod tests {
     }
 
     #[test]
-    fn the_outbox_version_keeps_the_rules_and_the_entry_format() {
-        let version = marketplace::outbox::OUTBOX_VERSION;
-        assert!(version <= MAX_CLUSTER_VERSION);
-        assert_eq!((rules_of(version), format_of(version)), (rules_of(5), format_of(5)));
+    fn versions_6_and_7_keep_the_rules_and_the_entry_format() {
+        for version in [6, 7] {
+            assert!(version <= MAX_CLUSTER_VERSION);
+            assert_eq!((rules_of(version), format_of(version)), (rules_of(5), format_of(5)));
+        }
     }
 
     #[test]

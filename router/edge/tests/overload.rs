@@ -164,7 +164,7 @@ struct Checkouts {
 
 impl Checkouts {
     async fn new(is_overloaded: bool) -> Checkouts {
-        let shop = Shop::at_version(6).await;
+        let shop = Shop::at_version(7).await;
         let buyer = shop.edge.guest("bidder").await;
         shop.sell("tea", &buyer).await;
         let fake = shop.edge.fake.clone();

@@ -140,7 +140,7 @@ async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it(versi
     assert_eq!(audited["items"][0]["address"], Value::Null);
     assert_eq!(shop.get("me/export", ann).await["checkouts"][0]["address"], address());
     shop.ok(Method::DELETE, "me", ann, json!({})).await;
-    if version == 6 {
+    if version >= 6 {
         shop.act("jar", &shop.seller, "confirm_payment", "paid").await;
         assert_eq!(
             shop.get("orders/jar", &shop.seller).await["address"],
@@ -209,7 +209,7 @@ async fn sales_are_paged_and_exported_as_csv(version: u32) {
     );
     assert!(lines.iter().all(|line| line.split(',').count() == 25), "{csv}");
     assert!(lines[1].contains(",\"'=1+1\","), "{csv}");
-    assert!(version == 6 || lines[2].contains(",1970-01-01T00:01:01Z,"), "{csv}");
+    assert!(version >= 6 || lines[2].contains(",1970-01-01T00:01:01Z,"), "{csv}");
     let row = "Z,\"awaiting_payment\",\"달항아리\",\"ann\",\"KRW\",1000,3000,4000,\"김민지\",";
     assert!(lines[2].contains(row), "{csv}");
 }
@@ -244,7 +244,7 @@ async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount(vers
 /// 51 sales are one more than a page of the export.
 #[tokio::test]
 async fn exports_keep_text_that_looks_like_a_date_or_a_number() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     for minute in 1..=51 {
         let id = format!("lot{minute}");
@@ -268,7 +268,7 @@ async fn exports_keep_text_that_looks_like_a_date_or_a_number() {
 
 #[tokio::test]
 async fn checkout_accepts_pasted_phone_numbers_and_postal_codes() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     shop.sell("jar", ann).await;
     let pasted: Value = serde_json::from_str(include_str!("fixtures/pasted-addresses.json")).unwrap();
@@ -288,8 +288,8 @@ async fn checkout_accepts_pasted_phone_numbers_and_postal_codes() {
     }
 }
 
-/// Runs each of these functions as a test at cluster versions 5 and 6.
-macro_rules! at_both_versions {
+/// Runs each of these functions as a test at cluster versions 5, 6 and 7.
+macro_rules! at_each_version {
     ($($name:ident),* $(,)?) => {
         $(mod $name {
             #[tokio::test]
@@ -301,11 +301,16 @@ macro_rules! at_both_versions {
             async fn version_6() {
                 super::$name(6).await;
             }
+
+            #[tokio::test]
+            async fn version_7() {
+                super::$name(7).await;
+            }
         })*
     };
 }
 
-at_both_versions!(
+at_each_version!(
     a_direct_payment_is_paid_only_once_the_seller_confirms_it,
     lots_of_one_show_ship_together,
     a_guests_order_follows_them_into_an_account_and_is_erased_with_it,

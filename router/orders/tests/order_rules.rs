@@ -20,7 +20,7 @@ async fn shipping_and_commission_are_frozen_when_a_lot_starts() {
         },
         ..options()
     };
-    let shop = Shop::with(6, options, WebhookConfig::default()).await;
+    let shop = Shop::with(7, options, WebhookConfig::default()).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.edge.live(seller, "jar").await;
     shop.skip(1).await;
@@ -40,7 +40,7 @@ async fn shipping_and_commission_are_frozen_when_a_lot_starts() {
 
 #[tokio::test]
 async fn a_confirmation_fails_if_the_buyer_has_added_a_lot() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
     shop.check_out("a", ann).await;
@@ -58,7 +58,7 @@ async fn a_confirmation_fails_if_the_buyer_has_added_a_lot() {
 
 #[tokio::test]
 async fn settling_one_lot_confirms_no_other() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
     let both = json!({"address": address(), "lots": ["b"]});
@@ -76,7 +76,7 @@ async fn settling_one_lot_confirms_no_other() {
 
 #[tokio::test]
 async fn a_delayed_repeat_does_not_reach_the_next_offer() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_over("jar", ann, bob).await;
     let cancel = async || {
@@ -93,7 +93,7 @@ async fn a_delayed_repeat_does_not_reach_the_next_offer() {
 
 #[tokio::test]
 async fn of_two_conflicting_actions_one_fails() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     for round in 0..10 {
         let lot = format!("lot{round}");
@@ -108,7 +108,7 @@ async fn of_two_conflicting_actions_one_fails() {
 
 #[tokio::test]
 async fn a_second_chance_offer_keeps_the_paid_order() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_over("jar", ann, bob).await;
     shop.check_out("jar", ann).await;
@@ -160,7 +160,7 @@ async fn a_second_chance_offer_keeps_the_paid_order() {
 
 #[tokio::test]
 async fn an_unpaid_order_expires_and_an_old_address_is_erased() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, guest) = (&shop.seller, &shop.edge.guest("bidder").await);
     for lot in ["unpaid", "paid"] {
         shop.sell(lot, guest).await;
@@ -183,7 +183,7 @@ async fn an_unpaid_order_expires_and_an_old_address_is_erased() {
 
 #[tokio::test]
 async fn a_seller_cannot_erase_an_account_with_open_sales() {
-    let shop = Shop::at_version(6).await.with_registered_seller();
+    let shop = Shop::at_version(7).await.with_registered_seller();
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     let erase = async || shop.send(Method::DELETE, "me", seller, json!({})).await.0;
     shop.edge.live(seller, "jar").await;
@@ -202,7 +202,7 @@ async fn a_seller_cannot_erase_an_account_with_open_sales() {
 
 #[tokio::test]
 async fn a_banned_seller_stops_selling() {
-    let shop = Shop::at_version(6).await.with_registered_seller();
+    let shop = Shop::at_version(7).await.with_registered_seller();
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     let settings = json!({"shipping": [], "payment_instructions": "Bank 123-456"});
     shop.ok(Method::PUT, "me/seller-settings", seller, settings).await;
@@ -231,7 +231,7 @@ async fn a_banned_seller_stops_selling() {
 
 #[tokio::test]
 async fn the_first_api_refuses_a_claimed_guest() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (guest, ann) = (&shop.edge.guest("bidder").await, &shop.edge.member("ann"));
     shop.sell("jar", guest).await;
     shop.ok(Method::POST, "me/guests", ann, json!({"token": guest.token}))

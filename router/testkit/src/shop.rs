@@ -48,6 +48,7 @@ impl Shop {
         } else {
             Fake::new()
         };
+        fake.set_version(version);
         fake.run_jobs();
         let edge = TestEdge::over(fake, options, wire).await;
         let seller = edge.guest("seller").await;

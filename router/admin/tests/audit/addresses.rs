@@ -15,7 +15,7 @@ const WINDOW_MS: u64 = 15 * 60_000;
 
 /// A shop in which `ann` has checked out `jar` and `pot`, but not `cup`.
 async fn shop_with_orders() -> (Shop, TestUser) {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = shop.edge.member("ann");
     for (minute, lot) in [(1, "jar"), (2, "pot"), (3, "cup")] {
         shop.sell_and_archive(lot, lot, &ann, minute).await;

@@ -11,7 +11,8 @@ use commerce::orders::{
     OrderView,
     model::{Action, LineState, Order},
 };
-use marketplace::{account::AccountOp, outbox::OUTBOX_VERSION};
+use commerce_types::BALANCES_VERSION;
+use marketplace::account::AccountOp;
 
 const HOP_MS: u64 = 50;
 pub(crate) const SELLER: &str = "m-sue";
@@ -134,11 +135,11 @@ fn with_lagging_node(lagging: usize, script: impl AsyncFnOnce(&World)) {
     let world = simulate(config, async |world| {
         world.store_old_order(&sell(world, 1).await, Progress::Delivered);
         for node in (0..NODES).filter(|node| *node != lagging) {
-            world.state().nodes[node].version = OUTBOX_VERSION;
+            world.state().nodes[node].version = BALANCES_VERSION;
         }
         (0..SHARDS).for_each(|shard| world.write_marker(shard));
         script(world).await;
-        world.state().nodes[lagging].version = OUTBOX_VERSION;
+        world.state().nodes[lagging].version = BALANCES_VERSION;
         sleep_ms(2 * 3_600_000).await;
     });
     assert_eq!(violations(&world), [], "node {lagging} lags");
@@ -174,7 +175,7 @@ fn a_node_that_has_not_seen_the_upgrade_cannot_skip_an_erasure() {
             if erasure.await.unwrap().is_ok() {
                 break;
             }
-            world.state().nodes[lagging].version = OUTBOX_VERSION;
+            world.state().nodes[lagging].version = BALANCES_VERSION;
         }
         world.state().erased.push(id(BUYER));
     });

@@ -7,7 +7,8 @@ use crate::{
 };
 use auction::Id;
 use commerce::orders::guests;
-use marketplace::{account::AccountOp, outbox::OUTBOX_VERSION};
+use commerce_types::BALANCES_VERSION;
+use marketplace::account::AccountOp;
 use std::{ops::RangeInclusive, sync::Arc};
 use tokio::task::JoinSet;
 
@@ -199,7 +200,7 @@ impl Plan {
         }
         for node in 0..NODES {
             self.at(from_ms..=from_ms + UPGRADE_MS, async move |world| {
-                world.state().nodes[node].version = OUTBOX_VERSION;
+                world.state().nodes[node].version = BALANCES_VERSION;
             });
         }
         for shard in 0..SHARDS {

@@ -271,7 +271,11 @@ impl World {
             }
         };
         let node = |_| NodeSlot {
-            version: OUTBOX_VERSION - u32::from(config.upgrades),
+            version: if config.upgrades {
+                OUTBOX_VERSION - 1
+            } else {
+                commerce_types::BALANCES_VERSION
+            },
             incarnation: 0,
             job_changes: watch::Sender::new(0),
             commerce: None,

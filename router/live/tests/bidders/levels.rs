@@ -115,7 +115,7 @@ async fn the_operators_minimum_binds_every_new_lot_and_show() {
     );
     let mut options = strict_options();
     options.bidders.min_level = BidderLevel::Address;
-    let shop = Shop::with(6, options, WebhookConfig::default()).await;
+    let shop = Shop::with(7, options, WebhookConfig::default()).await;
     assert_eq!(
         shop.edge.get("/api/v1/bidding").await.1["bidder_levels"],
         json!(["address"])

@@ -31,7 +31,7 @@ fn strict_options() -> Options {
 }
 
 async fn shop() -> Shop {
-    Shop::with(6, strict_options(), WebhookConfig::default()).await
+    Shop::with(7, strict_options(), WebhookConfig::default()).await
 }
 
 /// A user with an account, whose tokens come from the refresh endpoint.

@@ -22,7 +22,7 @@ async fn violations(shop: &Shop, method: Method, route: &str, who: &TestUser) ->
 
 #[tokio::test]
 async fn an_auditor_finds_a_violation_and_an_operator_repairs_it() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (ann, auditor) = (&shop.edge.member("ann"), &shop.staff(Rights::AUDITOR));
     shop.sell("jar", ann).await;
     pay(&shop, "jar", ann).await;

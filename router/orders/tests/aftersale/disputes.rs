@@ -19,7 +19,7 @@ async fn queue(shop: &Shop, query: &str) -> Value {
 
 #[tokio::test]
 async fn a_report_and_its_dispute_commit_together_and_once() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell("jar", ann).await;
     assert_eq!(report(&shop, ann, "k", "damaged").await["code"], "wrong_phase");
@@ -54,7 +54,7 @@ async fn a_report_and_its_dispute_commit_together_and_once() {
 
 #[tokio::test]
 async fn the_queue_ends_up_with_exactly_the_open_disputes_however_late_its_jobs_run() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann, operator) = (&shop.seller, &shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     for lot in ["jar", "cup", "pot"] {
         deliver(&shop, lot, ann).await;
@@ -79,7 +79,7 @@ async fn the_queue_ends_up_with_exactly_the_open_disputes_however_late_its_jobs_
 
 #[tokio::test]
 async fn the_queue_recovers_from_a_restore_of_its_shard() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     report(&shop, ann, "k", "damaged").await;

@@ -44,7 +44,7 @@ fn is_audited(shop: &Shop, what: &str) -> bool {
 
 #[tokio::test]
 async fn lots_that_ship_together_are_one_row_with_paid_and_unpaid_totals() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_in_show(&[("a", ann), ("b", ann), ("c", ann), ("d", bob)])
         .await;
@@ -76,7 +76,7 @@ async fn lots_that_ship_together_are_one_row_with_paid_and_unpaid_totals() {
 
 #[tokio::test]
 async fn a_reference_changes_with_the_contents_or_the_address_but_not_by_shipping() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
     pay(&shop, "a", ann).await;
@@ -102,7 +102,7 @@ async fn a_reference_changes_with_the_contents_or_the_address_but_not_by_shippin
 
 #[tokio::test]
 async fn a_recap_follows_a_second_chance_offer() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.ok(Method::POST, "shows", seller, json!({"title": "Pottery"}))
         .await;
@@ -139,7 +139,7 @@ async fn a_recap_follows_a_second_chance_offer() {
 
 #[tokio::test]
 async fn a_parcel_that_nobody_confirms_stops_being_current() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     shop.sell("jar", ann).await;
     pay(&shop, "jar", ann).await;
@@ -153,7 +153,7 @@ async fn a_parcel_that_nobody_confirms_stops_being_current() {
 
 #[tokio::test]
 async fn pages_list_each_parcel_once() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     for number in 0..51 {
         shop.sell(&format!("lot{number}"), ann).await;
@@ -168,7 +168,7 @@ async fn pages_list_each_parcel_once() {
 
 #[tokio::test]
 async fn nobody_else_reaches_a_sellers_parcels() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     shop.sell_in_show(&[("a", ann)]).await;
     let show = only_show(&shop).await;
@@ -191,7 +191,7 @@ async fn nobody_else_reaches_a_sellers_parcels() {
 
 #[tokio::test]
 async fn the_shipping_list_has_only_paid_parcels_and_is_audited() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     shop.sell("unpaid", ann).await;
     shop.check_out("unpaid", ann).await;

@@ -30,7 +30,7 @@ async fn erase(shop: &Shop, who: &TestUser) {
 
 #[tokio::test]
 async fn both_parties_export_the_thread_and_the_buyers_erasure_removes_it() {
-    let mut shop = Shop::at_version(6).await;
+    let mut shop = Shop::at_version(7).await;
     shop.seller = registered_seller(&shop);
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     deliver(&shop, "jar", ann).await;
@@ -66,7 +66,7 @@ async fn both_parties_export_the_thread_and_the_buyers_erasure_removes_it() {
 
 #[tokio::test]
 async fn a_sellers_erasure_removes_the_threads_but_does_not_clear_the_ratings() {
-    let mut shop = Shop::at_version(6).await;
+    let mut shop = Shop::at_version(7).await;
     shop.seller = registered_seller(&shop);
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
@@ -86,7 +86,7 @@ async fn a_sellers_erasure_removes_the_threads_but_does_not_clear_the_ratings() 
 
 #[tokio::test]
 async fn a_buyer_cannot_erase_the_evidence_of_an_open_dispute() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     let problem = json!({"reason": "not_received", "description": SECRET});
@@ -99,7 +99,7 @@ async fn a_buyer_cannot_erase_the_evidence_of_an_open_dispute() {
 
 #[tokio::test]
 async fn a_thread_expires_after_its_last_message_unless_it_is_disputed() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &shop.edge.member("ann");
     for lot in ["quiet", "active", "disputed"] {
         deliver(&shop, lot, ann).await;

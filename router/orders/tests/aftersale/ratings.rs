@@ -27,7 +27,7 @@ async fn totals(shop: &Shop) -> Value {
 
 #[tokio::test]
 async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_time() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
     pay(&shop, "a", ann).await;
@@ -61,7 +61,7 @@ async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_tim
 
 #[tokio::test]
 async fn a_seller_cannot_rate_a_sale_to_their_own_guest() {
-    let mut shop = Shop::at_version(6).await;
+    let mut shop = Shop::at_version(7).await;
     shop.seller = registered_seller(&shop);
     let guest = &shop.edge.guest("bidder").await;
     deliver(&shop, "jar", guest).await;
@@ -72,7 +72,7 @@ async fn a_seller_cannot_rate_a_sale_to_their_own_guest() {
 
 #[tokio::test]
 async fn staff_remove_a_rating_for_good_but_not_on_their_own_sale() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     for (lot, stars) in [("a", 5), ("b", 1), ("c", 2)] {
         deliver(&shop, lot, ann).await;

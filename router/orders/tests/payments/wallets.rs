@@ -133,7 +133,7 @@ async fn erasure_deletes_the_wallet_and_the_customer() {
 
 #[tokio::test]
 async fn an_address_needs_no_processor_and_the_export_shows_the_wallet() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = shop.edge.member("ann");
     let settings = json!({"provider": "direct", "takes_cards": false, "simulated": false, "commission_bps": 0});
     assert_eq!(shop.edge.get("/api/v1/payments").await.1, settings);

@@ -38,7 +38,7 @@ async fn search(shop: &Shop, who: &TestUser, query: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn the_report_counts_payments_and_refunds_on_their_own_days() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (ann, auditor) = (&shop.edge.member("ann"), &shop.staff(Rights::AUDITOR));
     let from_ms = now_ms() - 2 * HOUR_MS;
     for lot in ["jar", "cup"] {
@@ -73,7 +73,7 @@ async fn the_report_counts_payments_and_refunds_on_their_own_days() {
 
 #[tokio::test]
 async fn the_report_covers_every_page_of_every_shard_and_keeps_currencies_apart() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let fake = &shop.edge.fake;
     for number in 1..=300_i64 {
         let seller = format!("m-{number}");
@@ -110,7 +110,7 @@ async fn sell_two(shop: &Shop) -> u64 {
 
 #[tokio::test]
 async fn staff_search_orders_by_text_party_state_and_time() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (between_ms, operator) = (sell_two(&shop).await, &shop.staff(Rights::OPERATOR));
     let number = shop.get("orders/jar", operator).await["number"].clone();
     let (number, seller) = (number.as_str().unwrap(), &shop.seller.id);
@@ -150,7 +150,7 @@ async fn staff_search_orders_by_text_party_state_and_time() {
 
 #[tokio::test]
 async fn a_search_continues_after_a_page_without_matches() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     for minute in 1..=12 {
         let title = if minute == 1 { "Vase" } else { "Bowl" };
@@ -163,7 +163,7 @@ async fn a_search_continues_after_a_page_without_matches() {
 
 #[tokio::test]
 async fn an_order_that_the_archive_dates_much_later_does_not_end_a_search() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (amy, operator) = (&shop.edge.member("amy"), &shop.staff(Rights::OPERATOR));
     let minute = now_ms() / 60_000;
     shop.sell_and_archive("stalled", "Vase", amy, minute + 48 * 60).await;
@@ -174,7 +174,7 @@ async fn an_order_that_the_archive_dates_much_later_does_not_end_a_search() {
 
 #[tokio::test]
 async fn the_export_follows_the_search_has_no_address_and_is_audited() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     sell_two(&shop).await;
     let request = shop
         .edge

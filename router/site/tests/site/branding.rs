@@ -27,7 +27,7 @@ async fn text(edge: &TestEdge, path: &str) -> String {
 
 #[tokio::test]
 async fn pages_carry_the_name_as_text_and_link_the_theme() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let edge = &shop.edge;
     edge.live(&shop.seller, "jar").await;
     assert!(!text(edge, "/").await.contains(r#"name="site""#));
@@ -52,7 +52,7 @@ async fn pages_carry_the_name_as_text_and_link_the_theme() {
 
 #[tokio::test]
 async fn the_logo_becomes_every_icon() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (edge, logo) = (&shop.edge, png(512, 512, 200_000));
     let upload = json!({"png": STANDARD.encode(&logo)});
     let site = shop.ok(Method::PUT, "admin/site/logo", &operator(edge), upload).await;
@@ -75,7 +75,7 @@ async fn the_logo_becomes_every_icon() {
 
 #[tokio::test]
 async fn a_logo_must_be_a_small_square_png() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let operator = operator(&shop.edge);
     let truncated = png(512, 512, 100)[..60].to_vec();
     let svg = b"<svg xmlns='http://www.w3.org/2000/svg'/>".to_vec();

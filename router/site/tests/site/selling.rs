@@ -27,7 +27,7 @@ async fn post(shop: &Shop, path: &str, who: &TestUser, body: Value) -> String {
 
 #[tokio::test]
 async fn an_applicant_can_list_once_approved() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (ann, path, message) = (
         &seller(&shop.edge, "ann"),
         "me/seller-application",
@@ -64,7 +64,7 @@ async fn an_applicant_can_list_once_approved() {
 
 #[tokio::test]
 async fn a_revoked_seller_starts_nothing_but_can_cancel() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &seller(&shop.edge, "ann");
     decide(&shop, ann, true).await;
     set(&shop, json!({"selling": "approval"})).await;
@@ -95,7 +95,7 @@ async fn a_revoked_seller_starts_nothing_but_can_cancel() {
 
 #[tokio::test]
 async fn new_terms_stop_listing_until_they_are_accepted_but_not_a_waiting_lot() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let ann = &seller(&shop.edge, "ann");
     shop.edge.draft(ann, "jar").await;
     let first = publish_terms(&shop, "제1조").await;
@@ -125,7 +125,7 @@ async fn new_terms_stop_listing_until_they_are_accepted_but_not_a_waiting_lot() 
 
 #[tokio::test]
 async fn consent_and_the_application_are_exported_and_erased() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let (ann, version) = (&seller(&shop.edge, "ann"), publish_terms(&shop, "제1조").await);
     set(&shop, json!({"selling": "approval"})).await;
     shop.ok(Method::POST, "me/consents", ann, json!({"terms": version}))

@@ -14,7 +14,7 @@ use testkit::timing;
 
 #[tokio::test]
 async fn invalid_settings_name_their_field_and_change_nothing() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     let before = shop.edge.get("/api/v1/site").await.1;
     let category = |id: &str, name: &str| json!({"id": id, "name": name, "name_ko": ""});
     for (changes, field) in [
@@ -41,7 +41,7 @@ async fn invalid_settings_name_their_field_and_change_nothing() {
 
 #[tokio::test]
 async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     set(&shop, json!({"name": "Kiln", "commission_bps": 800})).await;
     let (status, problem) = try_set(&shop, json!({"revision": 0, "name": "Other"})).await;
     assert_eq!((status, &problem["code"]), (409, &json!("stale")));
@@ -55,7 +55,7 @@ async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
 
 #[tokio::test]
 async fn another_edge_polls_a_change_and_keeps_it_while_the_shards_are_down() {
-    let (shop, mut polling) = (Shop::at_version(6).await, options());
+    let (shop, mut polling) = (Shop::at_version(7).await, options());
     polling.intervals.site_poll_ms = 10;
     let other = TestEdge::over(shop.edge.fake.clone(), polling, |ports| ports).await;
     assert_eq!(other.get("/api/v1/site").await.1["name"], "Rushroom");
@@ -84,7 +84,7 @@ async fn a_cluster_that_is_not_upgraded_refuses_settings() {
 
 #[tokio::test]
 async fn a_lot_keeps_the_commission_with_which_it_opened() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     shop.edge.live(&shop.seller, "jar").await;
     shop.edge.fake.finish_jobs().await;
     shop.edge.draft(&shop.seller, "cup").await;
@@ -97,7 +97,7 @@ async fn a_lot_keeps_the_commission_with_which_it_opened() {
 
 #[tokio::test]
 async fn only_a_new_lot_needs_one_of_the_sites_currencies() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::at_version(7).await;
     shop.edge.draft(&shop.seller, "jar").await;
     set(&shop, json!({"currencies": ["USD", "EUR"]})).await;
     let (status, problem) = shop.send(Method::POST, "auctions", &shop.seller, item("cup")).await;
@@ -122,7 +122,7 @@ async fn a_hosted_document_replaces_the_configured_link_and_keeps_its_versions()
         },
         ..options()
     };
-    let shop = Shop::with(6, options, WebhookConfig::default()).await;
+    let shop = Shop::with(7, options, WebhookConfig::default()).await;
     let (edge, path) = (&shop.edge, "admin/site/documents/terms");
     // The longest text is several times the size limit of other requests.
     let (long, first) = ("가".repeat(60_000), publish_terms(&shop, "제1조").await);

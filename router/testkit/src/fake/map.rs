@@ -4,6 +4,9 @@ use super::Fake;
 use placement::{ClusterMap, LeaderRegions, Node, NodeId, Placement, RegionPolicy, ReplicaId, ShardId, Survival};
 use std::sync::Arc;
 
+/// The version at which a new cluster starts.
+pub(super) const NEWEST_VERSION: u32 = 7;
+
 pub(crate) const NODES: [u64; 3] = [1, 2, 3];
 
 pub fn three_nodes() -> ClusterMap {
@@ -33,7 +36,7 @@ pub fn three_nodes() -> ClusterMap {
             .collect(),
         ..ClusterMap::default()
     };
-    map.rebalance.cluster_version = marketplace::outbox::OUTBOX_VERSION;
+    map.rebalance.cluster_version = NEWEST_VERSION;
     map
 }
 

@@ -1,8 +1,8 @@
 //! Test controls for the fake cluster's version, records and jobs.
 
-use super::{Fake, id};
+use super::{Fake, id, map::NEWEST_VERSION};
 use marketplace::{
-    outbox::{self, OUTBOX_VERSION},
+    outbox,
     record::{Change, RecordCommit, RecordTable, RecordWrite},
 };
 use serde_json::Value;
@@ -51,9 +51,9 @@ impl Fake {
         inner.wake_job_runners();
     }
 
-    /// Raises the cluster version to 6.
+    /// Raises the cluster version from 5 to the newest.
     pub fn upgrade(&self) {
-        self.set_version(OUTBOX_VERSION);
+        self.set_version(NEWEST_VERSION);
         let mut inner = self.inner.lock();
         for marker in (1..=2).filter_map(outbox::marker_commit) {
             assert!(outbox::apply_commit(&mut inner.records, &marker));
@@ -61,7 +61,8 @@ impl Fake {
         inner.wake_job_runners();
     }
 
-    pub(super) fn set_version(&self, version: u32) {
+    /// Changes only the number, which is all that differs between versions 6 and 7.
+    pub fn set_version(&self, version: u32) {
         self.map
             .send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = version);
     }
