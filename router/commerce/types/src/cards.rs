@@ -4,10 +4,18 @@
 //! commits its id. [`CardProcessor::collect`] then makes that object succeed at most once. No order is therefore charged
 //! twice, even if the processor has forgotten an idempotency key. Card numbers stay on the processor's pages.
 
-use crate::error::PaymentError;
+pub use crate::activity::Chargeback;
+
+use crate::{
+    activity::ChargeActivity,
+    address::Address,
+    error::PaymentError,
+    platform::{BalanceEntry, CreditPayoutRecord, CreditPayoutRequest, ListingPage},
+};
 use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// The result of a call to the processor.
 pub type ProviderResult<T> = Result<T, PaymentError>;
@@ -30,6 +38,9 @@ pub struct SavedCard {
     pub brand: String,
     /// The last four digits of its number.
     pub last4: String,
+    /// The same for every copy of one card number, whoever saved it. Empty if it is unknown.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub fingerprint: String,
 }
 
 /// The progress of a page that saves a card.
@@ -132,6 +143,8 @@ pub struct ChargeRequest<'a> {
     pub currency: Currency,
     /// The order number, for the buyer's receipt.
     pub order_number: &'a str,
+    /// Where the lots go. Banks use it to detect fraud, and it is evidence in a dispute.
+    pub shipping: Option<&'a Address>,
     /// How it is paid.
     pub source: &'a ChargeSource,
     /// The path on our site to which a payment page returns.
@@ -171,23 +184,11 @@ pub enum ChargeOutcome {
     Pending,
 }
 
-/// The state of a chargeback: a dispute that the buyer has opened with their bank. The names are a stored format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Chargeback {
-    /// The bank has not decided.
-    Open,
-    /// The charge stands.
-    Won,
-    /// The bank has returned the money to the buyer.
-    Lost,
-}
-
 /// What a webhook of the processor is about. Events can be late, repeated or reordered, so each is only a prompt to
 /// read the current state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProcessorEvent {
-    /// A charge, its payment page or its chargeback has changed.
+    /// A charge has changed, or its payment page, one of its refunds or payouts, or its disputes.
     Payment(PaymentRef),
     /// This user has finished a page that saves a card.
     CardSetup(Id),
@@ -219,19 +220,16 @@ pub struct ChargeRecord {
     pub currency: Currency,
     /// The amount charged.
     pub amount: Money,
-    /// The sum of its refunds that have not failed.
-    pub refunded: Money,
-    /// The sum of its transfers to the seller, less their reversals.
-    pub paid_out: Money,
-    /// Its chargeback.
-    pub chargeback: Option<Chargeback>,
+    /// Its fee, refunds, payouts and disputes.
+    pub activity: ChargeActivity,
 }
 
 impl ChargeRecord {
     /// Whether the buyer has all of it back.
     #[must_use]
     pub fn is_returned(&self) -> bool {
-        self.refunded >= self.amount || self.chargeback == Some(Chargeback::Lost)
+        let lost = self.activity.disputes.iter().filter(|one| one.status == Chargeback::Lost);
+        lost.fold(self.activity.refunded(), |sum, one| sum.saturating_add(one.withdrawn)) >= self.amount
     }
 }
 
@@ -291,6 +289,7 @@ pub trait CardProcessor: Send + Sync + 'static {
     async fn remove_card(&self, card: &str) -> ProviderResult<()>;
 
     /// Creates a seller's payout account, and returns its id. A repeat may create another.
+    /// `PaymentError::Declined` means that sellers in this country cannot be paid.
     async fn create_payout_account(&self, seller: &Id, country: &str) -> ProviderResult<String>;
 
     /// Returns the URL at which the seller completes that account. It returns to `return_path` on our site.
@@ -309,9 +308,6 @@ pub trait CardProcessor: Send + Sync + 'static {
     /// Closes a payment page, or cancels a saved card's charge, unless it has been paid. Returns its state afterwards.
     async fn close_page(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome>;
 
-    /// Reads the chargeback of a successful charge.
-    async fn chargeback(&self, hold: &str) -> ProviderResult<Option<Chargeback>>;
-
     /// Verifies and interprets a webhook.
     async fn read_event(&self, signature: &str, body: &[u8]) -> Result<ProcessorEvent, EventError>;
 
@@ -324,4 +320,24 @@ pub trait CardProcessor: Send + Sync + 'static {
     /// Lists the attempts that were prepared at or after a Unix time. The listing must be consistent: whatever has
     /// succeeded by its end was listed, as paid or as unfinished.
     async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage>;
+
+    /// Lists this site's payments whose refunds, reversals or disputes have changed at or after a Unix time. It finds
+    /// what a lost webhook would have reported. A payment may be listed more than once.
+    async fn changed_payments(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ListingPage<PaymentRef>>;
+
+    /// Pays a seller from the operator's balance, and returns the transfer's id.
+    async fn pay_credit(&self, request: &CreditPayoutRequest<'_>) -> ProviderResult<String>;
+
+    /// Lists all transfers that `pay_credit` has made to a seller, oldest first.
+    async fn credit_payouts(&self, seller: &Id) -> ProviderResult<Vec<CreditPayoutRecord>>;
+
+    /// The operator's balance in each currency, including what is not available yet.
+    async fn balance(&self) -> ProviderResult<Vec<(Currency, i64)>>;
+
+    /// Lists the changes of that balance within a range of Unix times.
+    async fn balance_entries(
+        &self,
+        period_ms: Range<u64>,
+        cursor: Option<&str>,
+    ) -> ProviderResult<ListingPage<BalanceEntry>>;
 }

@@ -94,11 +94,15 @@ pub enum ShowRefusal {
 }
 
 /// Why a provider call failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PaymentError {
-    /// The payment was declined.
+    /// The user's own input was refused, such as a card. No fault of the operator's account is reported like this.
     #[error("declined")]
     Declined,
+    /// The provider has refused the call for this reason, and **no money has moved or will move** under its key. The
+    /// reason is for operators, and holds no secret.
+    #[error("the payment provider refused the request: {0}")]
+    Refused(String),
     /// The outcome is unknown, and the call should be retried.
     #[error("the payment provider is unavailable")]
     Unavailable,
@@ -108,7 +112,9 @@ impl From<PaymentError> for Error {
     /// A refusal that the caller has not handled is retried like an outage, so that the stuck job raises an alert.
     fn from(error: PaymentError) -> Error {
         match error {
-            PaymentError::Declined => Error::Unavailable("the payment provider refused the request".into()),
+            PaymentError::Declined | PaymentError::Refused(_) => {
+                Error::Unavailable("the payment provider refused the request".into())
+            }
             PaymentError::Unavailable => Error::Unavailable(error.to_string()),
         }
     }

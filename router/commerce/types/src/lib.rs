@@ -1,9 +1,15 @@
 //! The types that every commerce crate shares: ids, errors, addresses, the declaration of a record kind, and the ports
 //! to payment providers. No I/O.
 
+pub mod activity;
 pub mod address;
 pub mod cards;
 pub mod error;
 pub mod ids;
 pub mod payments;
+pub mod platform;
 pub mod record_kind;
+
+/// The cluster version from which orders, ledgers and sale terms use the formats of release 0.4.0. Below it, nodes of
+/// release 0.3.0 may share the records.
+pub const BALANCES_VERSION: u32 = 7;

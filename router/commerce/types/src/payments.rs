@@ -39,7 +39,7 @@ pub struct TransferRequest<'a> {
     pub amount: Money,
     /// The currency.
     pub currency: Currency,
-    /// The part of a payout that the operator keeps, or of a reversal that the operator returns. The seller's account
+    /// The part of a payout that the operator keeps, as fees or to repay a debt, or of a reversal that the operator returns. The seller's account
     /// gains or loses `amount - commission`, which may be 0.
     pub commission: Money,
     /// The seller's payout account, if the provider is a card processor and the transfer is a payout.
@@ -59,13 +59,14 @@ pub trait Payments: Send + Sync + 'static {
     }
     /// Authorizes the amount and returns the provider's id of the hold.
     async fn authorize(&self, request: &AuthorizeRequest<'_>) -> Result<String, PaymentError>;
-    /// Pays the seller.
-    async fn pay_out(&self, request: &TransferRequest<'_>) -> Result<(), PaymentError>;
+    /// Pays the seller. Like the next two, it returns the provider's id of the transfer, which may be empty.
+    async fn pay_out(&self, request: &TransferRequest<'_>) -> Result<String, PaymentError>;
     /// Refunds the buyer.
-    async fn refund(&self, request: &TransferRequest<'_>) -> Result<(), PaymentError>;
-    /// Takes back all or part of a lot's payout, because the buyer is refunded.
-    async fn reverse_payout(&self, _request: &TransferRequest<'_>) -> Result<(), PaymentError> {
-        Ok(())
+    async fn refund(&self, request: &TransferRequest<'_>) -> Result<String, PaymentError>;
+    /// Takes back all or part of a lot's payout, because the buyer is refunded. It must be refused if the seller no
+    /// longer has the money, even if the provider would let their balance go negative.
+    async fn reverse_payout(&self, _request: &TransferRequest<'_>) -> Result<String, PaymentError> {
+        Ok(String::new())
     }
     /// Pays out all of a hold that was made below cluster version 6. Idempotent.
     async fn capture(&self, hold: &str) -> Result<(), PaymentError>;
@@ -88,10 +89,10 @@ impl Payments for Direct {
         Err(PaymentError::Declined)
     }
     /// A transfer can only be left over from a provider that is no longer configured. It waits until that one is back.
-    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
+    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
         Err(PaymentError::Unavailable)
     }
-    async fn refund(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
+    async fn refund(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
         Err(PaymentError::Unavailable)
     }
     async fn capture(&self, _: &str) -> Result<(), PaymentError> {
@@ -118,11 +119,11 @@ impl Payments for Fake {
         tracing::info!(auction = %request.auction, amount = request.amount, "simulated a payment: payments.provider is fake");
         Ok(format!("fake-{}", request.key))
     }
-    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
-        Ok(())
+    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
+        Ok(String::new())
     }
-    async fn refund(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
-        Ok(())
+    async fn refund(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
+        Ok(String::new())
     }
     async fn capture(&self, _: &str) -> Result<(), PaymentError> {
         Ok(())
