@@ -69,7 +69,7 @@ class StandIn:
     def __enter__(self) -> Self:
         self.set_clock(0)
         clock = libfaketime() | {"FAKETIME_TIMESTAMP_FILE": str(self.clock_file), "FAKETIME_NO_CACHE": "1"}
-        command = [str(program()), "--listen", ADDRESS]
+        command = [str(program()), "--listen", ADDRESS, "--country", "KR"]
         self.process = subprocess.Popen(command, env=environment() | clock, stdout=subprocess.PIPE)
         try:
             if not (self.process.stdout and self.process.stdout.readline()):

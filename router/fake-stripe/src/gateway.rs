@@ -20,6 +20,7 @@ pub(crate) struct Request {
     pub(crate) path: String,
     pub(crate) params: Params,
     pub(crate) api_key: Option<String>,
+    pub(crate) account: Option<String>,
     pub(crate) version: Option<String>,
     pub(crate) idempotency_key: Option<String>,
 }
@@ -96,6 +97,7 @@ impl Gateway {
         let call = Call {
             id,
             params: request.params,
+            account: request.account,
             card_override: match fault {
                 Some(Fault::Decline) => Some(Card::Declined),
                 Some(Fault::RequireAuthentication) => Some(Card::Authentication),
@@ -180,9 +182,9 @@ impl Gateway {
 
     pub(crate) fn books(&self) -> Books {
         Books {
-            charges: self.platform.booked_charges(),
             faults: self.injector.counts.clone(),
             errors: self.errors.clone(),
+            ..self.platform.books()
         }
     }
 }

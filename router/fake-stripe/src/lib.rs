@@ -9,8 +9,16 @@
 //!      '------- webhooks <-------'
 //! ```
 //!
-//! Only `server` reads a clock or does I/O. There are no fees, currency conversions or failing refunds, and one webhook
-//! endpoint receives the events of the platform and of its connected accounts.
+//! Only `server` reads a clock or does I/O. Currencies convert at par, and one webhook endpoint receives the events of
+//! the platform and of its connected accounts.
+//!
+//! | To | In process | Over HTTP, under `/control` |
+//! |---|---|---|
+//! | Set up the platform's account | [`FakeStripe::change_account`] | `PUT account`, an [`AccountSettings`] |
+//! | Act as a bank, a seller or the operator | [`FakeStripe::perform`] | `POST actions`, an [`Action`] |
+//! | Escalate or decide a dispute | [`FakeStripe::set_dispute`] | `POST disputes` |
+//! | Inject faults | [`FakeStripe::set_faults`], [`FakeStripe::inject`] | `PUT faults`, `POST inject` |
+//! | Read what has moved | [`FakeStripe::books`] | `GET books` |
 
 mod error;
 mod faults;
@@ -23,8 +31,8 @@ mod webhooks;
 
 pub use error::ApiError;
 pub use faults::{Fault, Faults};
-pub use platform::books::{BookedCharge, BookedTransfer, Books, Movement};
-pub use platform::{API_VERSION, Card, DisputeStatus};
+pub use platform::books::{BookedCharge, BookedDispute, BookedTransfer, Books, Movement};
+pub use platform::{API_VERSION, AccountSettings, AccountsApi, Action, BalanceTransaction, Card, DisputeStatus};
 pub use server::{FakeStripe, Options};
 pub use webhooks::{SignedWebhook, WEBHOOK_SECRET};
 

@@ -1,7 +1,7 @@
 //! Serves the stand-in by itself, for browser tests. Prints its base URL once it listens.
 
 use clap::Parser;
-use fake_stripe::{FakeStripe, Options, WEBHOOK_SECRET};
+use fake_stripe::{AccountSettings, FakeStripe, Options, WEBHOOK_SECRET};
 use std::io::Write as _;
 use std::net::SocketAddr;
 
@@ -17,6 +17,9 @@ struct Args {
     /// The secret that signs webhooks.
     #[arg(long, value_name = "SECRET", default_value = WEBHOOK_SECRET)]
     webhook_secret: String,
+    /// The country of the platform's account.
+    #[arg(long, value_name = "CODE", default_value = "US")]
+    country: String,
     /// Random seed of ids and faults.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -30,6 +33,10 @@ async fn main() -> anyhow::Result<()> {
         webhook_urls: args.webhook_url,
         webhook_secret: args.webhook_secret,
         seed: args.seed,
+        account: AccountSettings {
+            country: args.country,
+            ..AccountSettings::default()
+        },
         ..Options::default()
     };
     let stripe = FakeStripe::start(options).await?;

@@ -1,6 +1,7 @@
 //! Form-encoded parameters, with Stripe's brackets for nesting: `line_items[0][quantity]=1`.
 
 use crate::error::{ApiError, ApiResult};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 pub(crate) type Metadata = BTreeMap<String, String>;
@@ -17,6 +18,18 @@ impl Params {
     pub(crate) fn parse(form: &[u8]) -> Params {
         let mut pairs: Vec<_> = form_urlencoded::parse(form).into_owned().collect();
         pairs.sort_by(|a, b| a.0.cmp(&b.0));
+        Params(pairs)
+    }
+
+    /// The JSON body of a request to API v2, under the same names as in a form. Anything else has no parameters.
+    pub(crate) fn from_json(body: &[u8]) -> Params {
+        let mut pairs = Vec::new();
+        if let Ok(Value::Object(fields)) = serde_json::from_slice(body) {
+            for (name, value) in &fields {
+                flatten(name.clone(), value, &mut pairs);
+            }
+        }
+        pairs.sort();
         Params(pairs)
     }
 
@@ -52,6 +65,19 @@ impl Params {
 
     pub(crate) fn has_nested(&self, parent: &str) -> bool {
         self.nested(parent).next().is_some()
+    }
+
+    pub(crate) fn array<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
+        self.nested(name).map(|(_, value)| value).collect()
+    }
+
+    /// Whether the request expands each of `known`. It may expand nothing else.
+    pub(crate) fn expands<const N: usize>(&self, known: [&str; N]) -> ApiResult<[bool; N]> {
+        let paths = self.array("expand");
+        match paths.iter().find(|path| !known.contains(path)) {
+            Some(path) => Err(ApiError::invalid(format!("This property cannot be expanded ({path})."))),
+            None => Ok(known.map(|path| paths.contains(&path))),
+        }
     }
 
     pub(crate) fn integer(&self, name: &str) -> ApiResult<Option<u64>> {
@@ -116,6 +142,23 @@ impl Params {
             let key = name.strip_prefix(parent)?.strip_prefix('[')?.strip_suffix(']')?;
             Some((key, value.as_str()))
         })
+    }
+}
+
+fn flatten(name: String, value: &Value, pairs: &mut Vec<(String, String)>) {
+    match value {
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                flatten(format!("{name}[{key}]"), value, pairs);
+            }
+        }
+        Value::Array(items) => {
+            for (index, value) in items.iter().enumerate() {
+                flatten(format!("{name}[{index}]"), value, pairs);
+            }
+        }
+        Value::String(text) => pairs.push((name, text.clone())),
+        other => pairs.push((name, other.to_string())),
     }
 }
 

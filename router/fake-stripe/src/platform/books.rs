@@ -1,15 +1,25 @@
 //! The export of everything that moved money, for a checker.
 
+use super::intents::Charge;
+use super::money::transfers::Transfer;
 use super::table::Object;
-use super::{DisputeStatus, Platform};
+use super::{BalanceTransaction, DisputeStatus, Platform};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The stand-in's records.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Books {
     /// The successful charges, oldest first.
     pub charges: Vec<BookedCharge>,
+    /// The transfers that name no charge as their source, oldest first.
+    pub balance_transfers: Vec<BookedTransfer>,
+    /// The platform's balance by lower-case currency, available or not.
+    pub balance: BTreeMap<String, i64>,
+    /// Every change of that balance, oldest first.
+    pub transactions: Vec<BalanceTransaction>,
+    /// The balances of connected accounts, by id and currency.
+    pub connected_balances: BTreeMap<String, BTreeMap<String, i64>>,
     /// How often each fault happened, including `expired_key` and `replayed_error`.
     pub faults: BTreeMap<String, u64>,
     /// How often each error was returned, by its code or else its type.
@@ -17,7 +27,7 @@ pub struct Books {
 }
 
 /// A successful charge.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BookedCharge {
     /// The id of its PaymentIntent.
     pub payment_intent: String,
@@ -27,20 +37,41 @@ pub struct BookedCharge {
     pub currency: String,
     /// The amount in Stripe's smallest unit.
     pub amount: u64,
-    /// Its refunds.
+    /// Stripe's fee for it.
+    pub fee: u64,
+    /// Its refunds, without the failed ones.
     pub refunds: Vec<Movement>,
+    /// The refunds that the bank has returned.
+    pub failed_refunds: Vec<Movement>,
     /// The transfers that name it as their source.
     pub transfers: Vec<BookedTransfer>,
-    /// Its dispute.
+    /// The state of its latest dispute.
     pub dispute: Option<DisputeStatus>,
+    /// All its disputes, oldest first.
+    pub disputes: Vec<BookedDispute>,
+}
+
+/// An inquiry or a chargeback.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BookedDispute {
+    /// Its id.
+    pub id: String,
+    /// Its state.
+    pub status: DisputeStatus,
+    /// The disputed amount.
+    pub amount: u64,
+    /// Stripe's fee for it.
+    pub fee: u64,
 }
 
 /// A transfer to a connected account.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BookedTransfer {
     /// The transfer itself.
     #[serde(flatten)]
     pub movement: Movement,
+    /// The currency, in lower case.
+    pub currency: String,
     /// The id of the account.
     pub destination: String,
     /// The metadata of the account.
@@ -50,7 +81,7 @@ pub struct BookedTransfer {
 }
 
 /// A refund, transfer or reversal.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Movement {
     /// Its id.
     pub id: String,
@@ -75,39 +106,67 @@ impl Platform {
         Some(charge.payment_intent.clone())
     }
 
-    pub(crate) fn booked_charges(&self) -> Vec<BookedCharge> {
+    /// The books without the gateway's counters.
+    pub(crate) fn books(&self) -> Books {
         let paid = self.charges.iter().filter(|charge| charge.fields.paid);
-        paid.map(|charge| {
-            let intent = &charge.fields.payment_intent;
-            let refunds = self.refunds.in_group(intent);
-            let metadata = self.intents.get(intent).map(|intent| intent.metadata.clone());
-            BookedCharge {
-                payment_intent: intent.clone(),
-                metadata: metadata.unwrap_or_default(),
-                currency: charge.fields.currency.clone(),
-                amount: charge.fields.amount,
-                refunds: refunds.map(|refund| movement(refund, refund.fields.amount)).collect(),
-                transfers: self.booked_transfers(&charge.id, charge.fields.transfer_group.as_deref()),
-                dispute: self.dispute_status(intent),
-            }
-        })
-        .collect()
+        let from_balance = self
+            .transfers
+            .iter()
+            .filter(|it| it.fields.source_transaction.is_none());
+        Books {
+            charges: paid.map(|charge| self.booked_charge(charge)).collect(),
+            balance_transfers: from_balance.map(|transfer| self.booked_transfer(transfer)).collect(),
+            balance: self.balance(),
+            transactions: self.transactions.iter().map(|it| it.fields.clone()).collect(),
+            connected_balances: self.connected_balances.clone(),
+            ..Books::default()
+        }
     }
 
-    fn booked_transfers(&self, charge: &str, group: Option<&str>) -> Vec<BookedTransfer> {
-        let in_group = group.into_iter().flat_map(|group| self.transfers.in_group(group));
-        let transfers = in_group.filter(|transfer| transfer.fields.source_transaction == charge);
-        transfers
-            .map(|transfer| {
-                let account = self.accounts.get(&transfer.fields.destination);
-                let reversals = self.reversals.in_group(&transfer.id);
-                BookedTransfer {
-                    movement: movement(transfer, transfer.fields.amount),
-                    destination: transfer.fields.destination.clone(),
-                    destination_metadata: account.map(|account| account.metadata.clone()).unwrap_or_default(),
-                    reversals: reversals.map(|it| movement(it, it.fields.amount)).collect(),
-                }
-            })
-            .collect()
+    fn booked_charge(&self, charge: &Object<Charge>) -> BookedCharge {
+        let intent = &charge.fields.payment_intent;
+        let fee = |source: &str| -> u64 {
+            let transactions = self.transactions.in_group(source);
+            transactions.map(|it| it.fields.fee.unsigned_abs()).sum()
+        };
+        let refunds = |has_failed: bool| {
+            let refunds = self.refunds.in_group(intent);
+            let matching = refunds.filter(|refund| refund.fields.has_failed() == has_failed);
+            matching.map(|refund| movement(refund, refund.fields.amount)).collect()
+        };
+        let group = charge.fields.transfer_group.iter();
+        let in_group = group.flat_map(|group| self.transfers.in_group(group));
+        let transfers = in_group.filter(|transfer| transfer.fields.source_transaction.as_ref() == Some(&charge.id));
+        let disputes = self.disputes.in_group(intent).map(|dispute| BookedDispute {
+            id: dispute.id.clone(),
+            status: dispute.fields.status,
+            amount: dispute.fields.amount,
+            fee: fee(&dispute.id),
+        });
+        let metadata = self.intents.get(intent).map(|intent| intent.metadata.clone());
+        BookedCharge {
+            payment_intent: intent.clone(),
+            metadata: metadata.unwrap_or_default(),
+            currency: charge.fields.currency.clone(),
+            amount: charge.fields.amount,
+            fee: fee(&charge.id),
+            refunds: refunds(false),
+            failed_refunds: refunds(true),
+            transfers: transfers.map(|transfer| self.booked_transfer(transfer)).collect(),
+            dispute: self.latest_dispute(intent).map(|(_, status)| status),
+            disputes: disputes.collect(),
+        }
+    }
+
+    fn booked_transfer(&self, transfer: &Object<Transfer>) -> BookedTransfer {
+        let account = self.accounts.get(&transfer.fields.destination);
+        let reversals = self.reversals.in_group(&transfer.id);
+        BookedTransfer {
+            movement: movement(transfer, transfer.fields.amount),
+            currency: transfer.fields.currency.clone(),
+            destination: transfer.fields.destination.clone(),
+            destination_metadata: account.map(|account| account.metadata.clone()).unwrap_or_default(),
+            reversals: reversals.map(|it| movement(it, it.fields.amount)).collect(),
+        }
     }
 }

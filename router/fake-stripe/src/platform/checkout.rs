@@ -1,6 +1,6 @@
 //! Checkout Sessions: the hosted pages that save a card or take a payment.
 
-use super::intents::PaymentIntent;
+use super::intents::{ChargeDetails, PaymentIntent};
 use super::table::Resource;
 use super::{Call, Card, Platform, currency};
 use crate::error::{ApiError, ApiResult};
@@ -43,6 +43,8 @@ struct SessionState {
     item_names: Vec<String>,
     /// The intent gets this, and not the session's own metadata.
     intent_metadata: Metadata,
+    #[serde(default)]
+    intent_details: ChargeDetails,
 }
 
 impl Resource for Session {
@@ -128,6 +130,10 @@ impl Platform {
     pub(super) fn create_session(&mut self, call: &Call) -> ApiResult {
         let params = &call.params;
         let purchase = parse_mode(params)?;
+        self.check_managed_payments(params, purchase.is_none())?;
+        if purchase.is_some() {
+            self.check_charges_enabled()?;
+        }
         let expires_at = params.integer("expires_at")?.unwrap_or(self.now_s + LIFETIME_MAX_S);
         if !(LIFETIME_MIN_S..=LIFETIME_MAX_S).contains(&expires_at.saturating_sub(self.now_s)) {
             let message = "The `expires_at` timestamp must be between 30 minutes and 24 hours from now.";
@@ -153,6 +159,7 @@ impl Platform {
             setup_intent: None,
             internal: SessionState {
                 item_names: purchase.unwrap_or_default().item_names,
+                intent_details: ChargeDetails::parse(params, |name| format!("payment_intent_data[{name}]"))?,
                 intent_metadata: params.metadata(&format!("{mode}_intent_data[metadata]"))?,
             },
         };
@@ -169,6 +176,18 @@ impl Platform {
             session.fields.setup_intent = Some(self.setup_intents.insert(setup).id.clone());
         }
         Ok(self.sessions.insert(session).to_json())
+    }
+
+    /// Managed Payments makes Stripe the merchant of record, which chooses the payment methods and saves no card.
+    fn check_managed_payments(&self, params: &Params, is_setup: bool) -> ApiResult<()> {
+        let is_enabled = params.one_of("managed_payments[enabled]", &["false"])?.is_none();
+        if self.settings.managed_payments && is_enabled && (is_setup || params.has_nested("payment_method_types")) {
+            return Err(ApiError::invalid(
+                "This session cannot be used with Managed Payments, which is enabled by default on your account. Pass \
+                 managed_payments[enabled]=false to disable it for this request.",
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn get_session(&mut self, call: &Call) -> ApiResult {
@@ -242,7 +261,7 @@ impl Platform {
     }
 
     /// The customer enters a card. Returns the URL to continue at. A declined payment leaves the session open.
-    pub(crate) fn submit_card(&mut self, id: &str, card: Card) -> ApiResult<String> {
+    pub(crate) fn submit_card(&mut self, id: &str, card: Card, number: Option<u64>) -> ApiResult<String> {
         if !self.is_session_open(id)? {
             return Err(ApiError::invalid("This page has been completed or has expired."));
         }
@@ -250,7 +269,7 @@ impl Platform {
         let success_url = session.success_url.replace("{CHECKOUT_SESSION_ID}", id);
         if let Some(setup) = session.setup_intent.clone() {
             let customer = session.customer.clone();
-            let method = self.add_card(card, customer.as_deref())?;
+            let method = self.add_card(card, customer.as_deref(), number)?;
             let setup = self.setup_intents.get_mut(&setup)?;
             setup.fields.status = "succeeded".into();
             setup.fields.payment_method = Some(method);
@@ -258,7 +277,7 @@ impl Platform {
             self.emit("setup_intent.succeeded", setup);
         } else {
             let intent = self.session_intent(id)?;
-            let method = self.add_card(card, None)?;
+            let method = self.add_card(card, None, number)?;
             // The customer is present, and passes 3-D Secure.
             let outcome = if card == Card::Declined { card } else { Card::Success };
             self.attempt_charge(&intent, method, outcome)?;
@@ -278,6 +297,7 @@ impl Platform {
             session.amount_total.unwrap_or_default(),
             session.currency.clone().unwrap_or_default(),
             session.customer.clone(),
+            session.internal.intent_details.clone(),
         );
         let intent = self.new_object(session.internal.intent_metadata.clone(), fields);
         let intent = self.intents.insert(intent).id.clone();

@@ -19,6 +19,8 @@ pub enum Card {
     Authentication,
     /// Every charge succeeds and is disputed at once, like `pm_card_createDispute`.
     Disputed,
+    /// Every charge succeeds and gets an inquiry at once, like `pm_card_createDisputeInquiry`.
+    Inquiry,
 }
 
 impl Card {
@@ -28,6 +30,7 @@ impl Card {
             "pm_card_chargeCustomerFail" => Some(Card::Declined),
             "pm_card_authenticationRequired" => Some(Card::Authentication),
             "pm_card_createDispute" => Some(Card::Disputed),
+            "pm_card_createDisputeInquiry" => Some(Card::Inquiry),
             _ => None,
         }
     }
@@ -38,6 +41,7 @@ impl Card {
             Card::Declined => "0341",
             Card::Authentication => "3184",
             Card::Disputed => "0259",
+            Card::Inquiry => "1976",
         }
     }
 }
@@ -112,12 +116,16 @@ impl Platform {
         Ok(customer)
     }
 
-    /// Creates a payment method, attached to the customer if there is one, and returns its id.
-    pub(super) fn add_card(&mut self, card: Card, customer: Option<&str>) -> ApiResult<String> {
+    /// Creates a payment method, attached to the customer if there is one, and returns its id. Without a number,
+    /// it is the customer's own card of this kind.
+    pub(super) fn add_card(&mut self, card: Card, customer: Option<&str>, number: Option<u64>) -> ApiResult<String> {
+        let number = number.map_or_else(|| format!("{customer:?} {card:?}"), |number| number.to_string());
+        let digest = ring::digest::digest(&ring::digest::SHA256, number.as_bytes());
         let fields = PaymentMethod {
             r#type: "card".into(),
             card: json!({
                 "brand": "visa", "last4": card.last4(), "exp_month": 12, "exp_year": 2099, "funding": "credit",
+                "fingerprint": hex::encode(&digest.as_ref()[..8]),
             }),
             billing_details: json!({}),
             customer: customer.map(str::to_owned),
@@ -138,7 +146,7 @@ impl Platform {
     /// Each use of a test id such as `pm_card_visa` creates a new payment method.
     pub(super) fn resolve_payment_method(&mut self, id: &str) -> ApiResult<String> {
         match Card::from_test_id(id) {
-            Some(card) => self.add_card(card, None),
+            Some(card) => self.add_card(card, None, None),
             None => Ok(id.to_owned()),
         }
     }
@@ -167,7 +175,7 @@ impl Platform {
         call.params.required("customer")?;
         let customer = self.customer_param(call)?;
         let card = Card::from_test_id(&call.id).ok_or_else(|| ApiError::not_found("payment_method", &call.id))?;
-        let id = self.add_card(card, customer.as_deref())?;
+        let id = self.add_card(card, customer.as_deref(), None)?;
         Ok(self.payment_methods.get(&id)?.to_json())
     }
 

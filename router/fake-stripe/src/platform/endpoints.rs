@@ -34,7 +34,8 @@ static ENDPOINTS: &[Endpoint] = &[
         "submit_type", "metadata*", "payment_method_types[]", "custom_text[submit][message]",
         "adaptive_pricing[enabled]", "line_items[][quantity]", "line_items[][price_data][currency]",
         "line_items[][price_data][unit_amount]", "line_items[][price_data][product_data][name]",
-        "payment_intent_data[description]", "payment_intent_data[metadata]*",
+        "payment_intent_data[description]", "payment_intent_data[metadata]*", "payment_intent_data[shipping]*",
+        "payment_intent_data[statement_descriptor_suffix]", "managed_payments[enabled]",
         "setup_intent_data[description]", "setup_intent_data[metadata]*",
     ]),
     endpoint("GET /v1/checkout/sessions", Platform::list_sessions, &["created*", "limit", "starting_after"]),
@@ -45,10 +46,12 @@ static ENDPOINTS: &[Endpoint] = &[
         "amount", "currency", "customer", "payment_method", "description", "metadata*", "transfer_group", "confirm",
         "off_session", "error_on_requires_action", "return_url", "payment_method_types[]",
         "automatic_payment_methods[enabled]", "automatic_payment_methods[allow_redirects]",
-        "statement_descriptor_suffix",
+        "statement_descriptor_suffix", "shipping*",
     ]),
-    endpoint("GET /v1/payment_intents", Platform::list_intents, &["customer", "created*", "limit", "starting_after"]),
-    endpoint("GET /v1/payment_intents/{}", Platform::get_intent, &[]),
+    endpoint("GET /v1/payment_intents", Platform::list_intents, &[
+        "customer", "created*", "limit", "starting_after", "expand[]",
+    ]),
+    endpoint("GET /v1/payment_intents/{}", Platform::get_intent, &["expand[]"]),
     endpoint("POST /v1/payment_intents/{}/confirm", Platform::confirm_intent, &[
         "payment_method", "off_session", "error_on_requires_action", "return_url",
     ]),
@@ -56,12 +59,29 @@ static ENDPOINTS: &[Endpoint] = &[
     endpoint("POST /v1/transfers", Platform::create_transfer, &[
         "amount", "currency", "destination", "source_transaction", "transfer_group", "description", "metadata*",
     ]),
-    endpoint("GET /v1/transfers", Platform::list_transfers, &["transfer_group", "created*", "limit", "starting_after"]),
+    endpoint("GET /v1/transfers", Platform::list_transfers, &[
+        "transfer_group", "created*", "limit", "starting_after", "expand[]",
+    ]),
     endpoint("POST /v1/transfers/{}/reversals", Platform::create_reversal, &["amount", "description", "metadata*"]),
     endpoint("GET /v1/transfers/{}/reversals", Platform::list_reversals, &["limit", "starting_after"]),
-    endpoint("POST /v1/refunds", Platform::create_refund, &["payment_intent", "amount", "reason", "metadata*"]),
+    endpoint("POST /v1/refunds", Platform::create_refund, &["payment_intent", "amount", "metadata*"]),
     endpoint("GET /v1/refunds", Platform::list_refunds, &["payment_intent", "created*", "limit", "starting_after"]),
     endpoint("GET /v1/disputes", Platform::list_disputes, &["payment_intent", "created*", "limit", "starting_after"]),
+    endpoint("GET /v1/radar/early_fraud_warnings", Platform::list_fraud_warnings, &[
+        "payment_intent", "limit", "starting_after",
+    ]),
+    endpoint("GET /v1/events", Platform::list_events, &["types[]", "created*", "limit", "starting_after"]),
+    endpoint("POST /v2/core/accounts", Platform::create_account_v2, &[
+        "contact_email", "dashboard", "identity[country]", "metadata*", "defaults[responsibilities][fees_collector]",
+        "defaults[responsibilities][losses_collector]",
+        "configuration[merchant][capabilities][card_payments][requested]",
+        "configuration[recipient][capabilities][stripe_balance][stripe_transfers][requested]",
+    ]),
+    endpoint("GET /v2/core/accounts", Platform::list_accounts_v2, &["limit"]),
+    endpoint("POST /v2/core/account_links", Platform::create_account_link_v2, &[
+        "account", "use_case[type]", "use_case[account_onboarding][configurations][]",
+        "use_case[account_onboarding][return_url]", "use_case[account_onboarding][refresh_url]",
+    ]),
     endpoint("POST /v1/accounts", Platform::create_account, &[
         "country", "email", "business_type", "metadata*", "capabilities[transfers][requested]",
         "capabilities[card_payments][requested]", "controller[fees][payer]", "controller[losses][payments]",
@@ -70,6 +90,11 @@ static ENDPOINTS: &[Endpoint] = &[
     endpoint("GET /v1/accounts/{}", Platform::get_account, &[]),
     endpoint("POST /v1/account_links", Platform::create_account_link, &[
         "account", "type", "return_url", "refresh_url", "collection_options[fields]",
+    ]),
+    endpoint("POST /v1/accounts/{}/login_links", Platform::create_login_link, &[]),
+    endpoint("GET /v1/account", Platform::get_own_account, &[]),
+    endpoint("GET /v1/balance_transactions", Platform::list_balance_transactions, &[
+        "created*", "limit", "starting_after",
     ]),
     endpoint("GET /v1/balance", Platform::get_balance, &[]),
     endpoint("GET /v1/webhook_endpoints", Platform::list_webhook_endpoints, &["limit"]),

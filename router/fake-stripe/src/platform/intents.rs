@@ -1,9 +1,10 @@
 //! PaymentIntents and their charges. An intent succeeds at most once, and never after its cancellation.
 
+use super::money::balance::Cause;
 use super::table::Resource;
-use super::{Call, Card, Platform, currency};
+use super::{Call, Card, DisputeStatus, Platform, currency};
 use crate::error::{ApiError, ApiResult};
-use crate::params::Metadata;
+use crate::params::{Metadata, Params};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -32,7 +33,41 @@ pub(super) struct PaymentIntent {
     latest_charge: Option<String>,
     cancellation_reason: Option<String>,
     transfer_group: Option<String>,
+    #[serde(flatten)]
+    details: ChargeDetails,
     internal: IntentState,
+}
+
+/// What the cardholder's bank is told about a charge.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct ChargeDetails {
+    shipping: Option<Value>,
+    statement_descriptor_suffix: Option<String>,
+}
+
+impl ChargeDetails {
+    /// `full_name` gives the parameter's name for a field of the intent.
+    pub(super) fn parse(params: &Params, full_name: impl Fn(&str) -> String) -> ApiResult<ChargeDetails> {
+        let (shipping, suffix) = (full_name("shipping"), full_name("statement_descriptor_suffix"));
+        let mut details = ChargeDetails {
+            shipping: None,
+            statement_descriptor_suffix: params.owned(&suffix),
+        };
+        let is_allowed = |letter: char| letter.is_ascii() && !r#"<>\'"*"#.contains(letter);
+        let is_valid = |text: &str| {
+            text.len() <= 22 && text.chars().all(is_allowed) && text.contains(|it: char| it.is_ascii_alphabetic())
+        };
+        if !params.get(&suffix).is_none_or(is_valid) {
+            return Err(ApiError::invalid("The statement descriptor is invalid.").param(&suffix));
+        }
+        if params.has_nested(&shipping) {
+            let name = params.required(&format!("{shipping}[name]"))?;
+            params.required(&format!("{shipping}[address][line1]"))?;
+            details.shipping =
+                Some(json!({"name": name, "address": params.metadata(&format!("{shipping}[address]"))?}));
+        }
+        Ok(details)
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -41,11 +76,17 @@ struct IntentState {
 }
 
 impl PaymentIntent {
-    pub(super) fn for_checkout(amount: u64, currency: String, customer: Option<String>) -> PaymentIntent {
+    pub(super) fn for_checkout(
+        amount: u64,
+        currency: String,
+        customer: Option<String>,
+        details: ChargeDetails,
+    ) -> PaymentIntent {
         PaymentIntent {
             amount,
             currency,
             customer,
+            details,
             internal: IntentState {
                 belongs_to_checkout: true,
             },
@@ -73,6 +114,7 @@ pub(super) struct Charge {
     /// The sum of the transfers from this charge, less their reversals.
     pub(super) amount_transferred: u64,
     pub(super) transfer_group: Option<String>,
+    balance_transaction: Option<String>,
 }
 
 impl Resource for Charge {
@@ -89,6 +131,7 @@ impl Platform {
             customer: self.customer_param(call)?,
             description: params.owned("description"),
             transfer_group: params.owned("transfer_group"),
+            details: ChargeDetails::parse(params, str::to_owned)?,
             ..PaymentIntent::default()
         };
         currency::check_charge(fields.amount, &fields.currency)?;
@@ -115,12 +158,48 @@ impl Platform {
     }
 
     pub(super) fn get_intent(&mut self, call: &Call) -> ApiResult {
-        Ok(self.intents.get(&call.id)?.to_json())
+        let expands = call
+            .params
+            .expands(["latest_charge.balance_transaction", "latest_charge.refunds"])?;
+        let mut intent = self.intents.get(&call.id)?.to_json();
+        self.expand_charge(&mut intent, expands)?;
+        Ok(intent)
+    }
+
+    fn expand_charge(&self, intent: &mut Value, [transaction, refunds]: [bool; 2]) -> ApiResult<()> {
+        let Some(id) = intent["latest_charge"].as_str().filter(|_| transaction || refunds) else {
+            return Ok(());
+        };
+        let charge = self.charges.get(id)?;
+        let mut expanded = charge.to_json();
+        if let Some(id) = charge.fields.balance_transaction.as_ref().filter(|_| transaction) {
+            expanded["balance_transaction"] = self.transactions.get(id)?.to_json();
+        }
+        if refunds {
+            let group = Some(charge.fields.payment_intent.as_str());
+            expanded["refunds"] = self.refunds.list("/v1/refunds", group, &Params::default())?;
+        }
+        intent["latest_charge"] = expanded;
+        Ok(())
+    }
+
+    pub(super) fn check_charges_enabled(&self) -> ApiResult<()> {
+        let error = || ApiError::invalid("Your account cannot currently make live charges.");
+        let is_enabled = self.settings.charges_enabled;
+        is_enabled
+            .then_some(())
+            .ok_or_else(|| error().code("testmode_charges_only"))
     }
 
     pub(super) fn list_intents(&mut self, call: &Call) -> ApiResult {
         let customer = call.params.get("customer");
-        self.intents.list("/v1/payment_intents", customer, &call.params)
+        let paths = ["data.latest_charge.balance_transaction", "data.latest_charge.refunds"];
+        let expands = call.params.expands(paths)?;
+        let mut list = self.intents.list("/v1/payment_intents", customer, &call.params)?;
+        for intent in list["data"].as_array_mut().into_iter().flatten() {
+            self.expand_charge(intent, expands)?;
+        }
+        Ok(list)
     }
 
     pub(super) fn confirm_intent(&mut self, call: &Call) -> ApiResult {
@@ -129,6 +208,7 @@ impl Platform {
 
     fn confirm(&mut self, id: &str, call: &Call) -> ApiResult {
         self.check_open(id, "confirm")?;
+        self.check_charges_enabled()?;
         let params = &call.params;
         let off_session = params.one_of("off_session", &["true", "false", "one_off", "recurring"])?;
         let cannot_wait =
@@ -165,8 +245,13 @@ impl Platform {
             amount_refunded: 0,
             amount_transferred: 0,
             transfer_group: intent.transfer_group.clone(),
+            balance_transaction: None,
         };
-        let charge = self.new_object(Metadata::new(), charge);
+        let mut charge = self.new_object(Metadata::new(), charge);
+        if charge.fields.paid {
+            let booked = self.book(Cause::Charge, &charge.id, &charge.fields.currency, charge.fields.amount);
+            charge.fields.balance_transaction = Some(booked);
+        }
         let intent = self.intents.get_mut(id)?;
         intent.fields.latest_charge = Some(self.charges.insert(charge).id.clone());
         let error = card_error(card);
@@ -182,8 +267,10 @@ impl Platform {
         intent.fields.amount_received = intent.fields.amount;
         let intent = intent.to_json();
         let intent = self.emit("payment_intent.succeeded", intent);
-        if card == Card::Disputed {
-            self.set_dispute(id, super::DisputeStatus::NeedsResponse)?;
+        match card {
+            Card::Disputed => self.set_dispute(id, DisputeStatus::NeedsResponse)?,
+            Card::Inquiry => self.set_dispute(id, DisputeStatus::WarningNeedsResponse)?,
+            _ => {}
         }
         Ok(intent)
     }
@@ -236,7 +323,7 @@ fn unexpected_state(message: String, intent: Value) -> ApiError {
 
 fn card_error(card: Card) -> Option<ApiError> {
     let (code, decline_code, message) = match card {
-        Card::Success | Card::Disputed => return None,
+        Card::Success | Card::Disputed | Card::Inquiry => return None,
         Card::Declined => ("card_declined", "generic_decline", "Your card was declined."),
         Card::Authentication => (
             "authentication_required",

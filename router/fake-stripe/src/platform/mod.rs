@@ -1,26 +1,32 @@
 //! One Stripe platform account: its objects and the rules of each endpoint. Reads no clock and does no I/O.
 
 mod accounts;
+mod actions;
 pub(crate) mod books;
 mod checkout;
 mod currency;
 mod customers;
-mod disputes;
 pub(crate) mod endpoints;
+mod events;
 mod intents;
-mod refunds;
+mod money;
+mod settings;
 mod table;
-mod transfers;
 
+pub use actions::Action;
 pub(crate) use checkout::CheckoutPage;
 pub use customers::Card;
-pub use disputes::DisputeStatus;
+pub use money::balance::BalanceTransaction;
+pub use money::disputes::DisputeStatus;
+pub use settings::{AccountSettings, AccountsApi};
 
 use crate::params::{Metadata, Params};
+use money::{disputes, refunds, transfers};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{RngCore as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
+use std::collections::BTreeMap;
 use table::{Object, Resource, Table};
 
 /// The only API version that the stand-in speaks.
@@ -31,11 +37,14 @@ pub(crate) struct Call {
     /// The id in the path. Empty if the path has none.
     pub(crate) id: String,
     pub(crate) params: Params,
+    /// The `Stripe-Account` header.
+    pub(crate) account: Option<String>,
     /// Makes the bank treat any card like this one.
     pub(crate) card_override: Option<Card>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Platform {
     customers: Table<customers::Customer>,
     payment_methods: Table<customers::PaymentMethod>,
@@ -49,7 +58,15 @@ pub(crate) struct Platform {
     disputes: Table<disputes::Dispute>,
     accounts: Table<accounts::Account>,
     account_links: Table<accounts::AccountLink>,
+    fraud_warnings: Table<disputes::FraudWarning>,
+    transactions: Table<BalanceTransaction>,
+    events: Table<events::Event>,
+    /// By account and currency.
+    connected_balances: BTreeMap<String, BTreeMap<String, i64>>,
     ids_issued: u64,
+    ids_issued_off_sequence: u64,
+    #[serde(skip)]
+    pub(crate) settings: AccountSettings,
     #[serde(skip)]
     pub(crate) seed: u64,
     /// The start of every hosted page's URL.
@@ -60,7 +77,7 @@ pub(crate) struct Platform {
     #[serde(skip)]
     now_s: u64,
     #[serde(skip)]
-    events: Vec<Value>,
+    unsent_events: Vec<Value>,
 }
 
 impl Platform {
@@ -68,15 +85,15 @@ impl Platform {
         self.now_s = now_ms / 1000;
     }
 
-    pub(crate) fn take_events(&mut self) -> Vec<Value> {
-        std::mem::take(&mut self.events)
+    /// Like Stripe's, ids do not sort by age.
+    fn id(&self, prefix: &str, number: u64) -> String {
+        let bits = SplitMix64::seed_from_u64(self.seed.rotate_left(32) ^ number).next_u64();
+        format!("{prefix}_{bits:016x}")
     }
 
-    /// Like Stripe's, ids do not sort by age.
     fn new_id(&mut self, prefix: &str) -> String {
         self.ids_issued += 1;
-        let bits = SplitMix64::seed_from_u64(self.seed.rotate_left(32) ^ self.ids_issued).next_u64();
-        format!("{prefix}_{bits:016x}")
+        self.id(prefix, self.ids_issued)
     }
 
     fn new_object<T: Resource>(&mut self, metadata: Metadata, fields: T) -> Object<T> {
@@ -88,22 +105,15 @@ impl Platform {
         }
     }
 
-    /// Records an event with the object as it is now, and returns the object.
-    fn emit(&mut self, event_type: &str, object: Value) -> Value {
-        let mut event = json!({
-            "id": self.new_id("evt"),
-            "object": "event",
-            "api_version": API_VERSION,
-            "created": self.now_s,
-            "livemode": false,
-            "pending_webhooks": 1,
-            "type": event_type,
-            "data": {"object": object},
-        });
-        if object["object"] == "account" {
-            event["account"] = object["id"].clone();
+    /// Takes the id from a second sequence. The compatibility guard replays recorded requests and expects the recorded
+    /// ids, so a side effect that is added to one of those requests must not advance the first.
+    fn new_object_off_sequence<T: Resource>(&mut self, metadata: Metadata, fields: T) -> Object<T> {
+        self.ids_issued_off_sequence += 1;
+        Object {
+            id: self.id(T::ID_PREFIX, !self.ids_issued_off_sequence),
+            created: self.now_s,
+            metadata,
+            fields,
         }
-        self.events.push(event);
-        object
     }
 }

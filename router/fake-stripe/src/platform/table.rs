@@ -96,6 +96,17 @@ impl<T: Resource> Table<T> {
 
     /// One page of a list, newest first.
     pub(super) fn list(&self, url: &str, group: Option<&str>, params: &Params) -> ApiResult {
+        self.list_where(url, group, params, |_| true)
+    }
+
+    /// One page of the objects that pass a filter.
+    pub(super) fn list_where(
+        &self,
+        url: &str,
+        group: Option<&str>,
+        params: &Params,
+        filter: impl Fn(&T) -> bool,
+    ) -> ApiResult {
         let limit = params.positive("limit")?.unwrap_or(PAGE_DEFAULT).min(PAGE_MAX) as usize;
         let end = match params.get("starting_after") {
             Some(id) => self.row(id).map_err(|error| error.param("starting_after"))?,
@@ -110,7 +121,8 @@ impl<T: Resource> Table<T> {
         };
         let older = rows.into_iter().rev().filter(|row| *row < end);
         let mut matches = older.map(|row| &self.rows[row]).filter(|object| {
-            earliest.is_none_or(|time| object.created >= time)
+            filter(&object.fields)
+                && earliest.is_none_or(|time| object.created >= time)
                 && before.is_none_or(|time| object.created < time)
                 && latest.is_none_or(|time| object.created <= time)
         });

@@ -21,10 +21,16 @@ pub(super) async fn handle(
     body: Bytes,
 ) -> Response {
     let header = |name: &str| Some(headers.get(name)?.to_str().ok()?.to_owned());
+    let params = if method == Method::POST && uri.path().starts_with("/v2/") {
+        Params::from_json(&body)
+    } else {
+        Params::parse(&[uri.query().unwrap_or_default().as_bytes(), b"&", &body].concat())
+    };
     let request = Request {
         method: method.to_string(),
         path: uri.path().to_owned(),
-        params: Params::parse(&[uri.query().unwrap_or_default().as_bytes(), b"&", &body].concat()),
+        params,
+        account: header("stripe-account"),
         api_key: header("authorization").as_deref().and_then(api_key),
         version: header("stripe-version"),
         idempotency_key: header("idempotency-key"),

@@ -2,8 +2,8 @@
 
 use super::shared::Shared;
 use crate::faults::{Fault, Faults};
-use crate::platform::DisputeStatus;
 use crate::platform::books::Books;
+use crate::platform::{AccountSettings, Action, DisputeStatus};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
@@ -16,6 +16,8 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/control/faults", put(set_faults))
         .route("/control/inject", post(inject))
         .route("/control/expire-keys", post(expire_keys))
+        .route("/control/account", put(set_account))
+        .route("/control/actions", post(perform))
         .route("/control/disputes", post(set_dispute))
         .route("/control/webhook-urls", put(set_webhook_urls))
 }
@@ -54,6 +56,20 @@ async fn set_dispute(
 ) -> Result<(), (StatusCode, String)> {
     let result = shared.update(|platform| platform.set_dispute(&change.payment_intent, change.status));
     result.map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))
+}
+
+async fn set_account(State(shared): State<Shared>, Json(settings): Json<AccountSettings>) {
+    shared.update(|platform| platform.settings = settings);
+}
+
+async fn perform(
+    State(shared): State<Shared>,
+    Json(action): Json<Action>,
+) -> Result<Json<String>, (StatusCode, String)> {
+    let result = shared.update(|platform| platform.perform(action));
+    result
+        .map(Json)
+        .map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))
 }
 
 async fn set_webhook_urls(State(shared): State<Shared>, Json(urls): Json<Vec<String>>) {

@@ -10,7 +10,7 @@ use crate::error::ApiError;
 use crate::faults::{Fault, Faults};
 use crate::gateway::Gateway;
 use crate::platform::books::Books;
-use crate::platform::{Card, DisputeStatus, Platform};
+use crate::platform::{AccountSettings, Action, Card, DisputeStatus, Platform};
 use crate::webhooks::SignedWebhook;
 use anyhow::Context as _;
 use axum::serve::ListenerExt as _;
@@ -31,6 +31,8 @@ pub struct Options {
     pub webhook_urls: Vec<String>,
     /// The secret that signs webhooks.
     pub webhook_secret: String,
+    /// How the platform's account is set up.
+    pub account: AccountSettings,
     /// A [`FakeStripe::snapshot`] to continue from.
     pub snapshot: Option<String>,
 }
@@ -43,6 +45,7 @@ impl Default for Options {
             secret_key: None,
             webhook_urls: Vec::new(),
             webhook_secret: crate::webhooks::WEBHOOK_SECRET.into(),
+            account: AccountSettings::default(),
             snapshot: None,
         }
     }
@@ -67,6 +70,7 @@ impl FakeStripe {
             None => Platform::default(),
         };
         platform.seed = options.seed;
+        platform.settings = options.account;
         platform.base_url.clone_from(&url);
         platform.webhook_urls = options.webhook_urls;
         let shared = Shared::new(Gateway::new(platform, options.seed, options.secret_key));
@@ -123,9 +127,27 @@ impl FakeStripe {
     }
 
     /// Enters a card on a Checkout page. Returns the URL to which the browser would go.
+    ///
+    /// Each customer has cards of their own, so two customers never get the same fingerprint in this way.
     pub fn submit_page(&self, url: &str, card: Card) -> Result<String, ApiError> {
         self.shared
-            .update(|platform| platform.submit_card(last_segment(url), card))
+            .update(|platform| platform.submit_card(last_segment(url), card, None))
+    }
+
+    /// The same for the card with this number, which has one fingerprint whoever enters it.
+    pub fn submit_page_with_number(&self, url: &str, card: Card, number: u64) -> Result<String, ApiError> {
+        self.shared
+            .update(|platform| platform.submit_card(last_segment(url), card, Some(number)))
+    }
+
+    /// Changes how the platform's account is set up.
+    pub fn change_account(&self, change: impl FnOnce(&mut AccountSettings)) {
+        self.shared.update(|platform| change(&mut platform.settings));
+    }
+
+    /// Acts as a bank, a seller or the operator. Returns the id of the object that is created or changed.
+    pub fn perform(&self, action: Action) -> Result<String, ApiError> {
+        self.shared.update(|platform| platform.perform(action))
     }
 
     /// Completes an onboarding page. Returns the URL to which the browser would go.
@@ -134,7 +156,7 @@ impl FakeStripe {
             .update(|platform| platform.complete_onboarding(last_segment(url)))
     }
 
-    /// Opens the dispute of a PaymentIntent that has succeeded, or decides it.
+    /// Opens an inquiry or a chargeback over the unrefunded part of a charge, or escalates or decides the open one.
     pub fn set_dispute(&self, payment_intent: &str, status: DisputeStatus) -> Result<(), ApiError> {
         self.shared
             .update(|platform| platform.set_dispute(payment_intent, status))

@@ -1,4 +1,5 @@
-//! The hosted pages: save a card, pay, and onboard. Each has one button per outcome, and no field for a card number.
+//! The hosted pages: save a card, pay, onboard, and a seller's dashboard.
+//! Each has one button per outcome, and no field for a card number.
 
 use super::shared::Shared;
 use crate::error::{ApiError, ApiResult};
@@ -25,6 +26,7 @@ pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/pay/{id}", get(show_checkout).post(submit_checkout))
         .route("/onboard/{id}", get(show_onboarding).post(submit_onboarding))
+        .route("/dashboard/{id}", get(show_dashboard))
 }
 
 async fn show_checkout(State(shared): State<Shared>, Path(id): Path<String>) -> Response {
@@ -35,13 +37,16 @@ async fn show_checkout(State(shared): State<Shared>, Path(id): Path<String>) -> 
 #[derive(Deserialize)]
 struct CardForm {
     card: Card,
+    /// As in `FakeStripe::submit_page_with_number`. The page has no field for it.
+    number: Option<u64>,
 }
 
 async fn submit_checkout(State(shared): State<Shared>, Path(id): Path<String>, Form(form): Form<CardForm>) -> Response {
-    let response: ApiResult<Response> = shared.update(|platform| match platform.submit_card(&id, form.card) {
-        Ok(url) => Ok(Redirect::to(&url).into_response()),
-        Err(error) => Ok(checkout(&platform.checkout_page(&id)?, Some(&error))),
-    });
+    let response: ApiResult<Response> =
+        shared.update(|platform| match platform.submit_card(&id, form.card, form.number) {
+            Ok(url) => Ok(Redirect::to(&url).into_response()),
+            Err(error) => Ok(checkout(&platform.checkout_page(&id)?, Some(&error))),
+        });
     response.unwrap_or_else(not_found)
 }
 
@@ -58,6 +63,13 @@ async fn show_onboarding(State(shared): State<Shared>, Path(id): Path<String>) -
 async fn submit_onboarding(State(shared): State<Shared>, Path(id): Path<String>) -> Response {
     let url = shared.update(|platform| platform.complete_onboarding(&id));
     url.map_or_else(not_found, |url| Redirect::to(&url).into_response())
+}
+
+async fn show_dashboard(State(shared): State<Shared>, Path(id): Path<String>) -> Response {
+    match shared.update(|platform| platform.describe_balance(&id)) {
+        Ok(balance) => document(200, "Your payouts", &format!("<p>Balance: {}</p>", escape(&balance))),
+        Err(error) => not_found(error),
+    }
 }
 
 fn checkout(page: &CheckoutPage, error: Option<&ApiError>) -> Response {

@@ -1,6 +1,7 @@
 //! Tests of the stand-in. All but `server` call the gateway directly, with a clock of their own.
 
 mod faults;
+mod money;
 mod rules;
 mod server;
 
@@ -28,6 +29,7 @@ fn request(line: &str, key: Option<&str>) -> Request {
         path: words.next().unwrap().into(),
         params: Params::parse(words.next().unwrap_or_default().as_bytes()),
         api_key: Some(crate::SECRET_KEY.into()),
+        account: None,
         version: Some(crate::API_VERSION.into()),
         idempotency_key: key.map(str::to_owned),
     }

@@ -137,7 +137,7 @@ fn transfers_need_an_onboarded_account_and_stay_within_the_charge() {
         (booked.transfers.len(), booked.transfers[0].reversals[0].amount),
         (2, 100)
     );
-    assert_eq!(stripe.ok("GET /v1/balance")["pending"][0]["amount"], 300);
+    assert_eq!(stripe.gateway.books().balance["usd"], 300 - 59, "less the fee");
 }
 
 #[test]
@@ -167,15 +167,17 @@ fn a_payment_page_survives_a_decline_and_is_paid_once() {
     let session = stripe.ok(&format!("POST /v1/checkout/sessions {PAYMENT_PAGE}"));
     assert!(session["payment_intent"].is_null() && session.get("internal").is_none());
     let id = text(&session["id"]);
-    assert!(stripe.update(|it| it.submit_card(&id, Card::Declined)).is_err());
+    assert!(stripe.update(|it| it.submit_card(&id, Card::Declined, None)).is_err());
     let intent = text(&stripe.ok(&format!("GET /v1/checkout/sessions/{id}"))["payment_intent"]);
     stripe.refused(
         &format!("POST /v1/payment_intents/{intent}/cancel"),
         400,
         "created by Checkout",
     );
-    stripe.update(|it| it.submit_card(&id, Card::Authentication)).unwrap();
-    assert!(stripe.update(|it| it.submit_card(&id, Card::Success)).is_err());
+    stripe
+        .update(|it| it.submit_card(&id, Card::Authentication, None))
+        .unwrap();
+    assert!(stripe.update(|it| it.submit_card(&id, Card::Success, None)).is_err());
     stripe.refused(&format!("POST /v1/checkout/sessions/{id}/expire"), 400, "`open`");
     let charges = stripe.gateway.books().charges;
     assert_eq!((charges.len(), charges[0].metadata["on"].as_str()), (1, "intent"));
@@ -186,9 +188,13 @@ fn an_expired_page_takes_no_payment() {
     let mut stripe = Fixture::new();
     let [closed, old] = [(); 2].map(|()| text(&stripe.ok(&format!("POST /v1/checkout/sessions {PAYMENT_PAGE}"))["id"]));
     stripe.ok(&format!("POST /v1/checkout/sessions/{closed}/expire"));
-    assert!(stripe.update(|it| it.submit_card(&closed, Card::Success)).is_err());
+    assert!(
+        stripe
+            .update(|it| it.submit_card(&closed, Card::Success, None))
+            .is_err()
+    );
     stripe.now_ms += 24 * 3_600_000;
-    assert!(stripe.update(|it| it.submit_card(&old, Card::Success)).is_err());
+    assert!(stripe.update(|it| it.submit_card(&old, Card::Success, None)).is_err());
     assert_eq!(
         stripe.ok(&format!("GET /v1/checkout/sessions/{old}"))["status"],
         "expired"
@@ -203,7 +209,7 @@ fn a_saved_card_serves_only_its_customer_until_it_is_detached() {
         "POST /v1/checkout/sessions mode=setup&payment_method_types[0]=card&customer={customer}&success_url=http://a"
     ));
     stripe
-        .update(|it| it.submit_card(&text(&session["id"]), Card::Success))
+        .update(|it| it.submit_card(&text(&session["id"]), Card::Success, None))
         .unwrap();
     let card = text(&stripe.ok(&format!("GET /v1/setup_intents/{}", text(&session["setup_intent"])))["payment_method"]);
     let create = format!("POST /v1/payment_intents amount=500&currency=usd&payment_method={card}");

@@ -1,18 +1,25 @@
 //! Refunds. They cannot exceed the charge, but a transfer does not limit them: the platform's balance pays.
 
-use super::table::Resource;
-use super::{Call, Platform, currency};
+use super::balance::Cause;
 use crate::error::{ApiError, ApiResult};
+use crate::params::Metadata;
+use crate::platform::table::Resource;
+use crate::platform::{Call, Platform, currency};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Refund {
-    pub(super) amount: u64,
+pub(crate) struct Refund {
+    pub(crate) amount: u64,
     currency: String,
     charge: String,
     payment_intent: String,
-    reason: Option<String>,
     status: String,
+}
+
+impl Refund {
+    pub(crate) fn has_failed(&self) -> bool {
+        self.status == "failed"
+    }
 }
 
 impl Resource for Refund {
@@ -25,16 +32,15 @@ impl Resource for Refund {
 }
 
 impl Platform {
-    pub(super) fn create_refund(&mut self, call: &Call) -> ApiResult {
+    pub(crate) fn create_refund(&mut self, call: &Call) -> ApiResult {
         let params = &call.params;
         let (intent, amount) = (params.required("payment_intent")?, params.positive("amount")?);
-        let reason = params.one_of("reason", &["duplicate", "fraudulent", "requested_by_customer"])?;
-        let metadata = params.metadata("metadata")?;
+        self.refund(intent, amount, params.metadata("metadata")?)
+    }
+
+    pub(crate) fn refund(&mut self, intent: &str, amount: Option<u64>, metadata: Metadata) -> ApiResult {
         let id = self.successful_charge(intent)?;
-        if self
-            .dispute_status(intent)
-            .is_some_and(|status| status.blocks_refunds())
-        {
+        if self.disputes.in_group(intent).any(|it| it.fields.status.is_withdrawn()) {
             let message = format!("Charge {id} has been charged back; cannot issue a refund.");
             return Err(ApiError::invalid(message).code("charge_disputed"));
         }
@@ -56,15 +62,33 @@ impl Platform {
             currency: charge.currency.clone(),
             charge: id,
             payment_intent: intent.to_owned(),
-            reason: reason.map(str::to_owned),
             status: "succeeded".into(),
         };
         let refund = self.new_object(metadata, refund);
+        self.book(Cause::Refund, &refund.id, &refund.fields.currency, amount);
         let refund = self.refunds.insert(refund).to_json();
+        if amount == left {
+            self.close_inquiry(intent)?;
+        }
         Ok(self.emit("refund.created", refund))
     }
 
-    pub(super) fn list_refunds(&mut self, call: &Call) -> ApiResult {
+    /// The cardholder's bank returns a refund, which can happen weeks after it has succeeded.
+    pub(crate) fn fail_refund(&mut self, id: &str) -> ApiResult<()> {
+        let refund = self.refunds.get_mut(id)?;
+        if refund.fields.has_failed() {
+            return Err(ApiError::invalid(format!("Refund {id} has already failed.")));
+        }
+        refund.fields.status = "failed".into();
+        let (amount, currency, object) = (refund.fields.amount, refund.fields.currency.clone(), refund.to_json());
+        self.charges.get_mut(&refund.fields.charge)?.fields.amount_refunded -= amount;
+        self.book(Cause::RefundFailure, id, &currency, amount);
+        self.emit_off_sequence("refund.updated", object.clone());
+        self.emit_off_sequence("refund.failed", object);
+        Ok(())
+    }
+
+    pub(crate) fn list_refunds(&mut self, call: &Call) -> ApiResult {
         let intent = call.params.get("payment_intent");
         self.refunds.list("/v1/refunds", intent, &call.params)
     }

@@ -1,0 +1,154 @@
+//! The platform's balance, which is the sum of its balance transactions, and the balances of connected accounts.
+
+use crate::error::{ApiError, ApiResult};
+use crate::params::Metadata;
+use crate::platform::table::Resource;
+use crate::platform::{Call, Platform};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// A change of the platform's balance. Amounts are in Stripe's smallest unit.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BalanceTransaction {
+    /// Stripe's type, such as `charge`, `transfer_refund` or `adjustment`.
+    pub r#type: String,
+    /// Stripe's category, such as `charge`, `transfer_reversal` or `dispute`.
+    pub reporting_category: String,
+    /// The id of the object that caused it.
+    pub source: String,
+    /// The currency, in lower case.
+    pub currency: String,
+    /// The change before the fee.
+    pub amount: i64,
+    /// Stripe's fee.
+    pub fee: i64,
+    /// The change after the fee.
+    pub net: i64,
+}
+
+impl Resource for BalanceTransaction {
+    const OBJECT: &str = "balance_transaction";
+    const ID_PREFIX: &str = "txn";
+
+    fn group(&self) -> Option<&str> {
+        Some(&self.source)
+    }
+}
+
+/// Why the balance changes.
+#[derive(Clone, Copy)]
+pub(crate) enum Cause {
+    Charge,
+    Refund,
+    RefundFailure,
+    Transfer,
+    Reversal,
+    Dispute,
+    DisputeWon,
+    BankPayout,
+    TopUp,
+}
+
+/// The fee for a dispute, which a win does not return.
+const DISPUTE_FEE: i64 = 1_500;
+
+impl Cause {
+    /// The type, the reporting category and the sign of the amount.
+    fn describe(self) -> (&'static str, &'static str, i64) {
+        match self {
+            Cause::Charge => ("charge", "charge", 1),
+            Cause::Refund => ("refund", "refund", -1),
+            Cause::RefundFailure => ("refund_failure", "refund_failure", 1),
+            Cause::Transfer => ("transfer", "transfer", -1),
+            Cause::Reversal => ("transfer_refund", "transfer_reversal", 1),
+            Cause::Dispute => ("adjustment", "dispute", -1),
+            Cause::DisputeWon => ("adjustment", "dispute_reversal", 1),
+            Cause::BankPayout => ("payout", "payout", -1),
+            Cause::TopUp => ("topup", "topup", 1),
+        }
+    }
+
+    /// A charge costs 2.9% plus 30, which a refund does not return.
+    fn fee(self, amount: i64) -> i64 {
+        match self {
+            Cause::Charge => (amount * 29 + 500) / 1_000 + 30,
+            Cause::Dispute => DISPUTE_FEE,
+            _ => 0,
+        }
+    }
+}
+
+impl Platform {
+    /// Changes the balance, and returns the transaction's id. Another currency is converted at par.
+    pub(crate) fn book(&mut self, cause: Cause, source: &str, currency: &str, amount: u64) -> String {
+        let (kind, category, sign) = cause.describe();
+        let (amount, fee) = (amount.cast_signed(), cause.fee(amount.cast_signed()));
+        let fields = BalanceTransaction {
+            r#type: kind.into(),
+            reporting_category: category.into(),
+            source: source.into(),
+            currency: self.settings.settlement_currency(currency).into(),
+            amount: sign * amount,
+            fee,
+            net: sign * amount - fee,
+        };
+        let transaction = self.new_object_off_sequence(Metadata::new(), fields);
+        self.transactions.insert(transaction).id.clone()
+    }
+
+    pub(crate) fn balance(&self) -> BTreeMap<String, i64> {
+        let mut sums = BTreeMap::new();
+        for transaction in self.transactions.iter() {
+            *sums.entry(transaction.fields.currency.clone()).or_default() += transaction.fields.net;
+        }
+        sums
+    }
+
+    pub(crate) fn check_available(&self, currency: &str, amount: u64) -> ApiResult<()> {
+        let balance = self.balance().get(currency).copied().unwrap_or_default();
+        if self.settings.funds_stay_pending || balance < amount.cast_signed() {
+            let error = ApiError::invalid("You have insufficient available funds in your Stripe account.");
+            return Err(error.code("balance_insufficient"));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn connected_balance(&mut self, account: &str, currency: &str) -> &mut i64 {
+        let balances = self.connected_balances.entry(account.into()).or_default();
+        balances.entry(currency.into()).or_default()
+    }
+
+    /// The seller's bank receives all that their account has.
+    pub(crate) fn withdraw(&mut self, account: &str) -> ApiResult<()> {
+        self.accounts.get(account)?;
+        let balances = self.connected_balances.entry(account.into()).or_default();
+        for balance in balances.values_mut() {
+            *balance = (*balance).min(0);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn get_balance(&mut self, call: &Call) -> ApiResult {
+        let sums = if let Some(account) = &call.account {
+            if self.accounts.get(account).is_err() {
+                let message = format!("The provided key does not have access to account '{account}'.");
+                return Err(ApiError::new(403, "invalid_request_error", message).code("account_invalid"));
+            }
+            self.connected_balances.get(account).cloned().unwrap_or_default()
+        } else {
+            let empty = self.settings.currencies.iter().map(|currency| (currency.clone(), 0));
+            empty.chain(self.balance()).collect()
+        };
+        let funds = |is_pending: bool| -> Vec<Value> {
+            let share = i64::from(is_pending == self.settings.funds_stay_pending);
+            let entry = |(currency, sum): (&String, &i64)| json!({"amount": sum * share, "currency": currency});
+            sums.iter().map(entry).collect()
+        };
+        Ok(json!({"object": "balance", "livemode": false, "available": funds(false), "pending": funds(true)}))
+    }
+
+    pub(crate) fn list_balance_transactions(&mut self, call: &Call) -> ApiResult {
+        self.transactions.list("/v1/balance_transactions", None, &call.params)
+    }
+}
