@@ -37,6 +37,15 @@ pub struct SaleTerms {
     pub additional_shipping_fee: u64,
     /// The operator's share of the price in hundredths of a percent, which the seller pays.
     pub commission_bps: u32,
+    /// The least commission, unless the price is lower.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_commission: Option<u64>,
+    /// The seller's fee for a payment through the provider, in hundredths of a percent of the price and the shipping.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub processing_bps: Option<u32>,
+    /// The fixed part of that fee, once for each payment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub processing_fixed: Option<u64>,
     /// Whether the terms are final, which they are from the lot's start.
     pub frozen: bool,
 }

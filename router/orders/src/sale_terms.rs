@@ -27,14 +27,17 @@ pub async fn of_lot(state: &OrdersState, view: &AuctionView) -> Result<SaleTerms
     let (terms, frozen) = state.sale_terms.get(&key, is_fresh, load).await?;
     Ok(SaleTerms {
         currency: view.definition.terms.currency.as_str().into(),
-        shipping_fee: terms.base_fee,
-        additional_shipping_fee: terms.additional_fee,
+        shipping_fee: terms.base_fee.get(),
+        additional_shipping_fee: terms.additional_fee.get(),
         commission_bps: terms.commission_bps,
+        min_commission: Some(terms.min_commission.get()).filter(|amount| *amount > 0),
+        processing_bps: Some(terms.processing_bps).filter(|bps| *bps > 0),
+        processing_fixed: Some(terms.processing_fixed.get()).filter(|amount| *amount > 0),
         frozen,
     })
 }
 
-/// Get a lot's shipping fees and commission.
+/// Get a lot's shipping fees, and the seller's commission and processing fee.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/sale-terms", tag = "orders", params(("id" = String, Path)),
     responses((status = 200, body = SaleTerms), Problems<404, 409, 429>))]
 pub(crate) async fn sale_terms(

@@ -83,9 +83,19 @@ impl SellerSettings {
 
     /// The terms of a lot that opens at `at_ms`.
     async fn site_terms_at(&self, cx: &Context, currency: Currency, at_ms: u64) -> Result<SaleTerms> {
+        let (own, rules) = (self.terms_at(cx, currency, at_ms), site::fee_rules(cx, at_ms).await?);
+        let amounts = rules.of(currency);
+        // Without a provider, the operator pays no processor, and a seller must not be shown such a fee.
+        let has_provider = !cx.ports.payments.is_direct();
+        let processing = amounts.filter(|_| has_provider);
         Ok(SaleTerms {
+            base_fee: rules.cap_shipping(currency, own.base_fee.get()).into(),
+            additional_fee: rules.cap_shipping(currency, own.additional_fee.get()).into(),
             commission_bps: site::commission_bps(cx, at_ms).await?,
-            ..self.terms_at(cx, currency, at_ms)
+            min_commission: amounts.map_or(0, |fees| fees.min_commission).into(),
+            processing_bps: if has_provider { rules.processing_bps } else { 0 },
+            processing_fixed: processing.map_or(0, |fees| fees.processing_fixed).into(),
+            ..own
         })
     }
 
@@ -96,10 +106,11 @@ impl SellerSettings {
         let rates = earlier.map_or(&self.shipping, |rates| &rates.shipping);
         let rate = rates.iter().find(|rate| rate.currency == currency);
         SaleTerms {
-            base_fee: rate.map_or(0, |rate| rate.fee),
-            additional_fee: rate.map_or(0, |rate| rate.additional_fee),
+            base_fee: rate.map_or(0, |rate| rate.fee).into(),
+            additional_fee: rate.map_or(0, |rate| rate.additional_fee).into(),
             commission_bps: cx.options.commission_bps,
             payout_delay_ms: cx.options.payout_delay_ms,
+            ..SaleTerms::default()
         }
     }
 }
@@ -152,8 +163,8 @@ impl RecordKind for FeeCap {
 /// A cap in another currency is void, because editing the currency discards the pre-bids.
 fn capped(mut terms: SaleTerms, cap: Option<FeeCap>, currency: Currency) -> SaleTerms {
     if let Some(FeeCap(cap)) = cap.filter(|cap| cap.0.currency == currency) {
-        terms.base_fee = terms.base_fee.min(cap.fee);
-        terms.additional_fee = terms.additional_fee.min(cap.additional_fee);
+        terms.base_fee = terms.base_fee.min(cap.fee.into());
+        terms.additional_fee = terms.additional_fee.min(cap.additional_fee.into());
     }
     terms
 }
@@ -184,11 +195,12 @@ impl Operation for CapFees {
             return Ok(());
         }
         let (settings, cap) = (SellerSettings::read(tx).await?, tx.get::<FeeCap>(name).await?);
-        let terms = capped(settings.terms_at(tx.context(), currency, u64::MAX), cap, currency);
+        let shown = settings.site_terms_at(tx.context(), currency, u64::MAX).await?;
+        let terms = capped(shown, cap, currency);
         let cap = FeeCap(ShippingRate {
             currency,
-            fee: terms.base_fee,
-            additional_fee: terms.additional_fee,
+            fee: terms.base_fee.get(),
+            additional_fee: terms.additional_fee.get(),
         });
         tx.put(name, &cap).await
     }
@@ -219,7 +231,10 @@ impl Operation for FreezeTerms {
         }
         let (cx, settings) = (tx.context(), SellerSettings::read(tx).await?);
         let terms = settings.site_terms_at(cx, self.currency, self.opened_ms).await?;
-        let terms = capped(terms, tx.get::<FeeCap>(name).await?, self.currency);
+        let terms = SaleTerms {
+            deadlines: crate::balances::deadlines(tx).await?,
+            ..capped(terms, tx.get::<FeeCap>(name).await?, self.currency)
+        };
         tx.delete::<FeeCap>(name).await?;
         tx.put(name, &terms).await?;
         Ok(terms)

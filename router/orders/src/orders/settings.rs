@@ -7,6 +7,7 @@ use commerce::{
     Context,
     orders::terms::{self, ReplaceSettings},
     processor::listing::check_shipping_rate,
+    site::{FeeRules, fee_rules},
 };
 use router_auth::{AuthUser, Caller};
 use router_core::{
@@ -49,6 +50,22 @@ pub struct SellerSettings {
     /// How to pay the seller directly, such as a bank account. Buyers see it after checkout.
     #[schema(max_length = 1000)]
     pub(crate) payment_instructions: String,
+    /// The rates that exceed the site's cap, with the fees that buyers pay instead. Absent if none does, and ignored in
+    /// a request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) capped_shipping: Option<Vec<ShippingRate>>,
+}
+
+impl ShippingRate {
+    /// The rate that buyers pay.
+    fn capped(&self, rules: &FeeRules) -> ShippingRate {
+        let cap = |fee| Currency::parse(&self.currency).map_or(fee, |currency| rules.cap_shipping(currency, fee));
+        ShippingRate {
+            currency: self.currency.clone(),
+            fee: cap(self.fee),
+            additional_fee: cap(self.additional_fee),
+        }
+    }
 }
 
 impl SellerSettings {
@@ -63,7 +80,17 @@ impl SellerSettings {
         Ok(SellerSettings {
             shipping: stored.shipping.iter().map(rate).collect(),
             payment_instructions: stored.payment_instructions,
+            capped_shipping: None,
         })
+    }
+
+    fn with_caps(self, rules: &FeeRules) -> SellerSettings {
+        let capped = self.shipping.iter().map(|rate| rate.capped(rules));
+        let lowered: Vec<_> = capped.filter(|rate| !self.shipping.contains(rate)).collect();
+        SellerSettings {
+            capped_shipping: (!lowered.is_empty()).then_some(lowered),
+            ..self
+        }
     }
 
     /// Rejects a currency that ISO 4217 does not list, unless the seller already has a rate in it.
@@ -107,10 +134,14 @@ pub(crate) async fn get_settings(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SellerSettings>, Problem> {
-    Ok(axum::Json(SellerSettings::of(&state.commerce, &user.id).await?))
+    let settings = SellerSettings::of(&state.commerce, &user.id).await?;
+    Ok(axum::Json(
+        settings.with_caps(&fee_rules(&state.commerce, u64::MAX).await?),
+    ))
 }
 
-/// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid.
+/// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. A
+/// rate above the site's cap is stored, and `capped_shipping` has what buyers pay.
 #[utoipa::path(put, path = "/api/v1/me/seller-settings", tag = "orders", request_body = SellerSettings,
     responses((status = 200, body = SellerSettings), Problems<401, 403, 422>))]
 pub(crate) async fn put_settings(
@@ -139,8 +170,9 @@ pub(crate) async fn put_settings(
     for rate in &replace.shipping {
         check_shipping_rate(&state.commerce, rate.currency, rate.fee, rate.additional_fee)?;
     }
+    let rules = fee_rules(&state.commerce, u64::MAX).await?;
     state.commerce.call(&replace).await?;
-    Ok(axum::Json(settings))
+    Ok(axum::Json(settings.with_caps(&rules)))
 }
 
 /// A seller's shipping rates.
@@ -149,7 +181,7 @@ pub(crate) struct ShippingRates {
     shipping: Vec<ShippingRate>,
 }
 
-/// Get a seller's shipping rates.
+/// Get a seller's shipping rates, within the site's caps.
 #[utoipa::path(get, path = "/api/v1/users/{id}/shipping", tag = "orders", params(("id" = String, Path)),
     responses((status = 200, body = ShippingRates), Problems<404, 429>))]
 pub(crate) async fn shipping_rates(
@@ -160,6 +192,8 @@ pub(crate) async fn shipping_rates(
 ) -> Result<axum::Json<ShippingRates>, Problem> {
     state.limits.check_read(peer, user.as_ref())?;
     let seller = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let shipping = SellerSettings::of(&state.commerce, &seller).await?.shipping;
+    let rules = fee_rules(&state.commerce, u64::MAX).await?;
+    let rates = SellerSettings::of(&state.commerce, &seller).await?.shipping;
+    let shipping = rates.iter().map(|rate| rate.capped(&rules)).collect();
     Ok(axum::Json(ShippingRates { shipping }))
 }

@@ -63,7 +63,7 @@ pub(crate) async fn get(
     Ok(axum::Json(LotDetails {
         auction: auction_body(&auctions.routes, &view),
         media,
-        shipping_fee: sale_terms.base_fee,
-        additional_shipping_fee: sale_terms.additional_fee,
+        shipping_fee: sale_terms.base_fee.get(),
+        additional_shipping_fee: sale_terms.additional_fee.get(),
     }))
 }

@@ -6,12 +6,13 @@
 //!   logo        the logo's upload and download       documents      the terms and the privacy policy
 //!   consents    who has accepted them                applications   applications to sell
 //!   gate        what selling requires                palette        readable colours from the accent
-//!   shell       the branded page, manifest and theme
+//!   shell       the branded page and its theme       fees           the fee rules
 //! ```
 
 pub mod applications;
 pub mod consents;
 pub(crate) mod documents;
+pub mod fees;
 pub(crate) mod logo;
 mod palette;
 pub(crate) mod settings;

@@ -2,6 +2,7 @@
 
 use super::{
     SiteState,
+    fees::{self, SiteFees},
     palette::Rgb,
     summary::{SellingMode, SiteCategory},
 };
@@ -50,6 +51,9 @@ pub(crate) struct SiteSettings {
     /// The operator's share of each price, in hundredths of a percent. `null` leaves it to `orders.commission_bps`.
     #[schema(maximum = 5_000)]
     commission_bps: Option<u32>,
+    /// A request without it keeps the rules, and a response lacks it if none is set. Needs cluster version 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fees: Option<SiteFees>,
     #[schema(max_items = 30)]
     categories: Vec<SiteCategory>,
     selling: SellingMode,
@@ -64,6 +68,7 @@ impl SiteSettings {
             accent: settings.accent.clone(),
             currencies: settings.currencies.iter().map(|code| code.as_str().into()).collect(),
             commission_bps: settings.commission_bps,
+            fees: (!site.fees.is_empty()).then(|| SiteFees::from(&site.fees)),
             categories: settings.categories.iter().map(SiteCategory::from).collect(),
             selling: settings.selling.into(),
         }
@@ -147,7 +152,8 @@ pub(crate) async fn get(
     Ok(axum::Json(SiteSettings::of(&site)))
 }
 
-/// Replace the site's settings. Lots that have opened keep their commission. For operators. Recorded in the audit log.
+/// Replace the site's settings. Lots that have opened keep their commission and fees. For operators. Recorded in the
+/// audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site", tag = "site", request_body = SiteSettings,
     responses((status = 200, body = SiteSettings), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(
@@ -157,6 +163,8 @@ pub(crate) async fn put(
 ) -> Result<axum::Json<SiteSettings>, Problem> {
     state.require_operator(&user)?;
     let settings = request.validate(&state.commerce)?;
+    let fees = request.fees.as_ref().map(|fees| fees.validate(&state.commerce));
+    let fees = fees.transpose()?;
     let commission = match settings.commission_bps {
         Some(bps) => format!("{bps} bps"),
         None => "as configured".into(),
@@ -165,9 +173,13 @@ pub(crate) async fn put(
         Selling::Open => "open",
         Selling::Approval => "by approval",
     };
-    let what = format!("site settings: commission {commission}, selling {selling}");
+    let mut what = format!("site settings: commission {commission}, selling {selling}");
+    if let Some(fees) = &fees {
+        what = format!("{what}, {}", fees::describe(fees));
+    }
     let edit = SiteEdit::Settings {
         settings,
+        fees,
         if_revision: request.revision,
     };
     let site = state.edit(&user, edit, &what).await?;

@@ -1,6 +1,7 @@
 //! The operator's site: settings, branding, documents and the approval of sellers.
 
 mod branding;
+mod fees;
 mod selling;
 mod settings;
 

@@ -1,13 +1,13 @@
 //! The site's replicated settings, and this node's copy of them. `crate::site` reads and changes them.
 
 use crate::records::{Erasure, Export, RecordKind, Retention};
-use auction::Currency;
+use auction::{Currency, Money};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Replaced commissions that are kept. A lot's terms are frozen within moments, so only the latest matter.
-const MAX_EARLIER_COMMISSIONS: usize = 16;
+/// Replaced commissions and fee rules that are kept. A lot's terms are frozen within moments, so only the latest matter.
+const MAX_EARLIER_RATES: usize = 16;
 
 /// The id, English name and Korean name of the categories of a new site.
 const DEFAULT_CATEGORIES: [(&str, &str, &str); 8] = [
@@ -77,6 +77,36 @@ impl Default for Settings {
     }
 }
 
+/// What the operator charges sellers beyond the commission's rate, and what sellers may charge for shipping.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FeeRules {
+    /// The processing fee's share of a payment through the provider, in hundredths of a percent.
+    pub processing_bps: u32,
+    /// At most one entry per currency.
+    pub currencies: Vec<CurrencyFees>,
+}
+
+impl FeeRules {
+    /// Whether no rule is set.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.processing_bps == 0 && self.currencies.is_empty()
+    }
+}
+
+/// The amounts of the fee rules in one currency, in minor units.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CurrencyFees {
+    /// The currency.
+    pub currency: Currency,
+    /// The least commission on a lot.
+    pub min_commission: Money,
+    /// The fixed part of the processing fee, for each payment.
+    pub processing_fixed: Money,
+    /// The highest shipping fee of a lot.
+    pub max_shipping: Option<Money>,
+}
+
 /// A legal document that the site hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -122,10 +152,16 @@ struct EarlierCommission {
     bps: Option<u32>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct EarlierFees {
+    until_ms: u64,
+    fees: FeeRules,
+}
+
 /// What every node knows about the site. The logo and the documents' texts are records of their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Site {
-    /// Increases with each change of `settings`.
+    /// Increases with each change of `settings` or `fees`.
     pub revision: u64,
     /// The settings.
     pub settings: Settings,
@@ -135,14 +171,25 @@ pub struct Site {
     pub documents: BTreeMap<Document, Publication>,
     /// Oldest first.
     earlier_commissions: Vec<EarlierCommission>,
+    /// The fee rules. Since format 2.
+    #[serde(default, skip_serializing_if = "FeeRules::is_empty")]
+    pub fees: FeeRules,
+    /// Oldest first. Since format 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_fees: Vec<EarlierFees>,
 }
 
 impl RecordKind for Site {
     const KIND: &'static str = "site";
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = 2;
     const EXPORT: Export = Export::Omitted("belongs to the site");
     const ERASURE: Erasure = Erasure::Keep("it holds no personal data");
     const RETENTION: Retention = Retention::Permanent;
+
+    /// Setting the first fee rule also starts their history.
+    fn format(&self) -> u32 {
+        if self.earlier_fees.is_empty() { 1 } else { 2 }
+    }
 }
 
 impl Site {
@@ -158,12 +205,25 @@ impl Site {
         earlier.map_or(self.settings.commission_bps, |earlier| earlier.bps)
     }
 
+    /// The fee rules that were set at `at_ms`.
+    pub(crate) fn fees_at(&self, at_ms: u64) -> &FeeRules {
+        let earlier = self.earlier_fees.iter().find(|earlier| at_ms < earlier.until_ms);
+        earlier.map_or(&self.fees, |earlier| &earlier.fees)
+    }
+
+    /// Replaces the fee rules, and remembers the old ones for lots that opened before `now_ms`.
+    pub(crate) fn replace_fees(&mut self, fees: FeeRules, now_ms: u64) {
+        let (earlier, fees) = (&mut self.earlier_fees, std::mem::replace(&mut self.fees, fees));
+        earlier.push(EarlierFees { until_ms: now_ms, fees });
+        earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_RATES));
+    }
+
     /// Replaces the settings, and remembers the old commission for lots that opened before `now_ms`.
     pub fn replace_settings(&mut self, settings: Settings, revision: u64, now_ms: u64) {
         let (earlier, bps) = (&mut self.earlier_commissions, self.settings.commission_bps);
         if bps != settings.commission_bps {
             earlier.push(EarlierCommission { until_ms: now_ms, bps });
-            earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_COMMISSIONS));
+            earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_RATES));
         }
         (self.settings, self.revision) = (settings, revision);
     }

@@ -1,6 +1,6 @@
 //! An operator's edits of the site, and the records that are too large for every node's copy: the logo and the texts.
 
-use super::{Document, LogoRef, Publication, Settings, Site, partition, require_upgrade};
+use super::{Document, FeeRules, LogoRef, Publication, Settings, Site, partition, require_upgrade};
 use crate::{
     context::{Context, Operation, Transaction},
     records::{Erasure, Export, RecordKind, Retention},
@@ -8,7 +8,10 @@ use crate::{
 };
 use async_trait::async_trait;
 use auction::Id;
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    BALANCES_VERSION,
+    error::{Error, Result},
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -70,6 +73,9 @@ pub enum SiteEdit {
     Settings {
         /// The new settings.
         settings: Settings,
+        /// The new fee rules. `None` keeps the present ones.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fees: Option<FeeRules>,
         /// The revision that they must replace.
         if_revision: Option<u64>,
     },
@@ -106,14 +112,11 @@ impl Operation for EditSite {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Site> {
         let mut site = tx.get::<Site>("").await?.unwrap_or_default();
         match &self.edit {
-            SiteEdit::Settings { settings, .. } if *settings == site.settings => {}
-            SiteEdit::Settings { settings, if_revision } => {
-                if if_revision.is_some_and(|revision| revision != site.revision) {
-                    return Err(Error::Stale("the settings have changed since they were read".into()));
-                }
-                let revision = tx.next_sequence().await?;
-                site.replace_settings(settings.clone(), revision, tx.now_ms());
-            }
+            SiteEdit::Settings {
+                settings,
+                fees,
+                if_revision,
+            } => replace_settings(tx, &mut site, settings, fees.as_ref(), *if_revision).await?,
             SiteEdit::Logo(new) => {
                 if let Some(old) = site.logo.take() {
                     tx.delete::<Logo>(&old.id).await?;
@@ -135,6 +138,28 @@ impl Operation for EditSite {
         tx.put("", &site).await?;
         Ok(site)
     }
+}
+
+async fn replace_settings(
+    tx: &mut Transaction<'_>,
+    site: &mut Site,
+    settings: &Settings,
+    fees: Option<&FeeRules>,
+    if_revision: Option<u64>,
+) -> Result<()> {
+    let new_fees = fees.filter(|fees| **fees != site.fees);
+    if *settings == site.settings && new_fees.is_none() {
+        return Ok(());
+    }
+    if if_revision.is_some_and(|revision| revision != site.revision) {
+        return Err(Error::Stale("the settings have changed since they were read".into()));
+    }
+    let revision = tx.next_sequence().await?;
+    site.replace_settings(settings.clone(), revision, tx.now_ms());
+    if let Some(fees) = new_fees {
+        site.replace_fees(fees.clone(), tx.now_ms());
+    }
+    Ok(())
 }
 
 async fn publish(
@@ -171,6 +196,11 @@ async fn publish(
 #[erased::boxed]
 pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
     require_upgrade(cx)?;
+    // This is checked here, because a leader of release 0.3.0 would drop the rules and report success.
+    let sets_fees = matches!(&edit, SiteEdit::Settings { fees: Some(fees), .. } if !fees.is_empty());
+    if sets_fees && cx.ports.cluster.version() < BALANCES_VERSION {
+        return Err(Error::NeedsVersion(BALANCES_VERSION));
+    }
     let operation = EditSite {
         partition: partition()?,
         edit,

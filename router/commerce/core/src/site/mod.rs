@@ -6,11 +6,15 @@
 pub mod applications;
 pub mod consents;
 mod edits;
+mod fees;
 #[cfg(test)]
 mod tests;
 
-pub use crate::context::site::{Category, Document, LogoRef, Publication, Selling, Settings, Site};
+pub use crate::context::site::{
+    Category, CurrencyFees, Document, FeeRules, LogoRef, Publication, Selling, Settings, Site,
+};
 pub use edits::{DocumentText, DocumentVersion, Logo, SiteEdit, document, edit, logo};
+pub use fees::fee_rules;
 
 use crate::{context::Context, ports::Consistency, registry::Registry};
 use auction::{Currency, Id, Reason};

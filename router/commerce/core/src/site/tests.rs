@@ -16,7 +16,12 @@ fn id(text: &str) -> Id {
 }
 
 async fn set(cx: &Context, settings: Settings, if_revision: Option<u64>) -> Result<Arc<Site>> {
-    edit(cx, SiteEdit::Settings { settings, if_revision }).await
+    let change = SiteEdit::Settings {
+        settings,
+        fees: None,
+        if_revision,
+    };
+    edit(cx, change).await
 }
 
 fn with_commission(commission_bps: Option<u32>) -> Settings {
@@ -89,6 +94,39 @@ async fn a_slow_read_does_not_undo_an_edit() {
     set(&cx, with_commission(Some(800)), None).await.unwrap();
     cx.site.store_read(Arc::default(), edit_count);
     assert_eq!(commission_bps(&cx, u64::MAX).await, Ok(800));
+}
+
+#[tokio::test(start_paused = true)]
+async fn fee_rules_need_version_7_and_a_lot_gets_those_of_its_opening() {
+    let cluster = MemoryCluster::at_version(6);
+    let cx = cluster.context();
+    let set_fees = |processing_bps| {
+        let currencies = Vec::new();
+        let change = SiteEdit::Settings {
+            settings: with_commission(Some(500)),
+            fees: Some(FeeRules {
+                processing_bps,
+                currencies,
+            }),
+            if_revision: None,
+        };
+        edit(&cx, change)
+    };
+    assert_eq!(set_fees(290).await, Err(Error::NeedsVersion(7)));
+    assert_eq!(set_fees(0).await.unwrap().format(), 1);
+    cluster.set_version(7);
+    let mut openings = Vec::new();
+    for bps in [290, 290, 350] {
+        openings.push(cx.now_ms());
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(set_fees(bps).await.unwrap().format(), 2);
+    }
+    // A client that does not know the rules keeps them.
+    set(&cx, with_commission(Some(800)), None).await.unwrap();
+    openings.push(cx.now_ms());
+    for (at_ms, expected) in openings.into_iter().zip([0, 290, 290, 350]) {
+        assert_eq!(fee_rules(&cx, at_ms).await.unwrap().processing_bps, expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -214,6 +252,12 @@ fn stored_formats_do_not_change() {
         r##"{"revision":1,"settings":{"name":"n","accent":"#0a8048","currencies":["KRW"],"commission_bps":5,"##,
         r#""categories":[{"id":"i","name":"n","name_ko":"k"}],"selling":"approval"},"logo":{"id":"l","size_px":192},"#,
         r#""documents":{"terms":{"version":3,"consent_version":2}},"earlier_commissions":[{"until_ms":1,"bps":null}]}"#
+    ));
+    assert_format::<Site>(concat!(
+        r#"{"revision":1,"settings":{"name":"n","accent":null,"currencies":[],"commission_bps":null,"categories":[],"#,
+        r#""selling":"open"},"logo":null,"documents":{},"earlier_commissions":[],"fees":{"processing_bps":290,"#,
+        r#""currencies":[{"currency":"USD","min_commission":50,"processing_fixed":30,"max_shipping":5000}]},"#,
+        r#""earlier_fees":[{"until_ms":1,"fees":{"processing_bps":0,"currencies":[]}}]}"#
     ));
     assert_format::<Logo>(r#"{"png":"AA=="}"#);
     assert_format::<DocumentVersion>(r#"{"text":{"en":"e","ko":"k"},"published_ms":1}"#);

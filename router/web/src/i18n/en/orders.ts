@@ -50,6 +50,8 @@ export const orders = {
     'A lot’s fees can’t go up once it has had a pre-bid.',
   'settings.fee': 'First item',
   'settings.additional_fee': 'Each additional item',
+  'settings.capped':
+    'This site caps shipping. Buyers pay {fee} for the first item and {additional} for each further one.',
   'settings.feeInvalid': 'Enter each fee as an amount in its currency.',
   'settings.addCurrency': 'Add a currency',
   'settings.remove': 'Remove the {currency} rate',

@@ -95,6 +95,9 @@ export const room = {
   'room.shipping.free': 'Free shipping',
   'room.shipping.combined': '{amount} instead if it ships with another lot that you win in this show.',
   'room.shipping.mayChange': 'The seller can still change this fee.',
+  'room.minCommission': 'The minimum commission is {amount}.',
+  'room.processing':
+    'You pay a processing fee of {fee} on each payment, including its shipping. A refund doesn’t return it.',
   'room.commission': 'You pay a {percent}% commission on the winning price.',
   'room.accountToBid': 'Sign in with an account to bid',
   'room.noGuests': 'This seller doesn’t accept bids from guests.',

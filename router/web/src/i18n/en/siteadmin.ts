@@ -11,6 +11,18 @@ export const siteadmin = {
   'siteadmin.commission': 'Commission (%)',
   'siteadmin.commission.hint':
     '0 to 50, for lots that start from now on. Leave empty to use the server’s configuration.',
+  'siteadmin.fees': 'Fee rules',
+  'siteadmin.fees.hint':
+    'For lots that start from now on. Sellers pay the fees, and buyers pay shipping up to the cap.',
+  'siteadmin.processing': 'Processing fee (%)',
+  'siteadmin.processing.hint':
+    '0 to 20, of the price and shipping. Only for payments through your payment provider. A refund doesn’t return it.',
+  'siteadmin.fees.min_commission': 'Minimum commission',
+  'siteadmin.fees.processing_fixed': 'Fixed fee per payment',
+  'siteadmin.fees.max_shipping': 'Shipping cap',
+  'siteadmin.fees.none': 'None',
+  'siteadmin.fees.add': 'Add amounts for a currency',
+  'siteadmin.fees.remove': 'Remove the amounts for {currency}',
   'siteadmin.selling': 'Who can sell',
   'siteadmin.selling.open': 'Anyone',
   'siteadmin.selling.open.hint': 'Every account can list lots and go live.',

@@ -51,6 +51,8 @@ export const orders: Record<keyof typeof english, string> = {
     '사전 입찰을 받은 상품의 배송비는 올릴 수 없어요.',
   'settings.fee': '기본 배송비',
   'settings.additional_fee': '추가 배송비',
+  'settings.capped':
+    '이 사이트에는 배송비 상한이 있어요. 구매자에게는 첫 상품 {fee}, 추가 상품마다 {additional}만 청구돼요.',
   'settings.feeInvalid': '배송비는 3,000처럼 숫자로 입력해 주세요.',
   'settings.addCurrency': '통화 추가',
   'settings.remove': '{currency} 배송비 삭제',

@@ -12,6 +12,18 @@ export const siteadmin: Record<keyof typeof english, string> = {
   'siteadmin.currencies.hint': 'KRW, USD처럼 세 글자 코드로 입력해요. 비워 두면 모든 통화를 허용해요.',
   'siteadmin.commission': '판매 수수료 (%)',
   'siteadmin.commission.hint': '0~50. 이후에 시작하는 경매부터 적용돼요. 비워 두면 서버 설정을 따라요.',
+  'siteadmin.fees': '수수료 규칙',
+  'siteadmin.fees.hint':
+    '이후에 시작하는 경매부터 적용돼요. 수수료는 판매자가 내고, 배송비는 상한까지만 구매자에게 청구돼요.',
+  'siteadmin.processing': '결제 수수료 (%)',
+  'siteadmin.processing.hint':
+    '0~20. 낙찰가와 배송비의 합계에 적용돼요. 결제 대행사를 통한 결제에만 부과되고, 환불해도 돌려주지 않아요.',
+  'siteadmin.fees.min_commission': '최소 판매 수수료',
+  'siteadmin.fees.processing_fixed': '결제 건당 수수료',
+  'siteadmin.fees.max_shipping': '배송비 상한',
+  'siteadmin.fees.none': '없음',
+  'siteadmin.fees.add': '통화별 금액 추가',
+  'siteadmin.fees.remove': '{currency} 금액 삭제',
   'siteadmin.selling': '판매 자격',
   'siteadmin.selling.open': '누구나',
   'siteadmin.selling.open.hint': '모든 계정이 상품을 등록하고 방송할 수 있어요.',

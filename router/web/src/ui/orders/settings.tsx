@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { parseMoney, plainMoney } from '../../core/money';
 import type { SellerSettings } from '../../core/order';
 import { unratedCurrencies } from '../../core/payments';
-import { lang, t } from '../../i18n';
+import { lang, money, t } from '../../i18n';
 import { saveSellerSettings } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
@@ -44,6 +44,12 @@ function toDrafts(settings: SellerSettings, inUse: readonly string[]): RateDraft
   return [...saved, ...missing.map((currency) => ({ currency, fee: '', additional_fee: '' }))];
 }
 
+/** What buyers pay instead of the rates that exceed the site's cap. */
+const capNotices = ({ capped_shipping: capped }: SellerSettings): string[] =>
+  (capped ?? []).map(({ currency, fee, additional_fee }) =>
+    t('settings.capped', { fee: money(fee, currency), additional: money(additional_fee, currency) }),
+  );
+
 /** `currencies` are those of the seller's lots. */
 export function SellerSettingsForm({
   settings,
@@ -72,8 +78,10 @@ export function SellerSettingsForm({
       additional_fee: parseFee(additional_fee, currency) ?? 0,
     }));
     run(async () => {
-      onSaved(await saveSellerSettings({ shipping, payment_instructions: instructions.trim() }));
-      toast(t('ui.saved'));
+      const saved = await saveSellerSettings({ shipping, payment_instructions: instructions.trim() });
+      onSaved(saved);
+      // The form may be in a dialog, which closes now.
+      toast(capNotices(saved)[0] ?? t('ui.saved'));
     });
   };
   return (
@@ -88,6 +96,11 @@ export function SellerSettingsForm({
             {t('setup.unrated', { currencies: unrated.join(', ') })}
           </p>
         )}
+        {capNotices(settings).map((notice) => (
+          <p key={notice} class="banner warn" data-testid="capped-shipping">
+            {notice}
+          </p>
+        ))}
         {rates.map((rate, index) => (
           <RateRow
             key={index}

@@ -1,16 +1,31 @@
-/** What a lot costs beyond its price: shipping for the buyer, and commission for the seller. Also how the winner pays. */
+/** What a lot costs beyond its price: shipping for the buyer, and fees for the seller. Also how the winner pays. */
 import type { VNode } from 'preact';
 import type { SaleTerms } from '../../core/order';
 import { money, t } from '../../i18n';
 import { usePaymentSetup } from '../../state/payments';
 
-type Terms = Pick<SaleTerms, 'currency' | 'shipping_fee' | 'additional_shipping_fee' | 'commission_bps' | 'frozen'>;
+/** What the seller pays for a sale, as sentences. */
+export function sellerFees(terms: SaleTerms): string[] {
+  const {
+    currency,
+    commission_bps: bps,
+    min_commission: minimum,
+    processing_bps: rate,
+    processing_fixed: fixed,
+  } = terms;
+  const fee = [rate && `${rate / 100}%`, fixed && money(fixed, currency)].filter(Boolean).join(' + ');
+  return [
+    bps > 0 ? t('room.commission', { percent: bps / 100 }) : '',
+    minimum ? t('room.minCommission', { amount: money(minimum, currency) }) : '',
+    fee && t('room.processing', { fee }),
+  ].filter(Boolean);
+}
 
-const shippingLabel = ({ shipping_fee: fee, currency }: Terms): string =>
+const shippingLabel = ({ shipping_fee: fee, currency }: SaleTerms): string =>
   fee === 0 ? t('room.shipping.free') : t('room.shipping.fee', { amount: money(fee, currency) });
 
 /** The line under a price. It keeps its height while it loads, so that the bid button does not move. */
-export function TermsLine({ terms }: { terms: Terms | undefined }): VNode {
+export function TermsLine({ terms }: { terms: SaleTerms | undefined }): VNode {
   const site = usePaymentSetup();
   const method = site?.takes_cards ? t('room.payBy.card') : site?.provider === 'direct' && t('room.payBy.direct');
   const parts = [terms && shippingLabel(terms), method].filter(Boolean);
@@ -26,13 +41,13 @@ export function SaleTermsSection({
   isInShow,
   isSeller,
 }: {
-  terms: Terms | undefined;
+  terms: SaleTerms | undefined;
   isInShow: boolean;
   isSeller: boolean;
 }): VNode | null {
   const site = usePaymentSetup();
   if (!terms) return null;
-  const { shipping_fee: fee, additional_shipping_fee: additional, commission_bps: commission } = terms;
+  const { shipping_fee: fee, additional_shipping_fee: additional } = terms;
   return (
     <section class="room-section" data-testid="sale-terms">
       <h2>{t('room.shipping')}</h2>
@@ -49,7 +64,7 @@ export function SaleTermsSection({
           </li>
         )}
         {site?.provider === 'direct' && <li>{t('room.pay.direct')}</li>}
-        {isSeller && commission > 0 && <li>{t('room.commission', { percent: commission / 100 })}</li>}
+        {isSeller && sellerFees(terms).map((line) => <li key={line}>{line}</li>)}
       </ul>
     </section>
   );

@@ -1,6 +1,7 @@
 /** The staff's tab for the site's settings, logo and documents. Auditors can only read it. */
 import type { ComponentChildren, InputHTMLAttributes, VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { type FeesDraft, parseFees, toFeesDraft } from '../../core/fees';
 import { parseAccent, parseCommission, parseCurrencies, withCategoryIds } from '../../core/site';
 import { t } from '../../i18n';
 import { isOperator } from '../../net/session';
@@ -13,6 +14,7 @@ import { toast } from '../kit/toast';
 import { applySite } from './apply';
 import { CategoryEditor, type CategoryRow } from './categories';
 import { DocumentPanel } from './documents';
+import { FeeEditor } from './fees';
 import { LogoPanel } from './logo';
 import '../../styles/site.css';
 
@@ -21,6 +23,8 @@ const DEFAULT_ACCENT = '#5b2bff';
 type TextField = 'name' | 'accent' | 'currencies' | 'commission';
 type Draft = Record<TextField, string> & {
   revision: number;
+  fees: FeesDraft;
+  hadFees: boolean;
   categories: CategoryRow[];
   selling: SiteSettings['selling'];
 };
@@ -31,6 +35,8 @@ const toDraft = (settings: SiteSettings): Draft => ({
   accent: settings.accent ?? '',
   currencies: settings.currencies.join(', '),
   commission: typeof settings.commission_bps === 'number' ? String(settings.commission_bps / 100) : '',
+  fees: toFeesDraft(settings.fees),
+  hadFees: settings.fees != null,
   categories: settings.categories.map((category) => ({ ...category, key: category.id })),
   selling: settings.selling,
 });
@@ -38,11 +44,13 @@ const toDraft = (settings: SiteSettings): Draft => ({
 /** `undefined` if a field is invalid. */
 function toSettings(draft: Draft): SiteSettings | undefined {
   const [accent, currencies] = [parseAccent(draft.accent), parseCurrencies(draft.currencies)];
-  const commission_bps = parseCommission(draft.commission);
-  if (accent === undefined || currencies === undefined || commission_bps === undefined) return undefined;
+  const [commission_bps, fees] = [parseCommission(draft.commission), parseFees(draft.fees)];
+  if (accent === undefined || currencies === undefined || commission_bps === undefined || !fees) return undefined;
   const categories = withCategoryIds(draft.categories).map(({ id, name, name_ko }) => ({ id, name, name_ko }));
   const { revision, name, selling } = draft;
-  return { revision, name, accent, currencies, commission_bps, categories, selling };
+  // A node of release 0.3.0 refuses the field, so it is sent only if there is a rule to set or to remove.
+  const hasFees = draft.hadFees || fees.processing_bps > 0 || fees.currencies.length > 0;
+  return { revision, name, accent, currencies, commission_bps, ...(hasFees && { fees }), categories, selling };
 }
 
 export function SiteTab(): VNode {
@@ -103,6 +111,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
         <Field {...field('currencies', parseCurrencies(draft.currencies))} autocapitalize="characters" />
         <Field {...field('commission', parseCommission(draft.commission))} inputMode="decimal" />
       </div>
+      <FeeEditor draft={draft.fees} showErrors={wasSubmitted} onChange={(fees) => setDraft({ ...draft, fees })} />
       <fieldset class="field">
         <legend>{t('siteadmin.selling')}</legend>
         {(['open', 'approval'] as const).map((selling) => (
@@ -123,9 +132,9 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
       </fieldset>
       <CategoryEditor rows={draft.categories} onChange={(categories) => setDraft({ ...draft, categories })} />
       <ErrorLine problem={problem} />
-      {problem?.code === 'invalid' && (
+      {(problem?.code === 'invalid' || problem?.detail?.includes('cluster version')) && (
         <p class="hint" lang="en">
-          {problem.detail}
+          {problem?.detail}
         </p>
       )}
       {wasSubmitted && !toSettings(draft) && (

@@ -13,6 +13,7 @@ import { Gavel, Pause, Play } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { personName } from '../log';
+import { sellerFees } from '../room/terms';
 import { durationLabel, ErrorBanner } from './fields';
 
 /** Lots up to this long are extended in smaller steps. */
@@ -137,12 +138,13 @@ interface PreparedLot {
   duration_ms: number;
 }
 
-/** Renders nothing on a site that takes no commission. */
+/** Renders nothing on a site that takes no fees. */
 export function Commission({ lot }: { lot: Pick<Auction, 'id' | 'phase'> }): VNode | null {
-  const bps = useSaleTerms(lot, 'seller')?.commission_bps;
-  return bps ? (
+  const terms = useSaleTerms(lot, 'seller');
+  const fees = terms && sellerFees(terms).join(' ');
+  return fees ? (
     <p class="hint" data-testid="commission">
-      {t('room.commission', { percent: bps / 100 })}
+      {fees}
     </p>
   ) : null;
 }
