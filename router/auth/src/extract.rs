@@ -92,7 +92,8 @@ impl<S: AsRef<Authorizer> + Send + Sync> FromRequestParts<S> for Bidder {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Bidder, Problem> {
-        Ok(Bidder(access_token(parts, state.as_ref())?.bidder()))
+        let authorizer: &Authorizer = state.as_ref();
+        Ok(Bidder(authorizer.tokens.bidder(&access_token(parts, authorizer)?)))
     }
 }
 

@@ -10,7 +10,8 @@
 //!   authenticate until they expire.
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - An `api_token` is not a JWT. It is looked up on each use, and is valid only in the admin API.
-//! - The `bidding` claim carries the holder's standing as a bidder. Releases without it ignore it.
+//! - The `bidding` claim carries the holder's standing as a bidder. Releases without it ignore it. A
+//!   [`StandingOverride`] corrects it for an account whose standing has just become worse.
 //! - No token can carry the `SYSTEM` right.
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
@@ -44,7 +45,7 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 pub use signing_key::JsonWebKeySet;
 use signing_key::SigningKey;
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 pub use stream_key::gateway_key;
 
 /// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
@@ -73,8 +74,8 @@ impl VerifiedToken {
         Rights(self.claimed.0 & Rights::MEMBER.and(Rights::BIDDER).0)
     }
 
-    /// The holder as the author of a bid.
-    pub fn bidder(&self) -> Actor {
+    /// The holder as the author of a bid, without any override.
+    fn bidder(&self) -> Actor {
         Actor {
             id: self.id.clone(),
             rights: self.bidding_rights().and(Rights(self.standing)),
@@ -196,6 +197,13 @@ impl Claims {
     }
 }
 
+/// The `auction::standing` bits that an account has gained and lost, whatever its tokens claim.
+#[derive(Clone, Copy, Debug)]
+pub struct StandingOverride {
+    pub added: u16,
+    pub removed: u16,
+}
+
 /// Signs and verifies tokens.
 pub struct Tokens {
     /// Replaced as a whole, so that a rotation also clears the cache of verified tokens.
@@ -203,6 +211,7 @@ pub struct Tokens {
     ttl_ms: u64,
     cache_capacity: usize,
     revocations: revocation::RevocationList,
+    standing_overrides: ArcSwap<HashMap<Id, StandingOverride>>,
 }
 
 /// The currently accepted keys.
@@ -223,6 +232,7 @@ impl Tokens {
             ttl_ms: options.token_ttl_ms,
             cache_capacity,
             revocations: revocation::RevocationList::default(),
+            standing_overrides: ArcSwap::default(),
         }
     }
 
@@ -289,6 +299,20 @@ impl Tokens {
     /// Replaces the guests whose tokens are all rejected.
     pub fn set_banned_guests(&self, guests: Vec<Id>) {
         self.revocations.set_banned(guests);
+    }
+
+    /// Replaces the overrides of accounts' standing.
+    pub fn set_standing_overrides(&self, overrides: HashMap<Id, StandingOverride>) {
+        self.standing_overrides.store(Arc::new(overrides));
+    }
+
+    /// A token's holder as the author of a bid.
+    pub fn bidder(&self, token: &VerifiedToken) -> Actor {
+        let mut actor = token.bidder();
+        if let Some(change) = self.standing_overrides.load().get(&token.id) {
+            actor.rights = Rights((actor.rights.0 | change.added) & !change.removed);
+        }
+        actor
     }
 
     /// The active revocations.

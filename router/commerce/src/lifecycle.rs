@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
+    bidders::card_links,
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
     ports::Consistency,
@@ -97,12 +98,13 @@ impl Job for AuctionOpened {
         // A restore can turn it back into a draft.
         if let Some(view) = view.filter(|view| !view.is_private()) {
             // Not `try_join`: one part's unavailable shard must not cancel the others.
-            let (observed, frozen, announced) = tokio::join!(
+            let (banned, observed, frozen, announced) = tokio::join!(
+                card_links::ban_from_auction(cx, &view.definition.seller, &view.id),
                 shows::observe_lot(cx, &view),
                 terms::of_lot(cx, &view),
                 announce_start(cx, &view)
             );
-            observed.and(frozen).and(announced)?;
+            banned.and(observed).and(frozen).and(announced)?;
         }
         Ok(JobOutcome::Done)
     }

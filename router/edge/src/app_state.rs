@@ -40,7 +40,7 @@ use router_live::{
         lists::{AuctionLists, MAX_CONCURRENT_PAGES},
         submit::CommandSubmitter,
     },
-    bidders_api::{BiddersState, guest_bans},
+    bidders_api::{BiddersState, guest_bans, restrictions},
     chat::service::ChatService,
     redis_sync::{self, RedisSync},
     room::Rooms,
@@ -172,6 +172,8 @@ pub(crate) struct Services {
 fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks: &Arc<Webhooks>) -> Commerce {
     let settings = commerce::Options {
         webhook_retry_ms: ports.webhooks.retry_ms,
+        new_bidder_limits: options.bidders.new_bidder_limits.clone(),
+        access_token_ttl_ms: options.access_token_ttl_ms,
         ..options.orders.clone()
     };
     let ports = commerce::ports::Ports {
@@ -390,7 +392,7 @@ impl AppState {
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
-            payments: wire!(PaymentsState from services(limits, commerce)),
+            payments: wire!(PaymentsState from services(limits, audit, commerce)),
             probe: wire!(DependencyProbe from services(providers);
                 store: ports.media_store.clone(), warnings: Mutex::default()),
             public_pages: public_pages_state(&search, &show_directory),
@@ -423,6 +425,8 @@ impl AppState {
         }
         let bans_interval = Duration::from_millis(services.options.intervals.guest_bans_poll_ms);
         erased::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
+        let restrictions_interval = Duration::from_millis(services.options.intervals.restrictions_poll_ms);
+        erased::spawn(restrictions::poll(Arc::downgrade(&self.bidders), restrictions_interval));
         let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
         erased::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
         erased::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));

@@ -1,5 +1,7 @@
 //! The operator's settings for commerce.
 
+use auction::{Currency, Money};
+
 const HOUR_MS: u64 = 3_600_000;
 
 /// Settings that every node of a cluster should share.
@@ -13,6 +15,10 @@ pub struct Options {
     pub payout_delay_ms: u64,
     /// How long a strike for an unpaid win counts.
     pub strike_lifetime_ms: u64,
+    /// The highest bid of a new bidder in each currency that has one. The edge copies it from its policy for bidders.
+    pub new_bidder_limits: Vec<(Currency, Money)>,
+    /// The lifetime of an account's access token. The edge copies it from its own options.
+    pub access_token_ttl_ms: u64,
     /// How long an address is kept after checkout.
     pub address_retention_ms: u64,
     /// The delay before the first retry of a webhook. Later ones are multiples of it.
@@ -28,6 +34,8 @@ impl Default for Options {
             commission_bps: 0,
             payout_delay_ms: 7 * 24 * HOUR_MS,
             strike_lifetime_ms: 90 * 24 * HOUR_MS,
+            new_bidder_limits: Vec::new(),
+            access_token_ttl_ms: HOUR_MS / 6,
             address_retention_ms: 180 * 24 * HOUR_MS,
             webhook_retry_ms: 5_000,
             upload_quota_bytes: 1 << 40,

@@ -22,6 +22,7 @@ pub mod handover;
 pub mod lists;
 pub mod migration;
 pub mod offers;
+pub mod outcomes;
 pub mod parcels;
 pub mod provider;
 pub mod records;
@@ -48,6 +49,7 @@ pub fn register(registry: &mut Registry) {
     lists::register(registry);
     migration::register(registry);
     offers::register(registry);
+    outcomes::register(registry);
     parcels::register(registry);
     provider::register(registry);
     records::register(registry);

@@ -6,6 +6,7 @@ use crate::processor;
 use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Phase, Rights};
 use commerce_core::{
+    bidders::card_links,
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
     ports::Consistency,
@@ -250,6 +251,7 @@ impl EraseUser {
         };
         status.write(tx).await?;
         tx.schedule(&ErasePurchases {})?;
+        card_links::unlink_later(tx).await?;
         processor::cleanup::erase_customer(tx).await
     }
 

@@ -130,7 +130,8 @@ pub(super) async fn outcomes_of_order<'a>(reader: &Reader<'a>, order: &Order) ->
     let mut events = lists::history(reader.cx, order).await?;
     // The history is read later, so it can name lines that were added meanwhile.
     events.retain(|event| event.lines.iter().all(|line| *line < order.lines.len()));
-    let all: Vec<RecordOutcome> = events.iter().flat_map(|event| outcomes(order, event)).collect();
+    let mut all: Vec<RecordOutcome> = events.iter().flat_map(|event| outcomes::outcomes(order, event)).collect();
+    all.extend(outcomes::credits(reader.cx, order, &events).await?);
     let (mut jobs, mut suspects) = (Vec::new(), Vec::new());
     for outcome in all {
         // Only an order's first payment and its first strike are stored.
@@ -202,14 +203,18 @@ pub(super) async fn paid_orders<'a>(reader: &Reader<'a>, bidder: &Id) -> Result<
     Ok(suspects)
 }
 
-/// Each strike is for a line of that bidder that was cancelled.
+/// Each strike is for a line of that bidder that was cancelled or charged back.
 pub(super) async fn strikes<'a>(reader: &Reader<'a>, bidder: &Id) -> Result<Vec<Suspect<'a>>> {
     let (cx, mut suspects) = (reader.cx, Vec::new());
     for strike in reader.get::<Strikes>(bidder, "").await?.unwrap_or_default().strikes {
         let order = reader.order(&strike.order.seller, strike.order.order).await?;
         let is_founded = order.is_some_and(|order| {
             let mut lines = order.lines.iter();
-            lines.any(|line| line.auction == strike.auction && line.buyer == *bidder && line.cancel_reason.is_some())
+            // A partial chargeback does not end the sale.
+            lines.any(|line| {
+                let is_unpaid = strike.is_chargeback || line.cancel_reason().is_some();
+                line.auction == strike.auction && line.buyer == *bidder && is_unpaid
+            })
         });
         if is_founded {
             continue;

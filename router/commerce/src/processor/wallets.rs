@@ -7,6 +7,7 @@ use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_cards
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
+    bidders,
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
     registry::Registry,
@@ -115,9 +116,11 @@ impl Operation for ChangeWallet {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Wallet> {
         let mut wallet = tx.get::<Wallet>("").await?.unwrap_or_default();
+        let old_card = wallet.card.clone();
         if let Some(unused) = wallet.apply(self.change.clone())? {
             cleanup::schedule(tx, unused)?;
         }
+        bidders::track_card(tx, old_card.as_ref(), wallet.card.as_ref()).await?;
         if let WalletChange::StartSetup { setup, .. } = &self.change {
             tx.schedule_at(&PollSetup(setup.clone()), next_poll_ms(setup.started_ms, tx.now_ms()))?;
         }

@@ -598,10 +598,11 @@ pub(crate) async fn bid(
         Some(verdict) => verdict,
         None => state.submitter.bid(command, trace_parent(&headers)).await?,
     };
-    if verdict.outcome.is_err() {
-        Err(Problem::from(&verdict))
-    } else {
-        Ok(axum::Json((&verdict).into()))
+    match verdict.outcome {
+        Ok(()) => Ok(axum::Json((&verdict).into())),
+        Err(auction::Reason::Suspended) => Err(Problem::from(&verdict)
+            .with_detail("GET /api/v1/me/bidding has the cause: an unpaid failed charge, strikes, or a shared card")),
+        Err(_) => Err(Problem::from(&verdict)),
     }
 }
 

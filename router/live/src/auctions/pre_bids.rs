@@ -78,6 +78,7 @@ pub(crate) async fn place(
     require_support(&state)?;
     let view = state.routes.read(&auction, Freshness::Linearizable).await?;
     Box::pin(check_show(&state, &view, &user.id)).await?;
+    Box::pin(check_card(&state, &view, &user.id)).await?;
     // The token has the bidder's standing, but only the account knows whether they may still bid.
     let actor = if user.rights.has(Rights::BIDDER) {
         bidder
@@ -144,6 +145,16 @@ async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> R
     let stage = state.routes.read(show.id.as_id(), Freshness::AtLeast(0)).await;
     let mut statuses = stage.iter().flat_map(|stage| &stage.bidders);
     if statuses.any(|(user, status)| user == bidder && matches!(status, ApprovalStatus::Banned { .. })) {
+        return Err(Problem::reason(Reason::Barred));
+    }
+    Ok(())
+}
+
+/// Refuses an account that shares a card with the seller. The lot bans it only when it opens, which keeps its pre-bid.
+async fn check_card(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<(), Problem> {
+    let seller = &view.definition.seller;
+    let linked = commerce::bidders::card_links::linked_accounts(&state.commerce, seller).await?;
+    if bidder != seller && linked.contains(bidder) {
         return Err(Problem::reason(Reason::Barred));
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Endpoints for the site's bidder levels, a bidder's standing and strikes, and bans of guests.
 
 pub mod guest_bans;
+pub mod restrictions;
 pub mod standing;
 
 use crate::auctions::AuctionsState;

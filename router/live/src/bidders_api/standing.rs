@@ -32,7 +32,7 @@ pub(crate) async fn rules(State(state): State<Arc<BiddersState>>) -> axum::Json<
     axum::Json(BiddingRules { bidder_levels })
 }
 
-/// A win that its bidder cancelled, or did not pay for in time.
+/// A win that its bidder did not pay for, or whose payment their bank took back.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Strike {
     auction: String,
@@ -40,12 +40,27 @@ pub(crate) struct Strike {
     at_ms: u64,
     /// When it stops counting.
     expires_ms: u64,
+    /// Present and true if it is for a lost chargeback.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    chargeback: Option<bool>,
+}
+
+/// What counts against a bidder because other accounts have saved the same card.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SharedCard {
+    /// The number of those accounts' strikes.
+    strikes: u64,
+    /// The bidder cannot bid with this card: one of the accounts is banned or has a failed charge, or there are ten.
+    blocked: bool,
+    /// For staff: the accounts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    accounts: Option<Vec<String>>,
 }
 
 /// A bidder's present standing. Their token has it from its next refresh.
 #[derive(Serialize, ToSchema)]
 pub struct BidderRecord {
-    /// Counted up to 50.
+    /// Counted up to 50, without very small, refunded and charged-back orders.
     paid_orders: u64,
     /// The paid orders that an account needs to be established.
     paid_orders_needed: u64,
@@ -56,6 +71,12 @@ pub struct BidderRecord {
     /// The end of the suspension in Unix milliseconds, if the bidder is suspended.
     #[serde(skip_serializing_if = "Option::is_none")]
     suspended_until_ms: Option<u64>,
+    /// The won lots whose charge has failed. The bidder cannot bid until each is paid or has ended. Absent if empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_charges: Option<Vec<String>>,
+    /// Present if the bidder's card counts against them. Staff get it for any shared card.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shared_card: Option<SharedCard>,
     /// For staff, about a guest: whether the guest is banned.
     #[serde(skip_serializing_if = "Option::is_none")]
     banned: Option<bool>,
@@ -65,24 +86,40 @@ impl BidderRecord {
     #[erased::boxed]
     pub async fn read(policy: &BidderPolicy, cx: &Context, user: &Id) -> Result<BidderRecord, Problem> {
         let history = standing::history(cx, user).await?;
+        Ok(BidderRecord::new(policy, user, &history, false))
+    }
+
+    fn new(policy: &BidderPolicy, user: &Id, history: &history::BidderHistory, is_for_staff: bool) -> BidderRecord {
         let strike = |strike: &history::Strike| Strike {
             auction: String::from(&strike.auction),
             at_ms: strike.at_ms,
             expires_ms: strike.expires_ms,
+            chargeback: strike.is_chargeback.then_some(true),
         };
-        Ok(BidderRecord {
+        let (card, failed) = (&history.shared_card, history.failed_charges.iter());
+        let failed: Vec<String> = failed.map(|win| String::from(&win.auction)).collect();
+        let counts = card.is_blocked || !card.strike_expiries_ms.is_empty();
+        let shared_card = (counts || is_for_staff && !card.accounts.is_empty()).then(|| SharedCard {
+            strikes: card.strike_expiries_ms.len() as u64,
+            blocked: card.is_blocked,
+            accounts: is_for_staff.then(|| card.accounts.iter().map(String::from).collect()),
+        });
+        BidderRecord {
             paid_orders: history.paid_orders as u64,
             paid_orders_needed: policy.paid_orders as u64,
-            established: standing::is_established(policy, user, &history),
+            established: standing::is_established(policy, user, history),
             strikes: history.strikes.iter().map(strike).collect(),
-            suspended_until_ms: standing::suspended_until_ms(policy, &history),
+            suspended_until_ms: standing::suspended_until_ms(policy, history),
+            failed_charges: (!failed.is_empty()).then_some(failed),
+            shared_card,
             banned: None,
-        })
+        }
     }
 
     pub(super) async fn for_staff(state: &BiddersState, user: &Id) -> Result<axum::Json<BidderRecord>, Problem> {
         let cx = &state.auctions.commerce;
-        let mut record = BidderRecord::read(&state.auctions.options.bidders, cx, user).await?;
+        let history = standing::history(cx, user).await?;
+        let mut record = BidderRecord::new(&state.auctions.options.bidders, user, &history, true);
         if is_guest(user) {
             record.banned = Some(guest_bans::list(cx).await?.contains(user));
         }

@@ -1,5 +1,6 @@
 //! Card payments, with the real Stripe client against the stand-in for Stripe.
 
+mod bidders;
 mod charges;
 mod flow;
 mod listing;

@@ -26,12 +26,12 @@ pub async fn history(cx: &Context, user: &Id) -> Result<BidderHistory, Error> {
 
 /// Whether a user is exempt from the limit for new bidders. A guest never is: their token outlasts any later strike.
 pub fn is_established(policy: &BidderPolicy, user: &Id, history: &BidderHistory) -> bool {
-    !is_guest(user) && history.strikes.is_empty() && history.paid_orders >= policy.paid_orders
+    !is_guest(user) && history.strike_expiries_ms().is_empty() && history.paid_orders >= policy.paid_orders
 }
 
 /// If a user is suspended: when enough of their strikes will have expired.
 pub fn suspended_until_ms(policy: &BidderPolicy, history: &BidderHistory) -> Option<u64> {
-    let mut expiries: Vec<u64> = history.strikes.iter().map(|strike| strike.expires_ms).collect();
+    let mut expiries = history.strike_expiries_ms();
     expiries.sort_unstable();
     expiries
         .into_iter()
@@ -56,7 +56,7 @@ pub async fn for_token(options: &Options, cx: &Context, user: &Id) -> u16 {
     };
     let record = async {
         let (policy, history) = (&options.bidders, history(cx, user).await?);
-        let is_suspended = suspended_until_ms(policy, &history).is_some();
+        let is_suspended = history.is_stopped() || suspended_until_ms(policy, &history).is_some();
         Ok(bit(is_established(policy, user, &history), standing::ESTABLISHED) | bit(is_suspended, standing::SUSPENDED))
     };
     let (readiness, record) = tokio::join!(or_none(options, user, readiness), or_none(options, user, record));

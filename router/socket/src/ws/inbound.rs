@@ -238,7 +238,7 @@ impl Session {
         self.state.limits.check_bid(&user.id)?;
         let max = self.state.options.socket_bids_max;
         let in_flight = InFlightGuard::begin(&self.replies.bids, max).ok_or_else(|| Problem::rate(1_000))?;
-        Ok((user.bidder(), in_flight))
+        Ok((self.state.tokens.bidder(user), in_flight))
     }
 
     /// Counts a reaction if the connection has joined the auction. Needs no authentication.

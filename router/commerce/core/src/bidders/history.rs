@@ -1,8 +1,15 @@
 //! A bidder's paid orders and strikes, in the bidder's partition.
 //!
-//! The commit that pays or abandons an order schedules [`RecordOutcome`]. Entries are keyed by order, so a repeated job
-//! adds nothing, and the lots of one order earn one strike. A cleared strike stays as a tombstone until it expires.
+//! The commit that changes an order schedules the jobs that write them. Entries are keyed by order, so a repeated job
+//! adds nothing, and the lots of one order earn one strike. Only a lot that was won after that strike earns another. A
+//! cleared strike stays as a tombstone until it expires.
 
+use super::{
+    QUEUE,
+    card_links::SharedCard,
+    failed_charges::{FailedCharge, FailedCharges},
+    is_enabled,
+};
 use crate::{
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
@@ -12,14 +19,16 @@ use crate::{
 };
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result},
+    ids::is_registered,
+};
 use futures_util::future::{try_join, try_join_all};
 use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize};
 
 /// Paid orders and strikes are each counted up to this number.
 pub const MAX_ENTRIES: usize = 50;
-const QUEUE: &str = "bidders";
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<PaidOrders>().kind::<Strikes>();
@@ -36,7 +45,7 @@ pub struct OrderKey {
     pub order: u64,
 }
 
-/// A win that its bidder cancelled, or did not pay for in time.
+/// A win that its bidder did not pay for, or whose payment their bank took back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Strike {
     /// The order.
@@ -48,6 +57,15 @@ pub struct Strike {
     /// When the strike stops counting.
     pub expires_ms: u64,
     is_cleared: bool,
+    /// It is for a lost chargeback. Since format 2.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_chargeback: bool,
+}
+
+impl Strike {
+    pub(super) fn counts_at(&self, now_ms: u64) -> bool {
+        !self.is_cleared && self.expires_ms > now_ms
+    }
 }
 
 /// The orders that count towards a bidder's level.
@@ -65,6 +83,21 @@ impl RecordKind for PaidOrders {
     const RETENTION: Retention = Retention::UntilDeleted;
 }
 
+impl PaidOrders {
+    /// Counts an order that changed at `at_ms` for the transaction's partition, or stops counting it.
+    pub async fn set(tx: &mut Transaction<'_>, order: &OrderKey, counts: bool, at_ms: u64) -> Result<()> {
+        let erased_ms = SellerStatus::read(tx).await?.erased_ms;
+        let mut paid = tx.get::<PaidOrders>("").await?.unwrap_or_default();
+        let is_erased = erased_ms.is_some_and(|erased_ms| erased_ms >= at_ms);
+        if paid.orders.contains(order) == counts || counts && (is_erased || paid.orders.len() >= MAX_ENTRIES) {
+            return Ok(());
+        }
+        paid.orders.retain(|other| other != order);
+        paid.orders.extend(counts.then(|| order.clone()));
+        tx.put("", &paid).await
+    }
+}
+
 /// A bidder's wins that ended unpaid.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Strikes {
@@ -74,10 +107,14 @@ pub struct Strikes {
 
 impl RecordKind for Strikes {
     const KIND: &'static str = "bidder_strikes";
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = 2;
     const EXPORT: Export = Export::Section("bidding");
     const ERASURE: Erasure = Erasure::Keep("erasing an account and signing in again must not end a suspension");
     const RETENTION: Retention = Retention::Until("each strike expires");
+
+    fn format(&self) -> u32 {
+        1 + u32::from(self.strikes.iter().any(|strike| strike.is_chargeback))
+    }
 }
 
 impl Strikes {
@@ -106,32 +143,63 @@ pub struct BidderHistory {
     pub paid_orders: usize,
     /// The strikes that are neither expired nor cleared, oldest first.
     pub strikes: Vec<Strike>,
+    /// The unpaid wins whose charge has failed.
+    pub failed_charges: Vec<FailedCharge>,
+    /// The other accounts that have saved their card.
+    pub shared_card: SharedCard,
 }
 
 impl BidderHistory {
-    /// Reads and combines the histories of a person's ids: an account and the guests that it has claimed.
+    /// Reads and combines the histories of a person's ids: an account, and then the guests that it has claimed.
     #[erased::boxed]
     pub async fn of(cx: &Context, ids: &[Id]) -> Result<BidderHistory> {
         let read = |id| try_join(cx.records.get::<PaidOrders>(id, ""), cx.records.get::<Strikes>(id, ""));
         let reads: Vec<_> = ids.iter().map(read).collect();
-        let (mut paid, mut strikes, now_ms) = (Vec::new(), Vec::<Strike>::new(), cx.now_ms());
-        for (own_paid, own_strikes) in try_join_all(reads).await? {
+        let (records, mut history) = try_join(try_join_all(reads), BidderHistory::of_card(cx, ids.first())).await?;
+        let (mut paid, now_ms) = (Vec::new(), cx.now_ms());
+        for (own_paid, own_strikes) in records {
             // One order can hold the lots of several of the ids.
             for order in own_paid.into_iter().flat_map(|stored| stored.value.orders) {
                 if !paid.contains(&order) {
                     paid.push(order);
                 }
             }
-            for strike in own_strikes.into_iter().flat_map(|stored| stored.value.strikes) {
-                let counts = !strike.is_cleared && strike.expires_ms > now_ms;
-                if counts && strikes.iter().all(|known| known.order != strike.order) {
-                    strikes.push(strike);
-                }
-            }
+            let mut own_strikes = own_strikes.map_or_else(Vec::new, |stored| stored.value.strikes);
+            let is_new = |strike: &Strike| history.strikes.iter().all(|known| known.order != strike.order);
+            own_strikes.retain(|strike| strike.counts_at(now_ms) && is_new(strike));
+            history.strikes.extend(own_strikes);
         }
-        strikes.sort_by_key(|strike| strike.at_ms);
-        let paid_orders = paid.len();
-        Ok(BidderHistory { paid_orders, strikes })
+        history.strikes.sort_by_key(|strike| strike.at_ms);
+        history.paid_orders = paid.len();
+        Ok(history)
+    }
+
+    /// The part of the history that only an account on a site with cards can have.
+    async fn of_card(cx: &Context, user: Option<&Id>) -> Result<BidderHistory> {
+        let takes_cards = is_enabled(cx) && cx.ports.payments.cards().is_some();
+        let Some(user) = user.filter(|user| takes_cards && is_registered(user)) else {
+            return Ok(BidderHistory::default());
+        };
+        let (failed, shared_card) =
+            try_join(cx.records.get::<FailedCharges>(user, ""), SharedCard::of(cx, user)).await?;
+        Ok(BidderHistory {
+            failed_charges: failed.map_or_else(Vec::new, |stored| stored.value.wins),
+            shared_card,
+            ..BidderHistory::default()
+        })
+    }
+
+    /// When each strike expires, including those of the accounts with the same card.
+    #[must_use]
+    pub fn strike_expiries_ms(&self) -> Vec<u64> {
+        let own = self.strikes.iter().map(|strike| strike.expires_ms);
+        own.chain(self.shared_card.strike_expiries_ms.iter().copied()).collect()
+    }
+
+    /// Whether a failed charge or a blocked card keeps them from bidding.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        !self.failed_charges.is_empty() || self.shared_card.is_blocked
     }
 }
 
@@ -159,24 +227,25 @@ pub struct RecordOutcome {
     pub unpaid: Option<AuctionId>,
     /// The Unix time of the outcome.
     pub at_ms: u64,
+    /// When the unpaid lot was won. Releases up to 0.3.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub won_ms: Option<u64>,
+    /// The lot is unpaid because of a lost chargeback. Since cluster version 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_chargeback: bool,
 }
 
 impl RecordOutcome {
-    async fn add_paid_order(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        let erased_ms = SellerStatus::read(tx).await?.erased_ms;
-        let mut paid = tx.get::<PaidOrders>("").await?.unwrap_or_default();
-        let is_erased = erased_ms.is_some_and(|erased_ms| erased_ms >= self.at_ms);
-        if is_erased || paid.orders.len() >= MAX_ENTRIES || paid.orders.contains(&self.order) {
-            return Ok(());
-        }
-        paid.orders.push(self.order.clone());
-        tx.put("", &paid).await
+    /// Whether a strike is for this outcome too.
+    fn is_covered_by(&self, strike: &Strike) -> bool {
+        let was_won_later = self.won_ms.is_some_and(|won_ms| won_ms > strike.at_ms);
+        strike.order == self.order && (!was_won_later || self.unpaid.as_ref() == Some(&strike.auction))
     }
 
     async fn add_strike(&self, tx: &mut Transaction<'_>, auction: &AuctionId) -> Result<()> {
         let expires_ms = self.at_ms + tx.context().options.strike_lifetime_ms;
         let Strikes { mut strikes } = Strikes::read(tx).await?;
-        if expires_ms <= tx.now_ms() || strikes.iter().any(|strike| strike.order == self.order) {
+        if expires_ms <= tx.now_ms() || strikes.iter().any(|strike| self.is_covered_by(strike)) {
             return Ok(());
         }
         strikes.push(Strike {
@@ -185,6 +254,7 @@ impl RecordOutcome {
             at_ms: self.at_ms,
             expires_ms,
             is_cleared: false,
+            is_chargeback: self.is_chargeback,
         });
         strikes.drain(..strikes.len().saturating_sub(MAX_ENTRIES));
         let next_ms = Strikes { strikes }.write(tx).await?;
@@ -204,7 +274,7 @@ impl Operation for RecordOutcome {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
         match &self.unpaid {
             Some(auction) => self.add_strike(tx, auction).await,
-            None => self.add_paid_order(tx).await,
+            None => PaidOrders::set(tx, &self.order, true, self.at_ms).await,
         }
     }
 }

@@ -1,14 +1,46 @@
-//! What the marketplace knows about a bidder: paid orders, strikes for unpaid wins, and whether a guest is banned.
+//! What the marketplace knows about a bidder: paid orders, strikes, failed charges, accounts with the same card, and
+//! whether a guest is banned.
 //!
-//! No bid reads any of it. The edge summarizes a bidder's history in the access token, and polls the bans.
+//! No bid reads any of it. The edge summarizes a bidder's history in the access token, and polls the bans and the
+//! restrictions.
 
+pub mod card_links;
+pub mod failed_charges;
 pub mod guest_bans;
 pub mod history;
+pub mod restrictions;
 
-use crate::registry::Registry;
+use crate::{
+    context::{Context, Transaction},
+    registry::Registry,
+};
+use commerce_types::{BALANCES_VERSION, cards::SavedCard, error::Result};
+
+/// The queue of the jobs that maintain bidders' records.
+pub const QUEUE: &str = "bidders";
 
 /// Registers this feature's record kinds, operations and jobs.
 pub fn register(registry: &mut Registry) {
+    card_links::register(registry);
+    failed_charges::register(registry);
     guest_bans::register(registry);
     history::register(registry);
+    restrictions::register(registry);
+}
+
+/// Whether every node knows failed charges, restrictions and linked cards.
+#[must_use]
+pub fn is_enabled(cx: &Context) -> bool {
+    cx.ports.cluster.version() >= BALANCES_VERSION
+}
+
+/// Must run in each transaction that may have changed the card of its partition's wallet.
+pub async fn track_card(tx: &mut Transaction<'_>, old: Option<&SavedCard>, new: Option<&SavedCard>) -> Result<()> {
+    if old == new || !is_enabled(tx.context()) {
+        return Ok(());
+    }
+    if old.is_some() != new.is_some() {
+        restrictions::publish(tx)?;
+    }
+    card_links::link(tx, new).await
 }

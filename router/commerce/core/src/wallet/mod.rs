@@ -167,6 +167,7 @@ mod tests {
             id: page.into(),
             brand: "visa".into(),
             last4: "4242".into(),
+            fingerprint: String::new(),
         });
         let page = page.into();
         WalletChange::FinishSetup { page, card }

@@ -15,6 +15,10 @@ export const bidders = {
   'ready.limit': 'You can bid up to {amount} for now. Paid orders lift this limit, and unpaid wins bring it back.',
   'ready.guestLimit': 'Guests can bid up to {amount} on this item.',
   'ready.suspendedUntil': 'You can’t bid until {when} because of unpaid orders. Contact support if this is a mistake.',
+  'ready.failedCharge': 'We couldn’t charge your card for an item you won. Pay for it to bid again.',
+  'ready.payNow': 'Pay now',
+  'ready.blockedCard':
+    'You can’t bid with your saved card, because another account uses it too. Contact support if this is a mistake.',
   'reason.needs_address': 'Add a shipping address to bid.',
   'reason.needs_card': 'Add a card to bid.',
   'reason.new_bidder_limit': 'This is over the limit for new bidders.',
@@ -24,6 +28,11 @@ export const bidders = {
   'bidder.summary': 'Paid orders: {paid} · Strikes: {strikes}',
   'bidder.suspended': 'Bidding is suspended until {when}.',
   'bidder.strike': 'Unpaid win, {when}. Expires {expires}.',
+  'bidder.chargeback': 'Lost chargeback, {when}. Expires {expires}.',
+  'bidder.failedCharge': 'Can’t bid until this win is paid or has ended: {lot}',
+  'bidder.sharedCard': 'Same card as: {accounts}. Their strikes: {strikes}',
+  'bidder.blockedCard':
+    'Can’t bid with this card: one of those accounts is banned or has a failed charge, or there are ten.',
   'bidder.clear': 'Clear strikes',
   'bidder.manageGuest': 'Manage guest',
 };

@@ -18,6 +18,10 @@ export const bidders: Record<keyof typeof english, string> = {
     '지금은 {amount}까지 입찰할 수 있어요. 결제한 주문이 쌓이면 한도가 풀리고, 미결제가 있으면 다시 적용돼요.',
   'ready.guestLimit': '게스트는 이 상품에 {amount}까지 입찰할 수 있어요.',
   'ready.suspendedUntil': '미결제 주문 때문에 {when}까지 입찰할 수 없어요. 잘못된 제한이라면 고객센터에 문의해 주세요.',
+  'ready.failedCharge': '낙찰받은 상품의 카드 결제에 실패했어요. 결제를 마치면 다시 입찰할 수 있어요.',
+  'ready.payNow': '결제하기',
+  'ready.blockedCard':
+    '등록한 카드를 다른 계정에서도 사용하고 있어 입찰할 수 없어요. 잘못된 제한이라면 고객센터에 문의해 주세요.',
   'reason.needs_address': '입찰하려면 배송지를 등록해 주세요.',
   'reason.needs_card': '입찰하려면 카드를 등록해 주세요.',
   'reason.new_bidder_limit': '신규 입찰자 한도를 넘는 금액이에요.',
@@ -27,6 +31,11 @@ export const bidders: Record<keyof typeof english, string> = {
   'bidder.summary': '결제한 주문 {paid}건 · 미결제 경고 {strikes}회',
   'bidder.suspended': '{when}까지 입찰이 제한돼요.',
   'bidder.strike': '{when} 미결제 · {expires} 만료',
+  'bidder.chargeback': '{when} 차지백 · {expires} 만료',
+  'bidder.failedCharge': '이 낙찰 건이 결제되거나 종료될 때까지 입찰 불가: {lot}',
+  'bidder.sharedCard': '같은 카드를 등록한 계정: {accounts} · 해당 계정의 경고 {strikes}회',
+  'bidder.blockedCard':
+    '이 카드로는 입찰할 수 없어요. 해당 계정 중 차단되었거나 결제에 실패한 계정이 있거나, 계정이 10개예요.',
   'bidder.clear': '경고 삭제',
   'bidder.manageGuest': '게스트 관리',
 };

@@ -147,6 +147,9 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
   const limit = code === 'new_bidder_limit' ? room.auction.value?.new_bidder_limit : undefined;
   // An order that was paid since the token was issued may have lifted the limit.
   useEffect(() => void (limit != null && hasAccount.peek() && renewStanding()), [bid?.id, limit]);
+  // The edge has overridden the token. A new one makes the room show the cause in place of the bid controls.
+  const isOverridden = code === 'suspended' || code === 'needs_card';
+  useEffect(() => void (isOverridden && hasAccount.peek() && renewStanding()), [bid?.id, isOverridden]);
   // A verdict stays for as long as it describes the current price, and at least long enough to be read.
   if (!bid || (bid.id === expired && bid.verdict !== undefined && bid.verdict.price !== room.auction.value?.price))
     return null;

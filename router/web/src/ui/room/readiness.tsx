@@ -2,13 +2,14 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type BidderLevel, obstacleFor } from '../../core/bidders';
+import { href } from '../../core/routes';
 import { t, when } from '../../i18n';
 import { getOwnRecord } from '../../net/bidders';
 import { renewStanding, session } from '../../net/session';
 import { openSignIn, walletRequest } from '../../state/chrome';
 import { useLooks } from '../../state/looks';
 
-const SUSPENSION_POLL_MS = 60_000;
+const SUSPENSION_POLL_MS = 15_000;
 
 interface ReadinessProps {
   guests: boolean;
@@ -51,11 +52,25 @@ export function Readiness({ guests, level, children }: ReadinessProps): VNode {
 function Suspension(): VNode {
   const [record] = useLooks(SUSPENSION_POLL_MS, getOwnRecord, []);
   const untilMs = record?.suspended_until_ms;
-  const isOver = record !== undefined && untilMs == null;
+  const [unpaid, isCardBlocked] = [record?.failed_charges?.[0], record?.shared_card?.blocked];
+  const isOver = record !== undefined && untilMs == null && !unpaid && !isCardBlocked;
   useEffect(() => void (isOver && renewStanding()), [isOver]);
+  if (unpaid) {
+    return (
+      <p class="banner warn" role="status" data-testid="failed-charge">
+        <span>
+          {t('ready.failedCharge')}{' '}
+          <a class="link" href={href({ page: 'order', id: unpaid })}>
+            {t('ready.payNow')}
+          </a>
+        </span>
+      </p>
+    );
+  }
+  const cause = t(isCardBlocked ? 'ready.blockedCard' : 'reason.suspended');
   return (
     <p class="banner warn" role="status" data-testid="suspended">
-      {untilMs == null ? t('reason.suspended') : t('ready.suspendedUntil', { when: when(untilMs) })}
+      {untilMs == null ? cause : t('ready.suspendedUntil', { when: when(untilMs) })}
     </p>
   );
 }

@@ -28,7 +28,7 @@ export function BidderPanel({ id }: { id: string }): VNode {
     const reason = submitted(event)('reason');
     change(() => banGuest(id, reason));
   };
-  const { strikes, banned, suspended_until_ms: untilMs } = record;
+  const { strikes, banned, shared_card: card, suspended_until_ms: untilMs } = record;
   return (
     <div class="stack" data-testid="bidder-record" data-strikes={strikes.length} data-banned={banned}>
       <p>{t('bidder.summary', { paid: record.paid_orders, strikes: strikes.length })}</p>
@@ -37,9 +37,20 @@ export function BidderPanel({ id }: { id: string }): VNode {
           {t('bidder.suspended', { when: when(untilMs) })}
         </p>
       )}
-      {strikes.map(({ auction, at_ms: atMs, expires_ms: expiresMs }) => (
+      {record.failed_charges?.map((lot) => (
+        <a key={lot} class="link" href={href({ page: 'order', id: lot })}>
+          {t('bidder.failedCharge', { lot })}
+        </a>
+      ))}
+      {card && <p>{t('bidder.sharedCard', { accounts: card.accounts?.join(', ') ?? '', strikes: card.strikes })}</p>}
+      {card?.blocked && (
+        <p class="banner warn" role="status">
+          {t('bidder.blockedCard')}
+        </p>
+      )}
+      {strikes.map(({ auction, chargeback, at_ms: atMs, expires_ms: expiresMs }) => (
         <a key={auction} class="link" href={href({ page: 'room', id: auction })}>
-          {t('bidder.strike', { when: when(atMs), expires: when(expiresMs) })}
+          {t(chargeback ? 'bidder.chargeback' : 'bidder.strike', { when: when(atMs), expires: when(expiresMs) })}
         </a>
       ))}
       {strikes.length > 0 && (

@@ -1,0 +1,127 @@
+//! The accounts whose access tokens may claim more than is now true: that they have a card, or that they may bid.
+//!
+//! A token lasts for many lots of a show, and a bid reads nothing. A failed charge and the removal of a card are
+//! therefore copied into one site-wide record, which each edge polls. An entry is needed only until the tokens from
+//! before the change have expired.
+
+use super::failed_charges::FailedCharges;
+use crate::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    ports::Consistency,
+    records::{Erasure, Export, RecordKind, Retention},
+    registry::Registry,
+    wallet::Wallet,
+};
+use async_trait::async_trait;
+use auction::{Id, Reason};
+use commerce_types::error::{Error, Result};
+use serde::{Deserialize, Serialize};
+
+/// Bounds the record that every edge polls. Beyond it, the oldest entries take effect only with the next token.
+const MAX_ENTRIES: usize = 2_000;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<Restrictions>();
+    registry.operation::<CopyRestriction>().job::<CopyRestriction>();
+}
+
+/// What overrides the claims of an account's tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restriction {
+    /// The account.
+    pub bidder: Id,
+    /// It has an unpaid win whose charge has failed.
+    pub has_failed_charge: bool,
+    /// It has no saved card.
+    pub lacks_card: bool,
+    until_ms: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Restrictions {
+    /// Oldest first.
+    entries: Vec<Restriction>,
+}
+
+impl RecordKind for Restrictions {
+    const KIND: &'static str = "bidder_restrictions";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("the wallet and the bidding record say the same");
+    const ERASURE: Erasure = Erasure::Keep("it restricts the account's remaining tokens, and holds only ids");
+    const RETENTION: Retention = Retention::Until("the first change after those tokens have expired");
+}
+
+fn partition() -> Result<Id> {
+    Id::parse("bidder-restrictions").ok_or_else(|| Error::rejected(Reason::Invalid))
+}
+
+/// The restrictions in force, as the leader's replica has them. A site without cards has none, and reads nothing.
+#[erased::boxed]
+pub async fn list(cx: &Context) -> Result<Vec<Restriction>> {
+    if !super::is_enabled(cx) || cx.ports.payments.cards().is_none() {
+        return Ok(Vec::new());
+    }
+    let records = cx.records.with_consistency(Consistency::Leader);
+    let stored = records.get::<Restrictions>(&partition()?, "").await?;
+    let mut entries = stored.map_or_else(Vec::new, |stored| stored.value.entries);
+    entries.retain(|entry| entry.until_ms > cx.now_ms());
+    Ok(entries)
+}
+
+/// Schedules the copy of the state of the account whose partition the transaction is in.
+pub(super) fn publish(tx: &mut Transaction<'_>) -> Result<()> {
+    let (list, bidder) = (partition()?, tx.partition().clone());
+    tx.schedule(&CopyRestriction { list, bidder })
+}
+
+#[derive(Serialize, Deserialize)]
+struct CopyRestriction {
+    list: Id,
+    bidder: Id,
+}
+
+#[async_trait]
+impl Operation for CopyRestriction {
+    const NAME: &'static str = "bidder.copy_restriction";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.list
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        // The account is read after the list's head, which is always rewritten, so an older read cannot commit later.
+        tx.force_commit();
+        let (cx, bidder, now_ms) = (tx.context(), &self.bidder, tx.now_ms());
+        let (wallet, failed) = tokio::try_join!(Wallet::of(cx, bidder), cx.records.get::<FailedCharges>(bidder, ""))?;
+        let entry = Restriction {
+            bidder: bidder.clone(),
+            has_failed_charge: failed.is_some(),
+            lacks_card: wallet.card.is_none(),
+            until_ms: now_ms + 2 * cx.options.access_token_ttl_ms,
+        };
+        let Restrictions { mut entries } = tx.get("").await?.unwrap_or_default();
+        entries.retain(|other| other.bidder != *bidder && other.until_ms > now_ms);
+        entries.extend(Some(entry).filter(|entry| entry.has_failed_charge || entry.lacks_card));
+        entries.drain(..entries.len().saturating_sub(MAX_ENTRIES));
+        if entries.is_empty() {
+            tx.delete::<Restrictions>("").await
+        } else {
+            tx.put("", &Restrictions { entries }).await
+        }
+    }
+}
+
+#[async_trait]
+impl Job for CopyRestriction {
+    const TYPE: &'static str = "bidder.copy_restriction";
+
+    fn queue(&self) -> String {
+        super::QUEUE.into()
+    }
+
+    async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
+        cx.call(self).await.map(|()| JobOutcome::Done)
+    }
+}

@@ -1,0 +1,31 @@
+//! Overrides the standing in the tokens of bidders whose charge has just failed, or who have just removed their card.
+
+use super::BiddersState;
+use auction::standing;
+use commerce::bidders::restrictions::{self, Restriction};
+use router_auth::StandingOverride;
+use std::{sync::Weak, time::Duration};
+
+fn override_of(restriction: &Restriction) -> StandingOverride {
+    let bit = |is_set: bool, bit: u16| if is_set { bit } else { 0 };
+    StandingOverride {
+        added: bit(restriction.has_failed_charge, standing::SUSPENDED),
+        removed: bit(restriction.lacks_card, standing::HAS_CARD),
+    }
+}
+
+/// Copies the restrictions to this edge until it is dropped. After a failed read it keeps those that it has.
+#[erased::boxed]
+pub async fn poll(state: Weak<BiddersState>, interval: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        let Some(state) = state.upgrade() else { return };
+        match restrictions::list(&state.auctions.commerce).await {
+            Ok(entries) => {
+                let overrides = entries.iter().map(|entry| (entry.bidder.clone(), override_of(entry)));
+                state.tokens.set_standing_overrides(overrides.collect());
+            }
+            Err(error) => tracing::debug!(%error, "cannot read the restricted bidders"),
+        }
+    }
+}
