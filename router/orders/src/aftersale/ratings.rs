@@ -10,7 +10,7 @@ use axum::{
     http::{HeaderMap, StatusCode},
     response::Response,
 };
-use commerce::orders::aftersale::ratings::{self, ReadReputation};
+use commerce::orders::aftersale::ratings;
 use marketplace::account::AccountOp;
 use router_auth::AuthUser;
 use router_core::{
@@ -45,6 +45,7 @@ pub struct EncodedReputation {
 pub(crate) struct SellerReputation {
     /// Lots that are paid and not refunded in full.
     sold_count: u64,
+    /// The buyers whose rating counts: each buyer's latest, without 3 to 5 stars for a refunded sale.
     rating_count: u64,
     /// From 1 to 5, with two decimals. Absent without ratings.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,7 +55,7 @@ pub(crate) struct SellerReputation {
 /// A seller's latest ratings.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SellerRatings {
-    /// At most 20, newest first.
+    /// At most 20 of those that count, newest first.
     items: Vec<OrderRating>,
 }
 
@@ -68,7 +69,7 @@ impl AfterSaleState {
                 account => drop(account?),
             }
         }
-        let (totals, recent) = self.commerce.call(&ReadReputation(seller.clone())).await?;
+        let (totals, recent) = ratings::read_reputation(&self.commerce, seller).await?;
         let hundredths = (totals.stars * 100 + totals.ratings / 2).checked_div(totals.ratings);
         let totals = SellerReputation {
             sold_count: totals.sold,
@@ -134,7 +135,8 @@ pub(crate) struct NewRating {
     comment: String,
 }
 
-/// Rate a delivered order, or change the rating within 30 days. For the buyer. The lots of one order share a rating.
+/// Rate an order that is delivered, refunded, or undelivered 14 days after its payment, or change the rating within 30
+/// days. For the buyer. The lots of one order share a rating.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/rating", tag = "after_sale",
     request_body = NewRating, params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = OrderRating), Problems<400, 401, 403, 404, 409, 422, 503>))]

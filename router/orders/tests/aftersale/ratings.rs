@@ -1,9 +1,10 @@
 //! Who can rate, the seller's totals, and what their public read costs.
 
-use super::{column, deliver, pay, registered_seller, resolve, skip_days};
+use super::{column, deliver, pay, post_with_key, record_count, registered_seller, resolve, skip_days};
 use auction::{Id, Rights};
 use futures_util::future::join_all;
 use reqwest::Method;
+use router::ports::Records as _;
 use router_testkit::{
     harness::{TestEdge, TestUser, options},
     shop::Shop,
@@ -51,12 +52,101 @@ async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_tim
         assert_eq!(rate(&shop, lot, ann, 1).await, 200);
     }
     skip_days(&shop, 29).await;
-    assert_eq!(rate(&shop, "a", ann, 4).await, 200);
+    assert_eq!(rate(&shop, "a", ann, 2).await, 200);
     skip_days(&shop, 1).await;
     assert_eq!(rate(&shop, "a", ann, 1).await, 409);
     assert_eq!(shop.get("orders/a/after-sale", ann).await["can_rate"], false);
-    let expected = json!({"sold_count": 0, "rating_count": 1, "average_rating": 4.0});
+    let expected = json!({"sold_count": 0, "rating_count": 1, "average_rating": 2.0});
     assert_eq!(totals(&shop).await, expected);
+}
+
+/// The number of ratings that count, and their average.
+async fn score(shop: &Shop) -> Value {
+    let totals = totals(shop).await;
+    json!([totals["rating_count"], totals["average_rating"]])
+}
+
+async fn refund(shop: &Shop, lot: &str, action: Value) {
+    post_with_key(shop, &format!("orders/{lot}/actions"), &shop.seller, lot, action).await;
+}
+
+#[tokio::test]
+async fn a_buyer_counts_once_and_their_praise_only_while_they_have_paid() {
+    let shop = Shop::at_version(7).await;
+    let (ann, guest) = (&shop.edge.member("ann"), &shop.edge.guest("bidder").await);
+    deliver(&shop, "a", guest).await;
+    shop.ok(Method::POST, "me/guests", ann, json!({"token": guest.token}))
+        .await;
+    assert_eq!(rate(&shop, "a", ann, 3).await, 200);
+    for (lot, stars) in [("b", 4), ("c", 5)] {
+        deliver(&shop, lot, ann).await;
+        rate(&shop, lot, ann, stars).await;
+    }
+    assert_eq!(score(&shop).await, json!([1, 5.0]));
+    refund(&shop, "c", json!({"action": "refund"})).await;
+    assert_eq!(score(&shop).await, json!([1, 4.0]));
+    refund(&shop, "a", json!({"action": "refund_part", "amount": 500})).await;
+    refund(&shop, "b", json!({"action": "refund_part", "amount": 501})).await;
+    assert_eq!(score(&shop).await, json!([1, 3.0]));
+    let recent = shop.get(&format!("sellers/{}/ratings", shop.seller.id), ann).await;
+    assert_eq!(column(&recent, "comment"), json!(["3 for a"]));
+}
+
+#[tokio::test]
+async fn a_buyer_who_paid_and_got_nothing_can_rate() {
+    let shop = Shop::at_version(7).await;
+    let [ann, bob, cat] = &["ann", "bob", "cat"].map(|name| shop.edge.member(name));
+    for (lot, buyer) in [("disputed", ann), ("waiting", bob)] {
+        shop.sell(lot, buyer).await;
+        pay(&shop, lot, buyer).await;
+        assert_eq!(rate(&shop, lot, buyer, 1).await, 409);
+    }
+    shop.sell("unpaid", cat).await;
+    shop.act("disputed", ann, "open_dispute", "paid").await;
+    resolve(&shop, "disputed", &shop.staff(Rights::OPERATOR), true).await;
+    assert_eq!(rate(&shop, "disputed", ann, 1).await, 200);
+    skip_days(&shop, 14).await;
+    assert_eq!(shop.get("orders/waiting/after-sale", bob).await["can_rate"], true);
+    assert_eq!(rate(&shop, "waiting", bob, 2).await, 200);
+    assert_eq!(rate(&shop, "unpaid", cat, 1).await, 409);
+    assert_eq!(score(&shop).await, json!([2, 1.5]));
+}
+
+#[tokio::test]
+async fn the_ratings_of_version_6_are_recounted_in_steps() {
+    const REPEATS: u64 = 52;
+    let shop = Shop::at_version(6).await;
+    let [ann, bob, cat] = &["ann", "bob", "cat"].map(|name| shop.edge.member(name));
+    for (lot, buyer, stars) in [("a", ann, 5), ("b", bob, 5), ("c", cat, 2)] {
+        deliver(&shop, lot, buyer).await;
+        rate(&shop, lot, buyer, stars).await;
+    }
+    refund(&shop, "b", json!({"action": "refund"})).await;
+    assert_eq!(score(&shop).await, json!([3, 4.0]));
+    assert_eq!(
+        record_count(&shop, "seller_score") + record_count(&shop, "buyer_ratings"),
+        0
+    );
+    let first = |kind| serde_json::from_slice::<Value>(&shop.edge.fake.led_records(kind)[0].value).unwrap();
+    let (mut order, mut rating) = (first("order"), first("order_rating"));
+    assert_eq!(
+        (rating.get("_format"), &order["lines"][0]["buyer"]),
+        (None, &json!(ann.id))
+    );
+    // Only the last of these copies of Ann's order counts, and the first step does not reach it.
+    for id in 1_000..1_000 + REPEATS {
+        (order["id"], rating["published"]["stars"]) = (json!(id), json!(if id < 999 + REPEATS { 5 } else { 4 }));
+        for (kind, value) in [("order", &order), ("order_rating", &rating)] {
+            shop.edge
+                .fake
+                .put_record(kind, &shop.seller.id, &format!("{id:016}"), value);
+        }
+    }
+    shop.edge.fake.set_version(7);
+    assert_eq!(rate(&shop, "c", cat, 1).await, 200);
+    totals(&shop).await;
+    shop.edge.fake.finish_jobs().await;
+    assert_eq!(score(&shop).await, json!([2, 2.5]));
 }
 
 #[tokio::test]
@@ -74,9 +164,10 @@ async fn a_seller_cannot_rate_a_sale_to_their_own_guest() {
 async fn staff_remove_a_rating_for_good_but_not_on_their_own_sale() {
     let shop = Shop::at_version(7).await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
-    for (lot, stars) in [("a", 5), ("b", 1), ("c", 2)] {
-        deliver(&shop, lot, ann).await;
-        rate(&shop, lot, ann, stars).await;
+    let (bob, cat) = (&shop.edge.member("bob"), &shop.edge.member("cat"));
+    for (lot, buyer, stars) in [("a", bob, 5), ("b", ann, 1), ("c", cat, 2)] {
+        deliver(&shop, lot, buyer).await;
+        rate(&shop, lot, buyer, stars).await;
     }
     assert_eq!(totals(&shop).await["average_rating"], 2.67);
     let path = format!("sellers/{}/ratings", shop.seller.id);

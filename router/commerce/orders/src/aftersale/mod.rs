@@ -7,13 +7,16 @@
 //!   thread     the records of a thread, and its rules       messages   sending and reading
 //!   unread     unread threads, and push notifications       privacy    erasure, retention and export
 //!   disputes   open disputes, and the staff's queue         ratings    ratings and the seller's reputation
-//!   summary    all of the above for one order
+//!   summary    all of the above for one order               score      which ratings count
+//!   external_refunds   refunds by the operator's own payment system
 //! ```
 
 pub mod disputes;
+pub mod external_refunds;
 pub mod messages;
 pub mod privacy;
 pub mod ratings;
+mod score;
 pub mod summary;
 pub mod thread;
 pub mod unread;
@@ -26,7 +29,7 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::error::{Error, Result};
-use order_model::{Event, Line, Order};
+use order_model::{Event, EventKind, Line, Order};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -35,6 +38,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn register(registry: &mut Registry) {
     disputes::register(registry);
+    external_refunds::register(registry);
     messages::register(registry);
     privacy::register(registry);
     ratings::register(registry);
@@ -70,6 +74,13 @@ pub(super) async fn before_save(tx: &mut Transaction<'_>, order: &Order, events:
     let before = tx.get::<Order>(&sortable(order.id)).await?;
     let old_lines = before.as_ref().map_or(&[][..], |before| &before.lines);
     ratings::count_sales(tx, old_lines, &order.lines).await?;
+    // The sales of older releases earn no credit by being migrated.
+    if let Some(before) = &before
+        && events.iter().all(|event| event.kind != EventKind::Migrated)
+    {
+        ratings::track_refunds(tx, before, order).await?;
+        crate::outcomes::track(tx, before, order)?;
+    }
     disputes::track(tx, old_lines, order, events).await?;
     if disputes::is_any_open(old_lines) && !disputes::is_any_open(&order.lines) {
         privacy::erase_if_pending(tx, order.id).await?;

@@ -73,7 +73,7 @@ impl Operation for ReadSummary {
             last_message_ms: thread.as_ref().map(|thread| thread.last_ms),
             unread: reader.map_or(0, |reader| reader.unread.len()),
             dispute: tx.get(&disputes::record_name(LineRef { order, line })).await?,
-            can_rate: ratings::check_can_rate(&self.0, &view, &rating, tx.now_ms()).is_ok(),
+            can_rate: ratings::check_can_rate(tx, &self.0, &view, &rating).is_ok(),
             rating,
         }))
     }

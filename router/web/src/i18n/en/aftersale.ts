@@ -48,6 +48,7 @@ export const aftersale = {
   'rating.sold': '{n} sold',
   'rating.comment': 'Comment (optional)',
   'rating.public': 'Shown on the seller’s profile, with the item.',
+  'rating.counts': 'Only your latest rating of a seller counts. After a refund, only 1 or 2 stars count.',
   'rating.send': 'Submit rating',
   'rating.change': 'Change',
   'rating.changeable': 'You can change it until {when}.',

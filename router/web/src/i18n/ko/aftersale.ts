@@ -48,6 +48,7 @@ export const aftersale: Record<keyof typeof english, string> = {
   'rating.sold': '판매 {n}건',
   'rating.comment': '후기 (선택)',
   'rating.public': '판매자 프로필에 상품명과 함께 공개돼요.',
+  'rating.counts': '판매자별로 가장 최근 평가만 반영돼요. 환불된 주문은 별 1~2개만 반영돼요.',
   'rating.send': '평가 남기기',
   'rating.change': '수정',
   'rating.changeable': '{when}까지 수정할 수 있어요.',

@@ -140,7 +140,9 @@ function RatingForm({
           <label class="field">
             {t('rating.comment')}
             <textarea name="comment" rows={2} maxLength={500} defaultValue={rating?.comment ?? ''} />
-            <span class="hint">{t('rating.public')}</span>
+            <span class="hint">
+              {t('rating.public')} {t('rating.counts')}
+            </span>
           </label>
           <button type="submit" class="button" aria-disabled={isBusy}>
             {t('rating.send')}
