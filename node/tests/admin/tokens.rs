@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// A route for each scope, with a body for which the request is valid.
 #[rustfmt::skip]
-const ROUTES: [(&str, &str, &str); 10] = [
+const ROUTES: [(&str, &str, &str); 11] = [
     ("cluster:read", "GET admin/overview", ""),
     ("cluster:write", "POST admin/changes", r#"{"change":{"kind":"rebalance"},"dry_run":true}"#),
     ("backups:create", "GET admin/shards/1/backup?dry_run=true", ""),
@@ -17,6 +17,7 @@ const ROUTES: [(&str, &str, &str); 10] = [
     ("users:write", "PUT admin/users/m-nobody", r#"{"blocked":""}"#),
     ("orders:read", "GET admin/orders", ""),
     ("orders:mark-paid", "POST admin/orders/nothing/mark-paid", "{}"),
+    ("orders:mark-refunded", "POST admin/orders/nothing/mark-refunded", r#"{"reference":"r","amount":1}"#),
     ("site:write", "GET admin/site", ""),
 ];
 

@@ -14,7 +14,7 @@ use axum::{
 };
 use router_auth::{
     Caller,
-    api_token::{self, API_SCOPES, TokenRecord},
+    api_token::{self, TokenRecord, api_scopes},
     extract::bearer,
     invalid_token,
 };
@@ -117,7 +117,7 @@ fn new_record(who: &str, request: &NewApiToken, token: &str) -> Result<TokenReco
     if api_token::actor_id(&request.name).is_none() {
         return Err(invalid("name: 1 to 48 of A-Z a-z 0-9 _ -".into()));
     }
-    let known = API_SCOPES.map(|(scope, _)| scope);
+    let known: Vec<&str> = api_scopes().map(|(scope, _)| scope).collect();
     if request.scopes.is_empty() || request.scopes.iter().any(|scope| !known.contains(&scope.as_str())) {
         return Err(invalid(format!("scopes: one or more of {}", known.join(", "))));
     }
@@ -218,7 +218,7 @@ async fn access_of_person(state: &AdminState, token: Option<&str>) -> Result<(St
     };
     let who = check_access(demo, user.as_ref(), Access::Read)?;
     let is_operator = check_access(demo, user.as_ref(), Access::Write).is_ok();
-    let all = API_SCOPES.into_iter().map(|(scope, _)| scope);
+    let all = api_scopes().map(|(scope, _)| scope);
     let scopes = all.filter(|scope| is_operator || api_token::covers(Rights::AUDITOR, scope));
     Ok((who, scopes.map(String::from).collect(), is_operator))
 }

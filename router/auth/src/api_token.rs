@@ -11,8 +11,8 @@
 //! valid where a JWT is verified directly, such as on a WebSocket.
 
 use api::admin::scopes::{
-    AUDIT_READ, BACKUPS_CREATE, BACKUPS_RESTORE, CLUSTER_READ, CLUSTER_WRITE, ORDERS_MARK_PAID, ORDERS_READ,
-    SITE_WRITE, USERS_READ, USERS_WRITE,
+    AUDIT_READ, BACKUPS_CREATE, BACKUPS_RESTORE, CLUSTER_READ, CLUSTER_WRITE, ORDERS_MARK_PAID, ORDERS_MARK_REFUNDED,
+    ORDERS_READ, SITE_WRITE, USERS_READ, USERS_WRITE,
 };
 use auction::{Id, Reason, Rights};
 use axum::http::{Method, StatusCode};
@@ -26,7 +26,7 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 use std::{net::IpAddr, sync::Arc};
 
-pub use api::admin::scopes::API_SCOPES;
+pub use api::admin::scopes::all as api_scopes;
 
 const PREFIX: &str = "rushroom_";
 const NAME_MAX: usize = 48;
@@ -194,6 +194,7 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
         ("GET", "admin/orders" | "admin/orders.csv" | "admin/orders.xlsx")
         | ("GET", "admin/sales" | "admin/payments/reconciliation") => &[ORDERS_READ],
         ("POST", "admin/orders/{id}/mark-paid") => &[ORDERS_MARK_PAID],
+        ("POST", "admin/orders/{id}/mark-refunded") => &[ORDERS_MARK_REFUNDED],
         ("GET", "admin/users/{id}/consents" | "admin/seller-applications") => &[USERS_READ, USERS_WRITE],
         ("PUT", "admin/seller-applications/{id}") => &[USERS_WRITE],
         ("GET" | "PUT", "admin/site") | ("PUT" | "DELETE", "admin/site/logo" | "admin/site/documents/{document}") => {

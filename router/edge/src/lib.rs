@@ -29,7 +29,7 @@ pub use edge::{Edge, ServiceSecrets};
 pub use router_admin::consistency::{ConsistencyCheck, ConsistencyError, ConsistencyPage, ConsistencyViolation};
 pub use router_admin::tokens::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
 pub use router_auth as auth;
-pub use router_auth::api_token::API_SCOPES;
+pub use router_auth::api_token::api_scopes;
 pub use router_core::bid_stats::BidStats;
 pub use router_core::http::trusted_proxies::{InvalidNetwork, Proxies};
 pub use router_core::options::{

@@ -43,6 +43,7 @@ fn order_routes() -> Routes {
         routes!(checkout::check_out),
         routes!(actions::act),
         routes!(actions::mark_paid),
+        routes!(actions::mark_refunded),
         routes!(ledger::get),
         routes!(export::sales_csv),
         routes!(export::sales_xlsx),
@@ -92,5 +93,8 @@ fn payment_routes() -> Routes {
         routes!(wallet::start_card_setup),
         routes!(payout_account::get),
         routes!(payout_account::start_onboarding),
+        routes!(payout_account::open_dashboard),
+        routes!(payout_account::get_any),
+        routes!(payout_account::reset),
     ])
 }

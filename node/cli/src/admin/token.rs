@@ -36,7 +36,7 @@ pub(crate) enum TokenCommand {
 }
 
 fn scope_parser() -> PossibleValuesParser {
-    PossibleValuesParser::new(router::API_SCOPES.map(|(scope, help)| PossibleValue::new(scope).help(help)))
+    PossibleValuesParser::new(router::api_scopes().map(|(scope, help)| PossibleValue::new(scope).help(help)))
 }
 
 pub(super) async fn run(client: &NodeClient, command: &TokenCommand, who: &str, as_json: bool) -> Result<ExitCode> {

@@ -18,10 +18,21 @@ pub const USERS_WRITE: &str = "users:write";
 pub const ORDERS_READ: &str = "orders:read";
 /// Marking orders as paid.
 pub const ORDERS_MARK_PAID: &str = "orders:mark-paid";
+/// Recording refunds of the orders that were marked as paid.
+pub const ORDERS_MARK_REFUNDED: &str = "orders:mark-refunded";
 /// Changing the site's settings.
 pub const SITE_WRITE: &str = "site:write";
 
-/// The scopes of API tokens, each with what it allows.
+/// Every scope of API tokens, with what it allows.
+pub fn all() -> impl Iterator<Item = (&'static str, &'static str)> + Clone {
+    let later = [(
+        ORDERS_MARK_REFUNDED,
+        "Record refunds of the orders that were marked as paid",
+    )];
+    API_SCOPES.into_iter().chain(later)
+}
+
+/// The scopes of release 0.3.0. The length is part of the type, so later ones are only in [`all`].
 pub const API_SCOPES: [(&str, &str); 10] = [
     (
         CLUSTER_READ,

@@ -22,7 +22,7 @@ pub struct NewApiToken {
 fn scopes_schema() -> utoipa::openapi::ArrayBuilder {
     use utoipa::openapi::{ArrayBuilder, ObjectBuilder, Type};
     let scope = ObjectBuilder::new().schema_type(Type::String);
-    let scope = scope.enum_values(Some(super::scopes::API_SCOPES.map(|(name, _)| name)));
+    let scope = scope.enum_values(Some(super::scopes::all().map(|(name, _)| name)));
     ArrayBuilder::new().items(scope).min_items(Some(1))
 }
 

@@ -194,7 +194,7 @@ async fn every_scope_has_exactly_its_permissions_while_its_creator_has_them() {
     let (fixture, mut tokens, mut mismatches) = (Fixture::new().await, Vec::new(), Vec::new());
     for since in [Since::Unchanged, Since::DemotedTo(Role::Member), Since::Banned] {
         let creator = account(&fixture.edge, &format!("{since:?}"), Rights::OPERATOR);
-        for (scope, _) in router::API_SCOPES {
+        for (scope, _) in router::api_scopes() {
             let body = json!({"name": format!("t{}", tokens.len()), "scopes": [scope]});
             let created = fixture
                 .edge

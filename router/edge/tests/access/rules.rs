@@ -148,6 +148,7 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("get /api/v1/admin/orders.csv", "", "{}", "133333++33"),
     ("get /api/v1/admin/orders.xlsx", "", "{}", "133333++33"),
     ("post /api/v1/admin/orders/{id}/mark-paid", "", "{}", "1333334333"),
+    ("post /api/v1/admin/orders/{id}/mark-refunded", "", r#"{"reference":"r","amount":1}"#, "1333334333"),
     ("get /api/v1/admin/payments/reconciliation", "", "{}", "133333++33"),
     ("get /api/v1/bidding", "", "{}", "++++++++++"),
     ("get /api/v1/me/bidding", "", "{}", "1+++++++++"),
@@ -162,6 +163,9 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("delete /api/v1/me/wallet/address", "", "{}", "133+++++++"),
     ("delete /api/v1/me/wallet/card", "", "{}", "133+++++++"),
     ("post /api/v1/me/wallet/card-setup", "", r#"{"return_path":"/"}"#, "133+++++++"),
+    ("get /api/v1/admin/users/{id}/payout-account", "", "{}", "133333++33"),
+    ("post /api/v1/admin/users/{id}/payout-account/reset", "", r#"{"account":"a","reason":"b"}"#, "133333+333"),
+    ("post /api/v1/me/payout-account/dashboard", "", "{}", "133+++++++"),
     ("get /api/v1/me/payout-account", "", "{}", "133+++++++"),
     ("post /api/v1/me/payout-account/onboarding", "", r#"{"country":"US","return_path":"/"}"#, "133+++++33"),
     ("get /api/v1/me/parcels", "", "{}", "1+++++++++"),
@@ -327,4 +331,5 @@ pub(super) const SCOPES: &[(&str, &[&str])] = &[
     ("get /api/v1/admin/orders.xlsx", &["orders:read"]),
     ("get /api/v1/admin/payments/reconciliation", &["orders:read"]),
     ("post /api/v1/admin/orders/{id}/mark-paid", &["orders:mark-paid"]),
+    ("post /api/v1/admin/orders/{id}/mark-refunded", &["orders:mark-refunded"]),
 ];

@@ -9,6 +9,7 @@ use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
     OrderRef, OrderView, actions,
+    aftersale::external_refunds,
     model::{Action, Role},
 };
 use router_auth::{AuthUser, User};
@@ -237,6 +238,60 @@ pub(crate) async fn mark_paid(
         Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),
     };
     // An API token with this scope must not read the buyer's personal data.
+    page.details.remove_personal_data();
+    Ok(axum::Json(page))
+}
+
+/// A refund that the operator's own payment system has made.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExternalRefund {
+    /// The refund's id in that system. A repeat with the same id changes nothing.
+    #[schema(min_length = 1, max_length = 200)]
+    reference: String,
+    /// The amount returned for this lot. If it is all that is left of the lot's `total`, the order becomes `refunded`.
+    #[schema(minimum = 1)]
+    amount: u64,
+    /// The offer that was refunded. Required once the item has been offered to another bidder.
+    offer: Option<u32>,
+}
+
+/// Record a full or partial refund of a lot that was marked as paid. It moves no money. For operators. Idempotent, and
+/// recorded in the audit log.
+#[utoipa::path(post, path = "/api/v1/admin/orders/{id}/mark-refunded", tag = "orders", params(("id" = String, Path)),
+    request_body = ExternalRefund, responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422, 503>))]
+pub(crate) async fn mark_refunded(
+    State(state): State<Arc<OrdersState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(request): Json<ExternalRefund>,
+) -> Result<axum::Json<OrderPage>, Problem> {
+    state.limits.check_command(&user)?;
+    let (amount, offer) = (request.amount, request.offer);
+    let reference = text_line("reference", &request.reference, 200, true)?;
+    if amount == 0 {
+        return Err(invalid("amount", "must be above 0"));
+    }
+    let refund = external_refunds::ExternalRefund {
+        reference: reference.clone(),
+        amount: amount.into(),
+    };
+    let target = OrderRef { auction, offer };
+    let what = format!("order {}: MarkRefunded {amount}", target.auction);
+    let mut view = match external_refunds::record(&state.commerce, &target, &caller(&user), refund).await {
+        Ok(view) => view,
+        Err(error) => {
+            if error.is_transient() {
+                let what = format!("{what} (outcome unknown)");
+                drop(state.audit.record(&user, &what, Some(&reference)));
+            }
+            return Err(distinguish_unknown_auction(&state, &target.auction, error.into()).await);
+        }
+    };
+    state.audit.record(&user, &what, Some(&reference)).await?;
+    // An API token with this scope must not read the buyer's personal data.
+    view.order.guest_name.clear();
+    let mut page = Box::pin(state.page(&view)).await;
     page.details.remove_personal_data();
     Ok(axum::Json(page))
 }

@@ -2,6 +2,7 @@
 
 mod consistency;
 mod disputes;
+mod external_refunds;
 mod messages;
 mod parcels;
 mod privacy;

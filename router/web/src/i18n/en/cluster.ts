@@ -415,6 +415,7 @@ export const cluster = {
   'cluster.scope.users:write': 'Also approve sellers, ban users and grant any role',
   'cluster.scope.orders:read': 'List all orders',
   'cluster.scope.orders:mark-paid': 'Mark orders as paid',
+  'cluster.scope.orders:mark-refunded': 'Record refunds of orders marked as paid',
   'cluster.scope.site:write': 'Change the site’s settings and terms',
 
   'cluster.text.joined': 'Node {id} joined',

@@ -19,6 +19,7 @@ const SCOPES = [
   'users:write',
   'orders:read',
   'orders:mark-paid',
+  'orders:mark-refunded',
   'site:write',
 ] as const;
 const LIFETIMES_DAYS = [1, 30, 90, 365];
