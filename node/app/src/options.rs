@@ -271,6 +271,7 @@ pub fn stripe_settings(config: &Config) -> stripe_client::Settings {
             site => site.to_owned(),
         },
         currencies: list(&config.payments_stripe_currencies),
+        payout_countries: list(&config.payments_stripe_payout_countries),
     }
 }
 

@@ -201,6 +201,14 @@ const RULES: &[Rule] = &[
         message: "must list upper-case codes of supported currencies, such as USD,EUR (see docs/operations/payments.md)",
     },
     Rule {
+        keys: &["payments.stripe_payout_countries"],
+        is_valid: |c| {
+            let is_code = |code: &str| code.len() == 2 && code.bytes().all(|byte| byte.is_ascii_uppercase());
+            split_list(&c.payments_stripe_payout_countries).all(is_code)
+        },
+        message: "must list upper-case ISO 3166-1 alpha-2 codes, such as US,CA",
+    },
+    Rule {
         keys: &["payments.stripe_site"],
         is_valid: |c| c.payments_stripe_site.len() <= 500,
         message: "must be at most 500 bytes, which is Stripe's limit for metadata",
@@ -556,6 +564,8 @@ mod tests {
             ("payments.stripe_webhook_secret=sk_live_hidden", false, false),
             ("payments.stripe_webhook_secret=whsec_hidden whsec_2", false, false),
             ("payments.stripe_currencies=KWD", false, false),
+            ("payments.stripe_payout_countries=US, CA", true, true),
+            ("payments.stripe_payout_countries=USA", false, false),
             ("payments.payout_delay_days=0", false, false),
         ] {
             for (base, is_valid) in [

@@ -6,13 +6,15 @@
 use crate::{
     api::{
         Endpoint, Result,
-        objects::{List, Metadata, PaymentIntent, Session},
+        objects::{Metadata, PaymentIntent, Session},
     },
     client::Client,
 };
 use auction::Id;
-use commerce_types::cards::{AttemptPage, ChargeAttempt, ChargedLot};
-use serde::de::DeserializeOwned;
+use commerce_types::{
+    cards::{AttemptPage, ChargeAttempt, ChargedLot},
+    platform::ListingPage,
+};
 
 const PAGE_SIZE: usize = 100;
 /// The cursor of the first page of PaymentIntents. Every other cursor is an object's id.
@@ -67,41 +69,26 @@ fn attempt(client: &Client, id: &str, metadata: &Metadata, is_paid: bool) -> Opt
 }
 
 pub(crate) async fn page(client: &Client, since_ms: u64, cursor: Option<&str>) -> Result<AttemptPage> {
+    let list = |endpoint| client.api.request(endpoint).param("created[gte]", since_ms / 1_000);
     if cursor.is_none_or(|cursor| cursor.starts_with("cs_")) {
-        let List::<Session> { data, has_more } = list(client, Endpoint::ListSessions, since_ms, cursor).await?;
-        let open = data.iter().filter(|session| session.status.as_deref() == Some("open"));
+        let ListingPage::<Session> { items, next } = list(Endpoint::ListSessions).page(PAGE_SIZE, cursor).await?;
+        let open = items.iter().filter(|session| session.status.as_deref() == Some("open"));
         let attempts = open.filter_map(|session| attempt(client, &session.id, &session.metadata, false));
-        let last = data.last().filter(|_| has_more);
         return Ok(AttemptPage {
             attempts: attempts.collect(),
-            next: Some(last.map_or(FIRST_INTENTS, |last| last.id.as_str()).into()),
+            next: next.or_else(|| Some(FIRST_INTENTS.into())),
         });
     }
     let after = cursor.filter(|cursor| *cursor != FIRST_INTENTS);
-    let List::<PaymentIntent> { data, has_more } = list(client, Endpoint::ListIntents, since_ms, after).await?;
+    let ListingPage::<PaymentIntent> { items, next } = list(Endpoint::ListIntents).page(PAGE_SIZE, after).await?;
     // In any other state, an intent needs a new payment method, which only its open page can give it.
-    let attempts = data.iter().filter_map(|intent| match intent.status.as_str() {
+    let attempts = items.iter().filter_map(|intent| match intent.status.as_str() {
         "succeeded" => attempt(client, &intent.id, &intent.metadata, true),
         "requires_confirmation" | "processing" => attempt(client, &intent.id, &intent.metadata, false),
         _ => None,
     });
     Ok(AttemptPage {
         attempts: attempts.collect(),
-        next: data.last().filter(|_| has_more).map(|last| last.id.clone()),
+        next,
     })
-}
-
-async fn list<T: DeserializeOwned>(
-    client: &Client,
-    endpoint: Endpoint,
-    since_ms: u64,
-    after: Option<&str>,
-) -> Result<List<T>> {
-    let request = client.api.request(endpoint);
-    let request = request.param("created[gte]", since_ms / 1_000);
-    let request = request.param("limit", PAGE_SIZE);
-    match after {
-        Some(id) => request.param("starting_after", id).send().await,
-        None => request.send().await,
-    }
 }

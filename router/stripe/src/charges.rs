@@ -2,53 +2,128 @@
 //!
 //! A declined PaymentIntent can be confirmed again, so it is reported as failed only once it is cancelled. Whenever
 //! Stripe refuses a transition, another node or the buyer may have been first, and the object is read again.
+//!
+//! Only the card is ever blamed for a failure. If Stripe refuses a charge for another reason, such as the state of the
+//! operator's account, the call fails and leaves the intent as it is, so that a retry can succeed.
 
 use crate::{
     api::{
         Endpoint, Error, ErrorDetails, Request, Result,
         objects::{PaymentIntent, Session},
     },
-    attempts,
+    attempts, buyers,
     client::Client,
-    currency,
+    currency, profile,
 };
 use commerce_types::cards::{ChargeOutcome, ChargeRequest, ChargeSource, DeclineReason, PreparedCharge};
 use serde::de::DeserializeOwned;
 
-pub(crate) async fn prepare(client: &Client, charge: &ChargeRequest<'_>) -> Result<PreparedCharge> {
-    currency::check(&client.currencies, charge.currency, charge.amount).map_err(Error::Invalid)?;
+/// A statement descriptor has 22 characters, of which the account's prefix and a separator take up to 12.
+const MAX_SUFFIX_LEN: usize = 10;
+
+/// Starts the request for a Checkout Session that takes cards. Some accounts enable Managed Payments by default, which
+/// would make Stripe the merchant of record, and can neither save a card nor fund a transfer.
+pub(crate) fn new_session(client: &Client) -> Request<'_> {
+    let request = client.api.request(Endpoint::CreateSession);
+    let request = request.param("managed_payments[enabled]", false);
+    request.param("payment_method_types[0]", "card")
+}
+
+/// `None` if the saved card can no longer be used.
+pub(crate) async fn prepare(client: &Client, charge: &ChargeRequest<'_>) -> Result<Option<PreparedCharge>> {
+    let profile = profile::get(client).await?;
+    currency::check(&profile.currencies, charge.currency, charge.amount).map_err(Error::Invalid)?;
+    let is_about_details = |param: &str| param.contains("shipping") || param.contains("statement_descriptor");
+    let prepared = match create_charge(client, charge, &details_for_bank(charge)).await {
+        Err(error) if error.param().is_some_and(is_about_details) => {
+            tracing::warn!(%error, "Stripe refused a charge's address or statement suffix; charging without them");
+            create_charge(client, charge, &[]).await
+        }
+        prepared => prepared,
+    };
+    match (prepared, charge.source) {
+        (Err(error), ChargeSource::SavedCard { card, .. }) if is_cards_fault(client, &error, card).await? => {
+            tracing::info!(%error, "Stripe refused a saved card");
+            Ok(None)
+        }
+        (prepared, _) => prepared.map(Some),
+    }
+}
+
+/// The refusal of a removed card has no code to recognize it by, so the card is read.
+async fn is_cards_fault(client: &Client, error: &Error, card: &str) -> Result<bool> {
+    Ok(error.is_card_error() || (error.is_refusal() && buyers::attached_method(client, card).await?.is_none()))
+}
+
+/// The intent's parameters that help a cardholder to recognize the charge, and their bank to detect fraud. Each is a
+/// field, the path within it, and a value.
+fn details_for_bank(charge: &ChargeRequest<'_>) -> Vec<(&'static str, &'static str, String)> {
+    let suffix = charge.order_number.chars().filter(char::is_ascii_alphanumeric);
+    let suffix: String = suffix.take(MAX_SUFFIX_LEN).collect();
+    let mut details = Vec::new();
+    if suffix.contains(|letter: char| letter.is_ascii_alphabetic()) {
+        details.push(("statement_descriptor_suffix", "", suffix));
+    }
+    if let Some(address) = charge.shipping {
+        let fields = [
+            ("[name]", &address.name),
+            ("[address][line1]", &address.line1),
+            ("[address][line2]", &address.line2),
+            ("[address][city]", &address.city),
+            ("[address][state]", &address.region),
+            ("[address][postal_code]", &address.postal_code),
+            ("[address][country]", &address.country),
+        ];
+        let given = fields.into_iter().filter(|(_, value)| !value.is_empty());
+        details.extend(given.map(|(path, value)| ("shipping", path, value.clone())));
+    }
+    details
+}
+
+async fn create_charge(
+    client: &Client,
+    charge: &ChargeRequest<'_>,
+    details: &[(&'static str, &'static str, String)],
+) -> Result<PreparedCharge> {
     let amount = currency::to_stripe(charge.currency, charge.amount).map_err(Error::Invalid)?;
     let code = currency::stripe_code(charge.currency);
     let tags = client.payment_tags(&charge.payment).into_iter();
     let tags = tags.map(|(name, value)| (name.to_owned(), value));
     let tags: Vec<_> = tags.chain(attempts::lot_tags(charge.lots)).collect();
     let description = format!("Order {}", charge.order_number);
-    let start = |endpoint| {
-        let request = client.api.request(endpoint).map("metadata", &tags);
-        request.param("payment_method_types[0]", "card")
-    };
     match charge.source {
         ChargeSource::SavedCard { customer, card } => {
-            let request = start(Endpoint::CreateIntent)
+            let mut request = client
+                .api
+                .request(Endpoint::CreateIntent)
+                .param("payment_method_types[0]", "card")
                 .param("amount", amount)
                 .param("currency", code)
                 .param("customer", customer)
                 .param("payment_method", card)
-                .param("description", description);
-            let PaymentIntent { id, .. } = create(client, request, charge.key).await?;
+                .param("description", description)
+                .map("metadata", &tags);
+            for (field, path, value) in details {
+                request = request.param(&format!("{field}{path}"), value);
+            }
+            let PaymentIntent::<String> { id, .. } = create(client, request, charge.key).await?;
             Ok(PreparedCharge { id, url: None })
         }
         ChargeSource::PaymentPage => {
-            let request = start(Endpoint::CreateSession)
+            let mut request = new_session(client)
                 .param("mode", "payment")
                 .param("line_items[0][quantity]", 1)
                 .param("line_items[0][price_data][unit_amount]", amount)
                 .param("line_items[0][price_data][currency]", code)
                 .param("line_items[0][price_data][product_data][name]", &description)
                 .param("payment_intent_data[description]", description)
+                .map("metadata", &tags)
                 .map("payment_intent_data[metadata]", &tags)
                 .param("success_url", client.site_url(charge.return_path))
                 .param("cancel_url", client.site_url(charge.return_path));
+            for (field, path, value) in details {
+                request = request.param(&format!("payment_intent_data[{field}]{path}"), value);
+            }
             let Session { id, url, .. } = create(client, request, charge.key).await?;
             let url = url.ok_or_else(|| Error::Unexpected(format!("the new Checkout Session {id} has no URL")))?;
             Ok(PreparedCharge { id, url: Some(url) })
@@ -75,9 +150,17 @@ pub(crate) async fn collect(client: &Client, charge: &PreparedCharge) -> Result<
         let confirm = client.api.request_on(Endpoint::ConfirmIntent, &charge.id);
         current = match confirm.param("off_session", true).send().await {
             Err(error) if error.is_refusal() => {
+                let after = intent(client, &charge.id).await?;
+                let card = after.payment_method.as_deref();
+                let untried = card.filter(|_| after.status == "requires_confirmation");
+                if let Some(card) = untried
+                    && !is_cards_fault(client, &error, card).await?
+                {
+                    return Err(error);
+                }
                 tracing::info!(intent = charge.id, %error, "Stripe did not charge a saved card");
                 refusal = Some(error);
-                intent(client, &charge.id).await?
+                after
             }
             confirmed => confirmed?,
         };

@@ -1,13 +1,16 @@
-//! Read-only checks of the Stripe account, for `rushroom doctor`: the key, the currencies and the webhook endpoints.
+//! Read-only checks of the Stripe account, for `rushroom doctor`: the key, the account's state, Connect and webhooks.
 
 use crate::{
     api::{
-        Endpoint, Error, Result,
-        objects::{Balance, WebhookEndpoint},
+        Endpoint, Error,
+        objects::{Account, WebhookEndpoint},
     },
     client::Client,
+    currency, profile,
     settings::{Mode, Settings},
+    webhook::ACTIVITY_EVENTS,
 };
+use serde::de::IgnoredAny;
 
 const WEBHOOK_PATH: &str = "/api/v1/payments/stripe/webhook";
 /// The events that the endpoint for the platform's own account must send.
@@ -17,6 +20,15 @@ const PLATFORM_EVENTS: [&str; 5] = [
     "payment_intent.succeeded",
     "charge.dispute.created",
     "charge.dispute.closed",
+];
+/// The lists that payouts and reconciliation read, and for which a restricted key needs a permission.
+const LISTS: [(Endpoint, &str); 6] = [
+    (Endpoint::ListBalanceTransactions, "balance transactions"),
+    (Endpoint::ListDisputes, "disputes"),
+    (Endpoint::ListEvents, "events"),
+    (Endpoint::ListFraudWarnings, "early fraud warnings"),
+    (Endpoint::ListRefunds, "refunds"),
+    (Endpoint::ListTransfers, "transfers"),
 ];
 /// The event that the endpoint for connected accounts must send.
 const CONNECT_EVENT: &str = "account.updated";
@@ -61,8 +73,8 @@ pub async fn run(settings: Settings) -> Vec<Check> {
     } else {
         "test key, which moves no real money"
     };
-    let currencies = match settlement_currencies(&client).await {
-        Ok(settled) => check_currencies(&client.currencies, &settled),
+    let currencies = match profile::settlement_currencies(&client).await {
+        Ok(settled) => check_currencies(&client.configured.currencies, &settled),
         Err(error) if error.status() == Some(403) => unreadable("the balance", &error),
         Err(error) if error.status() == Some(401) => {
             let fix = "set payments.stripe_secret_key to a current key from Stripe's Dashboard";
@@ -70,10 +82,16 @@ pub async fn run(settings: Settings) -> Vec<Check> {
         }
         Err(error) => {
             let fix = "check payments.stripe_url, and that this machine can reach it";
-            return vec![Check::Failed(problem(error.explain(), fix))];
+            return vec![Check::Failed(problem(error.to_string(), fix))];
         }
     };
     let mut checks = vec![Check::Passed(format!("Stripe accepts the {mode}")), currencies];
+    match profile::own_account(&client).await {
+        Ok(account) => checks.extend(check_account(&client, &account)),
+        Err(error) => checks.push(unreadable("the account's country and state", &error)),
+    }
+    checks.push(check_connect(&client).await);
+    checks.extend(check_lists(&client).await);
     match client.api.request(Endpoint::ListWebhookEndpoints).list().await {
         Ok(endpoints) => checks.extend(check_webhooks(&endpoints, &client.site_url(WEBHOOK_PATH), secrets)),
         Err(error) => checks.push(unreadable("the webhook endpoints", &error)),
@@ -81,14 +99,79 @@ pub async fn run(settings: Settings) -> Vec<Check> {
     checks
 }
 
-/// The upper-case codes of the currencies in which the account has a balance.
-pub(crate) async fn settlement_currencies(client: &Client) -> Result<Vec<String>> {
-    let balance: Balance = client.api.request(Endpoint::GetBalance).send().await?;
-    Ok(balance
-        .available
+fn check_account(client: &Client, account: &Account) -> Vec<Check> {
+    let (payable, configured) = (profile::payout_countries(account), &client.configured.payout_countries);
+    let country = account.country.as_deref().unwrap_or("an unknown country");
+    let beyond: Vec<&str> = configured
         .iter()
-        .map(|funds| funds.currency.to_ascii_uppercase())
-        .collect())
+        .filter(|code| !payable.contains(code))
+        .map(String::as_str)
+        .collect();
+    let mut checks = vec![if beyond.is_empty() {
+        let countries = if configured.is_empty() { &payable } else { configured };
+        Check::Passed(format!(
+            "the account is in {country}, and pays sellers in {}",
+            countries.join(", ")
+        ))
+    } else {
+        let message = format!(
+            "by default, Stripe does not transfer from {country} to {}",
+            beyond.join(", ")
+        );
+        let fix = "unless Stripe has enabled that for you, remove it from payments.stripe_payout_countries";
+        Check::Warning(problem(message, fix))
+    }];
+    // A sandbox takes test charges whatever this field says.
+    if client.mode == Mode::Live && !account.charges_enabled {
+        let fix = "activate the account in Stripe's Dashboard, and provide what it asks for";
+        checks.push(Check::Failed(problem("the account cannot make live charges", fix)));
+    }
+    checks
+}
+
+/// Only creating an account would show which capabilities it needs, and a node finds that out by itself.
+async fn check_connect(client: &Client) -> Check {
+    let request = client.api.request(Endpoint::ListAccountsV2).param("limit", 1);
+    let Err(error) = request.send::<IgnoredAny>().await else {
+        return Check::Passed("the account can use Accounts v2 for sellers".into());
+    };
+    match error.code() {
+        Some("accounts_v2_access_blocked") => {
+            Check::Passed("sellers get Accounts v1, because v2 is not enabled".into())
+        }
+        Some("non_connect_platform_accounts_v2_access_blocked") => Check::Failed(problem(
+            format!(
+                "the account is not a Connect platform, so no seller can be paid: {}",
+                error.reason()
+            ),
+            "set up Connect in Stripe's Dashboard, and complete the platform profile",
+        )),
+        _ => unreadable("connected accounts with API v2", &error),
+    }
+}
+
+async fn check_lists(client: &Client) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for (endpoint, name) in LISTS {
+        match client
+            .api
+            .request(endpoint)
+            .param("limit", 1)
+            .send::<IgnoredAny>()
+            .await
+        {
+            Ok(_) => {}
+            Err(error) if error.status() == Some(403) => {
+                let message = format!("the key may not read {name}, so payouts will wait: {}", error.reason());
+                checks.push(Check::Failed(problem(
+                    message,
+                    "give the restricted key this permission",
+                )));
+            }
+            Err(error) => checks.push(unreadable(name, &error)),
+        }
+    }
+    checks
 }
 
 fn unreadable(what: &str, error: &Error) -> Check {
@@ -101,12 +184,9 @@ fn check_currencies(allowed: &[String], settled: &[String]) -> Check {
     let list = settled.join(", ");
     let unsettled = allowed.iter().filter(|code| !settled.contains(code));
     let unsettled = unsettled.map(String::as_str).collect::<Vec<_>>().join(", ");
-    if allowed.is_empty() {
-        let message = format!("lots may use any currency, but the account has balances only in {list}");
-        Check::Warning(problem(
-            message,
-            "set payments.stripe_currencies, or payouts in other currencies will fail",
-        ))
+    if allowed.is_empty() && !settled.iter().any(|code| currency::is_supported(code)) {
+        let message = format!("no lot can be listed, because the account's currencies ({list}) are not supported");
+        Check::Failed(problem(message, "add a supported settlement currency at Stripe"))
     } else if unsettled.is_empty() {
         Check::Passed(format!("the account has balances in {list}"))
     } else {
@@ -141,6 +221,13 @@ fn check_webhooks(endpoints: &[WebhookEndpoint], url: &str, secrets: usize) -> V
             "add an endpoint for your account with this URL and these events",
         ))
     }];
+    let is_missing = |event: &&str| !PLATFORM_EVENTS.contains(event) && !is_sent(event, false);
+    let late: Vec<&str> = ACTIVITY_EVENTS.into_iter().filter(is_missing).collect();
+    if !late.is_empty() {
+        let message = format!("no enabled webhook endpoint sends {} to {url}", late.join(", "));
+        let fix = "add these events, or the ledger will learn late of refunds, reversals, fees and fraud warnings";
+        checks.push(Check::Warning(problem(message, fix)));
+    }
     if !is_sent(CONNECT_EVENT, true) {
         let message = format!("no enabled webhook endpoint sends {CONNECT_EVENT} of connected accounts to {url}");
         checks.push(Check::Warning(problem(
@@ -184,14 +271,16 @@ mod tests {
         };
         let platform = |events: &[&str]| endpoint("ours", "enabled", events, None);
         let connect = |events: &[&str]| endpoint("ours", "enabled", events, Some("ca_1"));
+        let all = [&PLATFORM_EVENTS[..], &ACTIVITY_EVENTS].concat();
         for (endpoints, secrets, expected) in [
-            (vec![platform(&PLATFORM_EVENTS), connect(&[CONNECT_EVENT])], 2, "."),
-            (vec![platform(&PLATFORM_EVENTS), connect(&[CONNECT_EVENT])], 1, ".X"),
+            (vec![platform(&all), connect(&[CONNECT_EVENT])], 2, "."),
+            (vec![platform(&all), connect(&[CONNECT_EVENT])], 1, ".X"),
+            (vec![platform(&PLATFORM_EVENTS), connect(&[CONNECT_EVENT])], 2, ".w"),
             (vec![platform(&["*"])], 1, ".w"),
-            (vec![connect(&["*"])], 1, "X"),
-            (vec![platform(&PLATFORM_EVENTS[1..]), connect(&["*"])], 2, "X"),
-            (vec![endpoint("ours", "disabled", &["*"], None)], 1, "Xw"),
-            (vec![endpoint("theirs", "enabled", &["*"], None)], 1, "Xw"),
+            (vec![connect(&["*"])], 1, "Xw"),
+            (vec![platform(&all[1..]), connect(&["*"])], 2, "X"),
+            (vec![endpoint("ours", "disabled", &["*"], None)], 1, "Xww"),
+            (vec![endpoint("theirs", "enabled", &["*"], None)], 1, "Xww"),
         ] {
             let checks = check_webhooks(&endpoints, "ours", secrets);
             assert_eq!(checks.iter().map(letter).collect::<String>(), expected, "{checks:?}");
@@ -202,6 +291,7 @@ mod tests {
     fn a_currency_without_a_balance_is_a_warning() {
         let codes = |list: &str| list.split_whitespace().map(String::from).collect::<Vec<_>>();
         let outcome = |allowed| letter(&check_currencies(&codes(allowed), &codes("USD EUR")));
-        assert_eq!(["EUR", "USD KRW", ""].map(outcome), ['.', 'w', 'w']);
+        assert_eq!(["EUR", "USD KRW", ""].map(outcome), ['.', 'w', '.']);
+        assert_eq!(letter(&check_currencies(&[], &codes("KWD"))), 'X');
     }
 }

@@ -2,8 +2,10 @@
 
 use crate::{
     api::{Api, objects::Metadata},
+    profile::Profile,
     settings::{Mode, Settings},
 };
+use arc_swap::ArcSwapOption;
 use auction::Id;
 use commerce_types::cards::PaymentRef;
 
@@ -23,7 +25,10 @@ pub(crate) struct Client {
     pub(crate) api: Api,
     pub(crate) mode: Mode,
     pub(crate) site: String,
-    pub(crate) currencies: Vec<String>,
+    /// The part of the profile that the operator has set.
+    pub(crate) configured: Profile,
+    /// `None` until it has been read from Stripe.
+    pub(crate) profile: ArcSwapOption<Profile>,
     public_url: String,
 }
 
@@ -34,7 +39,11 @@ impl Client {
             mode: mode.ok_or("the Stripe key must start with sk_test_, sk_live_, rk_test_ or rk_live_")?,
             api: Api::new(&settings.url, settings.secrets)?,
             site: settings.site,
-            currencies: settings.currencies,
+            configured: Profile {
+                currencies: settings.currencies,
+                payout_countries: settings.payout_countries,
+            },
+            profile: ArcSwapOption::empty(),
             public_url: settings.public_url,
         })
     }
@@ -80,6 +89,10 @@ impl Client {
             payment: metadata.get(PAYMENT)?.parse().ok()?,
             restore_epoch: metadata.get(EPOCH).map_or(Ok(0), str::parse).ok()?,
         })
+    }
+
+    pub(crate) fn owns(&self, metadata: &Metadata) -> bool {
+        self.own(metadata).is_some()
     }
 
     fn own<'a>(&self, metadata: &'a Metadata) -> Option<&'a Metadata> {

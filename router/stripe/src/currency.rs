@@ -88,6 +88,10 @@ pub fn is_supported(code: &str) -> bool {
     Entry::find(code).is_ok()
 }
 
+pub(crate) fn supported() -> impl Iterator<Item = &'static str> {
+    TABLE.iter().map(|entry| entry.code)
+}
+
 pub(crate) fn minimum(currency: Currency) -> Result<Money, String> {
     Ok(Entry::find(currency.as_str())?.minimum)
 }
@@ -117,8 +121,22 @@ pub(crate) fn to_stripe(currency: Currency, amount: Money) -> Result<u64, String
     scaled.ok_or_else(|| format!("the amount {amount} is too large"))
 }
 
-pub(crate) fn from_stripe(currency: Currency, amount: u64) -> Result<Money, String> {
-    Ok(amount / Entry::find(currency.as_str())?.scale)
+/// The account's balance can have a currency that charges cannot use. Its amounts stay in Stripe's units.
+fn scale(currency: Currency) -> u64 {
+    Entry::find(currency.as_str()).map_or(1, |entry| entry.scale)
+}
+
+pub(crate) fn from_stripe(currency: Currency, amount: u64) -> Money {
+    amount / scale(currency)
+}
+
+pub(crate) fn from_stripe_signed(currency: Currency, amount: i64) -> i64 {
+    amount / scale(currency).cast_signed()
+}
+
+/// The currency of a code as the API writes it.
+pub(crate) fn parse(code: &str) -> Result<Currency, String> {
+    Currency::parse(&code.to_ascii_uppercase()).ok_or_else(|| format!("Stripe returned the invalid currency {code:?}"))
 }
 
 /// The code as the API writes it.
@@ -143,7 +161,7 @@ mod tests {
             ("HUF", 1_045, 1_045),
         ] {
             assert_eq!(to_stripe(currency(code), ours), Ok(theirs));
-            assert_eq!(from_stripe(currency(code), theirs), Ok(ours));
+            assert_eq!(from_stripe(currency(code), theirs), ours);
         }
         assert!(to_stripe(currency("ISK"), u64::MAX).is_err());
         for code in ["MGA", "UGX", "BHD", "JOD", "KWD", "OMR", "TND", "XXX"] {

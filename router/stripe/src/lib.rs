@@ -9,18 +9,19 @@
 //! | Confirm, cancel, expire | The object's state machine, so these requests have no key |
 //! | Transfer, reverse, refund | Listing the existing objects first. The key covers concurrent calls, and never changes |
 
-mod accounts;
 mod api;
 mod attempts;
+mod buyers;
 mod charges;
 pub mod checks;
 mod client;
 pub mod currency;
+mod money;
+mod profile;
 mod provider;
-mod records;
 pub mod sandbox;
+mod sellers;
 mod settings;
-mod transfers;
 mod webhook;
 
 pub use api::{API_URL, API_VERSION};

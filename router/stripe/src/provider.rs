@@ -1,26 +1,37 @@
-//! Implements commerce's ports. This is where errors are logged and reduced to `Declined` or `Unavailable`.
+//! Implements commerce's ports. This is where errors are logged and reduced to a `PaymentError`.
 
 use crate::{
-    accounts,
     api::{Error, Result},
-    attempts, charges,
+    attempts, buyers, charges,
     client::Client,
-    currency, records,
+    currency,
+    money::{
+        balance, records,
+        transfers::{self, Outcome},
+    },
+    profile,
+    sellers::{self, Creation},
     settings::{Mode, Secrets, Settings},
-    transfers::{self, RefundStatus},
     webhook,
 };
 use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_types::{
     cards::{
-        AttemptPage, CardProcessor, CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, Chargeback,
-        EventError, HostedPage, PreparedCharge, ProcessorEvent, ProviderResult,
+        AccountLimits, AttemptPage, CardProcessor, CardSetup, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest,
+        EventError, HostedPage, PaymentRef, PreparedCharge, ProcessorEvent, ProviderResult,
     },
     payments::{AuthorizeRequest, PaymentError, Payments, TransferRequest},
+    platform::{BalanceEntry, CreditPayoutRecord, CreditPayoutRequest, ListingPage},
 };
+use std::ops::Range;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
+
+/// Stripe limits an account's reads per month, and its currencies and country rarely change.
+const PROFILE_INTERVAL: Duration = Duration::from_hours(6);
+const PROFILE_RETRY_MIN: Duration = Duration::from_secs(1);
+const PROFILE_RETRY_MAX: Duration = Duration::from_mins(5);
 
 /// The payment provider for `payments.provider = "stripe"`.
 pub struct Stripe {
@@ -37,6 +48,22 @@ impl Stripe {
     pub fn replace_secrets(&self, secrets: Secrets) {
         self.client.api.secrets.store(Arc::new(secrets));
     }
+
+    /// Keeps [`CardProcessor::limits`] up to date, and never returns. Until the first read succeeds, a lot may use any
+    /// supported currency, so that Stripe's outage stops no show. A charge or a new payout account waits for that read.
+    #[erased::boxed]
+    pub async fn watch_account(self: Arc<Self>) {
+        let mut backoff = PROFILE_RETRY_MIN;
+        loop {
+            if retried(profile::refresh(&self.client).await).is_ok() {
+                backoff = PROFILE_RETRY_MIN;
+                tokio::time::sleep(PROFILE_INTERVAL).await;
+            } else {
+                tokio::time::sleep(backoff).await;
+                backoff = PROFILE_RETRY_MAX.min(backoff * 2);
+            }
+        }
+    }
 }
 
 /// For a call that has to be repeated until it succeeds, whatever the error is.
@@ -47,14 +74,31 @@ fn retried<T>(result: Result<T>) -> ProviderResult<T> {
     })
 }
 
-/// For a call that Stripe can refuse for good.
-fn declinable<T>(result: Result<T>) -> ProviderResult<T> {
+/// For a call that moves no money when it fails, and that Stripe can refuse until the operator acts.
+fn refusable<T>(result: Result<T>) -> ProviderResult<T> {
     match result {
         Err(error) if error.is_refusal() || matches!(error, Error::Invalid(_)) => {
-            tracing::warn!(%error, "a call to Stripe was refused");
-            Err(PaymentError::Declined)
+            tracing::warn!(%error, "Stripe refused a call");
+            Err(PaymentError::Refused(error.reason()))
         }
         result => retried(result),
+    }
+}
+
+/// For a call that moves money under `key`.
+fn moved(key: &str, result: Result<Outcome>) -> ProviderResult<String> {
+    let outcome = match result {
+        // Such a request is never sent.
+        Err(Error::Invalid(reason)) => Outcome::Refused(reason),
+        result => retried(result)?,
+    };
+    match outcome {
+        Outcome::Done(id) => Ok(id),
+        Outcome::Pending => Err(PaymentError::Unavailable),
+        Outcome::Refused(reason) => {
+            tracing::warn!(key, reason, "Stripe refused a payout, reversal or refund");
+            Err(PaymentError::Refused(reason))
+        }
     }
 }
 
@@ -75,26 +119,16 @@ impl Payments for Stripe {
         Err(PaymentError::Declined)
     }
 
-    async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult<()> {
-        declinable(transfers::pay_out(&self.client, request).await)
+    async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        moved(request.key, transfers::pay_out(&self.client, request).await)
     }
 
-    async fn refund(&self, request: &TransferRequest<'_>) -> ProviderResult<()> {
-        match retried(transfers::refund(&self.client, request).await)? {
-            RefundStatus::Succeeded => Ok(()),
-            RefundStatus::Pending => Err(PaymentError::Unavailable),
-            RefundStatus::Failed => {
-                tracing::error!(
-                    hold = request.hold,
-                    "a refund failed at Stripe; refund the buyer in another way"
-                );
-                Err(PaymentError::Declined)
-            }
-        }
+    async fn refund(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        moved(request.key, transfers::refund(&self.client, request).await)
     }
 
-    async fn reverse_payout(&self, request: &TransferRequest<'_>) -> ProviderResult<()> {
-        retried(transfers::reverse_payout(&self.client, request).await)
+    async fn reverse_payout(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        moved(request.key, transfers::reverse_payout(&self.client, request).await)
     }
 
     async fn capture(&self, hold: &str) -> ProviderResult<()> {
@@ -118,55 +152,80 @@ impl CardProcessor for Stripe {
     }
 
     fn check_amount(&self, currency: Currency, amount: Money) -> std::result::Result<(), String> {
-        currency::check(&self.client.currencies, currency, amount)
+        currency::check(&profile::cached(&self.client).currencies, currency, amount)
+    }
+
+    fn limits(&self) -> AccountLimits {
+        let profile = profile::cached(&self.client);
+        AccountLimits {
+            currencies: profile::usable_currencies(&profile)
+                .filter_map(Currency::parse)
+                .collect(),
+            payout_countries: profile.payout_countries.clone(),
+        }
     }
 
     async fn create_customer(&self, user: &Id) -> ProviderResult<String> {
-        retried(accounts::create_customer(&self.client, user).await)
+        retried(buyers::create_customer(&self.client, user).await)
     }
 
     async fn delete_customer(&self, customer: &str) -> ProviderResult<()> {
-        retried(accounts::delete_customer(&self.client, customer).await)
+        retried(buyers::delete_customer(&self.client, customer).await)
     }
 
     async fn start_card_setup(&self, user: &Id, customer: &str, return_path: &str) -> ProviderResult<HostedPage> {
-        declinable(accounts::start_card_setup(&self.client, user, customer, return_path).await)
+        refusable(buyers::start_card_setup(&self.client, user, customer, return_path).await)
     }
 
     async fn card_setup(&self, page: &str) -> ProviderResult<CardSetup> {
-        retried(accounts::card_setup(&self.client, page).await)
+        retried(buyers::card_setup(&self.client, page).await)
     }
 
     async fn remove_card(&self, card: &str) -> ProviderResult<()> {
-        retried(accounts::remove_card(&self.client, card).await)
+        retried(buyers::remove_card(&self.client, card).await)
     }
 
     async fn create_payout_account(&self, seller: &Id, country: &str) -> ProviderResult<String> {
-        declinable(accounts::create_payout_account(&self.client, seller, country).await)
+        let id = self.open_payout_account(seller, country, None).await?;
+        id.ok_or_else(|| PaymentError::Refused("Accounts v2 needs the seller's email address".into()))
+    }
+
+    async fn open_payout_account(
+        &self,
+        seller: &Id,
+        country: &str,
+        email: Option<&str>,
+    ) -> ProviderResult<Option<String>> {
+        match refusable(sellers::create_account(&self.client, seller, country, email).await)? {
+            Creation::Created(id, _) => Ok(Some(id)),
+            Creation::NeedsEmail => Ok(None),
+            Creation::UnpayableCountry => Err(PaymentError::Declined),
+        }
+    }
+
+    async fn payout_dashboard_url(&self, account: &str) -> ProviderResult<String> {
+        refusable(sellers::dashboard_url(&self.client, account).await)
     }
 
     async fn onboarding_url(&self, account: &str, return_path: &str) -> ProviderResult<String> {
-        retried(accounts::onboarding_url(&self.client, account, return_path).await)
+        refusable(sellers::onboarding_url(&self.client, account, return_path).await)
     }
 
     async fn is_payout_account_ready(&self, account: &str) -> ProviderResult<bool> {
-        retried(accounts::is_payout_account_ready(&self.client, account).await)
+        retried(sellers::is_ready(&self.client, account).await)
     }
 
     async fn prepare_charge(&self, request: &ChargeRequest<'_>) -> ProviderResult<PreparedCharge> {
-        declinable(charges::prepare(&self.client, request).await)
+        refusable(charges::prepare(&self.client, request).await)?.ok_or(PaymentError::Declined)
     }
 
+    /// A refusal is `Unavailable` here, because the intent can still succeed.
     async fn collect(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome> {
         retried(charges::collect(&self.client, charge).await)
     }
 
     async fn close_page(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome> {
         retried(charges::close(&self.client, charge).await)
-    }
-
-    async fn chargeback(&self, hold: &str) -> ProviderResult<Option<Chargeback>> {
-        retried(records::chargeback(&self.client, hold).await)
     }
 
     async fn read_event(&self, signature: &str, body: &[u8]) -> std::result::Result<ProcessorEvent, EventError> {
@@ -189,5 +248,29 @@ impl CardProcessor for Stripe {
 
     async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage> {
         retried(attempts::page(&self.client, since_ms, cursor).await)
+    }
+
+    async fn changed_payments(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ListingPage<PaymentRef>> {
+        retried(webhook::changed_payments(&self.client, since_ms, cursor).await)
+    }
+
+    async fn pay_credit(&self, request: &CreditPayoutRequest<'_>) -> ProviderResult<String> {
+        moved(request.key, transfers::pay_credit(&self.client, request).await)
+    }
+
+    async fn credit_payouts(&self, seller: &Id) -> ProviderResult<Vec<CreditPayoutRecord>> {
+        retried(transfers::credit_payouts(&self.client, seller).await)
+    }
+
+    async fn balance(&self) -> ProviderResult<Vec<(Currency, i64)>> {
+        retried(balance::own(&self.client).await)
+    }
+
+    async fn balance_entries(
+        &self,
+        period_ms: Range<u64>,
+        cursor: Option<&str>,
+    ) -> ProviderResult<ListingPage<BalanceEntry>> {
+        retried(balance::entries(&self.client, period_ms, cursor).await)
     }
 }

@@ -5,21 +5,29 @@
 //! site ignores.
 
 use crate::{
-    accounts,
     api::{self, Error},
-    attempts, charges, checks,
+    attempts, buyers, charges,
     client::Client,
-    currency, records,
+    currency,
+    money::{
+        balance, records,
+        transfers::{self, Outcome},
+    },
+    profile,
+    sellers::{self, Creation},
     settings::{Mode, Settings},
-    transfers::{self, RefundStatus},
+    webhook,
 };
 use auction::{Currency, Id, Money};
 use commerce_types::{
+    activity::ChargeActivity,
+    address::Address,
     cards::{
         CardSetup, ChargeOutcome, ChargeRequest, ChargeSource, ChargedLot, DeclineReason, PaymentRef, PreparedCharge,
     },
     ids::fixed_id,
     payments::TransferRequest,
+    platform::{CreditPayoutRequest, ListingPage},
 };
 use std::fmt::Debug;
 use std::time::Duration;
@@ -29,6 +37,8 @@ use tokio::time::{Instant, sleep};
 const PRICE: Money = 40;
 const COMMISSION: Money = 4;
 const PARTIAL_REFUND: Money = 10;
+/// Stripe sends no email from a sandbox.
+const SELLER_EMAIL: &str = "seller@example.com";
 
 /// How to run the test.
 #[derive(Clone, Debug)]
@@ -71,7 +81,7 @@ pub async fn run(
     settings.site = format!("sandbox-test-{:016x}", rand::random::<u64>());
     let client = Client::new(settings)?;
     let currency = choose_currency(&client).await;
-    let currency = currency.map_err(|error| format!("read the account's balance: {}", error.explain()))?;
+    let currency = currency.map_err(|error| format!("read the account's balance: {error}"))?;
     report(Progress::Passed(&format!(
         "Stripe accepts the test key; the test uses {}",
         currency.as_str()
@@ -88,12 +98,8 @@ pub async fn run(
 }
 
 async fn choose_currency(client: &Client) -> api::Result<Currency> {
-    let settled = checks::settlement_currencies(client).await?;
-    let code = client
-        .currencies
-        .iter()
-        .chain(&settled)
-        .find(|code| currency::is_supported(code));
+    let profile = profile::get(client).await?;
+    let code = profile.currencies.iter().find(|code| currency::is_supported(code));
     let currency = code.and_then(|code| Currency::parse(code));
     currency.ok_or_else(|| Error::Unexpected("it has no supported currency".into()))
 }
@@ -103,6 +109,31 @@ fn expect<T: PartialEq + Debug>(found: T, expected: T) -> api::Result<()> {
         Ok(())
     } else {
         Err(Error::Unexpected(format!("expected {expected:?}, found {found:?}")))
+    }
+}
+
+/// The id of the object that has moved the money.
+fn expect_done(outcome: Outcome) -> api::Result<String> {
+    match outcome {
+        Outcome::Done(id) => Ok(id),
+        Outcome::Refused(reason) => Err(Error::Unexpected(format!("Stripe refused: {reason}"))),
+        Outcome::Pending => Err(Error::Unexpected("it is still pending".into())),
+    }
+}
+
+/// Whether any page of a listing has an item that passes the test.
+async fn is_listed<T, F: Future<Output = api::Result<ListingPage<T>>>>(
+    read: impl Fn(Option<String>) -> F,
+    test: impl Fn(&T) -> bool,
+) -> api::Result<bool> {
+    let mut cursor = None;
+    loop {
+        let page = read(cursor).await?;
+        let is_found = page.items.iter().any(&test);
+        if is_found || page.next.is_none() {
+            return Ok(is_found);
+        }
+        cursor = page.next;
     }
 }
 
@@ -125,7 +156,7 @@ impl Test<'_> {
     async fn run(&self) -> Result<(), String> {
         let client = &self.client;
         let customer = self
-            .step("create a customer", accounts::create_customer(client, &self.user))
+            .step("create a customer", buyers::create_customer(client, &self.user))
             .await?;
         let card = self.step("save a card", self.save_card(&customer)).await?;
         let hold = self
@@ -140,7 +171,12 @@ impl Test<'_> {
         self.step("close an unpaid payment page", self.abandon_page(4)).await?;
         self.step("pay on a payment page", self.pay_on_page(5)).await?;
         let account = self.step("get a payout account ready", self.payout_account()).await?;
-        self.step("pay the seller once", self.pay_out(&hold, &account)).await?;
+        self.step(
+            "link to the seller's dashboard",
+            sellers::dashboard_url(client, &account),
+        )
+        .await?;
+        let payout = self.step("pay the seller once", self.pay_out(&hold, &account)).await?;
         let partial = self.refund(&hold, 0, PARTIAL_REFUND);
         self.step("refund a part and reverse that part of the payout, once", partial)
             .await?;
@@ -151,13 +187,27 @@ impl Test<'_> {
             .await?;
         self.step("find the charge as a restore does", self.find_attempt(&hold))
             .await?;
-        self.step("read a chargeback", self.chargeback(6, &customer)).await?;
+        self.step("find the refund among past events", self.find_event(1))
+            .await?;
+        self.step(
+            "find the payout among the balance's transactions",
+            self.find_transaction(&payout),
+        )
+        .await?;
+        self.step(
+            "pay the seller from the balance, once",
+            self.pay_credit(6, &customer, &account),
+        )
+        .await?;
+        self.step("refund a charge that has an inquiry", self.inquiry(7, &customer))
+            .await?;
+        self.step("read a chargeback", self.chargeback(8, &customer)).await?;
         self.step("remove the card and the customer", self.remove(&customer, &card))
             .await
     }
 
     async fn step<T>(&self, name: &str, work: impl Future<Output = api::Result<T>>) -> Result<T, String> {
-        let value = work.await.map_err(|error| format!("{name}: {}", error.explain()))?;
+        let value = work.await.map_err(|error| format!("{name}: {error}"))?;
         (self.report)(Progress::Passed(name));
         Ok(value)
     }
@@ -177,14 +227,14 @@ impl Test<'_> {
     }
 
     async fn save_card(&self, customer: &str) -> api::Result<String> {
-        let page = accounts::start_card_setup(&self.client, &self.user, customer, "/").await?;
+        let page = buyers::start_card_setup(&self.client, &self.user, customer, "/").await?;
         let instructions = "Save the card 4242 4242 4242 4242, with any future date and any CVC";
         (self.report)(Progress::Visit {
             url: &page.url,
             instructions,
         });
         self.wait_for(|| async {
-            match accounts::card_setup(&self.client, &page.id).await? {
+            match buyers::card_setup(&self.client, &page.id).await? {
                 CardSetup::Open => Ok(None),
                 CardSetup::Saved(card) => Ok(Some(card.id)),
                 CardSetup::Expired => Err(Error::Unexpected("the page ended without a card".into())),
@@ -207,6 +257,15 @@ impl Test<'_> {
 
     async fn prepare(&self, order: u64, source: &ChargeSource) -> api::Result<PreparedCharge> {
         let (seller, name) = (self.user.clone(), format!("TEST-{order}"));
+        let address = Address {
+            name: "Test Buyer".into(),
+            line1: "1 Test Street".into(),
+            city: "Portland".into(),
+            region: "OR".into(),
+            postal_code: "97201".into(),
+            country: "US".into(),
+            ..Address::default()
+        };
         let request = ChargeRequest {
             key: &name,
             payment: PaymentRef::new(seller, order, 0),
@@ -214,10 +273,12 @@ impl Test<'_> {
             amount: PRICE * self.unit,
             currency: self.currency,
             order_number: &name,
+            shipping: Some(&address),
             source,
             return_path: "/",
         };
-        charges::prepare(&self.client, &request).await
+        let prepared = charges::prepare(&self.client, &request).await?;
+        prepared.ok_or_else(|| Error::Unexpected("Stripe refused the card".into()))
     }
 
     async fn outcome(&self, charge: &PreparedCharge) -> api::Result<ChargeOutcome> {
@@ -274,17 +335,26 @@ impl Test<'_> {
     async fn payout_account(&self) -> api::Result<String> {
         let client = &self.client;
         if let Some(account) = &self.options.account {
-            return match accounts::is_payout_account_ready(client, account).await? {
+            return match sellers::is_ready(client, account).await? {
                 true => Ok(account.clone()),
-                false => Err(Error::Unexpected(format!("{account} has not finished onboarding"))),
+                false => Err(Error::Unexpected(format!(
+                    "{account} has not finished onboarding, or its country cannot be paid"
+                ))),
             };
         }
-        let account = accounts::create_payout_account(client, &self.user, &self.options.country).await?;
-        let url = &accounts::onboarding_url(client, &account, "/").await?;
+        let country = &self.options.country;
+        let creation = sellers::create_account(client, &self.user, country, Some(SELLER_EMAIL)).await?;
+        let Creation::Created(account, kind) = creation else {
+            let payable = profile::get(client).await?.payout_countries.join(", ");
+            let cause = format!("sellers in {country} cannot be paid; pass --country with another of {payable}");
+            return Err(Error::Unexpected(cause));
+        };
+        (self.report)(Progress::Passed(&format!("create a payout account ({kind})")));
+        let url = &sellers::onboarding_url(client, &account, "/").await?;
         let instructions =
             &format!("Complete the form with Stripe's test data. Later runs can use --account {account}");
         (self.report)(Progress::Visit { url, instructions });
-        self.wait_for(|| async { Ok(accounts::is_payout_account_ready(client, &account).await?.then_some(())) })
+        self.wait_for(|| async { Ok(sellers::is_ready(client, &account).await?.then_some(())) })
             .await?;
         Ok(account)
     }
@@ -302,16 +372,19 @@ impl Test<'_> {
         }
     }
 
-    async fn pay_out(&self, hold: &str, destination: &str) -> api::Result<()> {
+    async fn pay_out(&self, hold: &str, destination: &str) -> api::Result<String> {
         let payout = TransferRequest {
             destination,
             ..self.transfer(hold, "payout", PRICE)
         };
         // The second key stands for one that Stripe has pruned: only the list of transfers can prevent a repeat.
-        for key in ["payout", "payout-again"] {
-            transfers::pay_out(&self.client, &TransferRequest { key, ..payout.clone() }).await?;
-        }
-        self.expect_record(hold, 0, PRICE - COMMISSION).await
+        let id = expect_done(transfers::pay_out(&self.client, &payout).await?)?;
+        let again = TransferRequest {
+            key: "payout-again",
+            ..payout
+        };
+        expect(&expect_done(transfers::pay_out(&self.client, &again).await?)?, &id)?;
+        self.expect_record(hold, 0, PRICE - COMMISSION).await.map(|()| id)
     }
 
     /// Raises the refunded total from `before` to `after` units.
@@ -319,15 +392,19 @@ impl Test<'_> {
         let key = format!("refund-{after}");
         let transfer = self.transfer(hold, &key, after - before);
         for _ in 0..2 {
-            let status = self.wait_for(|| async {
-                let status = transfers::refund(&self.client, &transfer).await?;
-                Ok((status != RefundStatus::Pending).then_some(status))
-            });
-            expect(status.await?, RefundStatus::Succeeded)?;
-            transfers::reverse_payout(&self.client, &transfer).await?;
+            expect_done(transfers::reverse_payout(&self.client, &transfer).await?)?;
+            self.refund_buyer(&transfer).await?;
         }
         self.expect_record(hold, after, (PRICE - after) * (PRICE - COMMISSION) / PRICE)
             .await
+    }
+
+    async fn refund_buyer(&self, refund: &TransferRequest<'_>) -> api::Result<()> {
+        let outcome = self.wait_for(|| async {
+            let outcome = transfers::refund(&self.client, refund).await?;
+            Ok((outcome != Outcome::Pending).then_some(outcome))
+        });
+        expect_done(outcome.await?).map(drop)
     }
 
     async fn expect_record(&self, hold: &str, refunded: Money, paid_out: Money) -> api::Result<()> {
@@ -339,7 +416,7 @@ impl Test<'_> {
             record.ok_or_else(|| Error::Unexpected(format!("{hold} is not a successful charge of this test")))?;
         let expected = [PRICE, refunded, paid_out].map(|units| units * self.unit);
         expect(
-            describe([record.amount, record.refunded, record.paid_out]),
+            describe([record.amount, record.activity.refunded(), record.activity.paid_out()]),
             describe(expected),
         )
     }
@@ -370,19 +447,73 @@ impl Test<'_> {
         }
     }
 
+    async fn find_event(&self, order: u64) -> api::Result<()> {
+        let since_ms = yesterday_ms();
+        let read = |cursor: Option<String>| async move {
+            webhook::changed_payments(&self.client, since_ms, cursor.as_deref()).await
+        };
+        self.wait_for(|| async { Ok(is_listed(read, |payment| payment.order == order).await?.then_some(())) })
+            .await
+    }
+
+    async fn find_transaction(&self, source: &str) -> api::Result<()> {
+        let since_ms = yesterday_ms();
+        let read = |cursor: Option<String>| async move {
+            balance::entries(&self.client, since_ms..u64::MAX, cursor.as_deref()).await
+        };
+        expect(is_listed(read, |entry| entry.source == source).await?, true)
+    }
+
+    async fn pay_credit(&self, order: u64, customer: &str, destination: &str) -> api::Result<()> {
+        // This card's charges are available at once, when Stripe has determined their fee.
+        let hold = self.charge(order, customer, "pm_card_bypassPending").await?;
+        self.wait_for_activity(&hold, |activity| activity.fee.is_some()).await?;
+        let credit = CreditPayoutRequest {
+            seller: &self.user,
+            key: &hold,
+            amount: COMMISSION * self.unit,
+            currency: self.currency,
+            destination,
+        };
+        for _ in 0..2 {
+            expect_done(transfers::pay_credit(&self.client, &credit).await?)?;
+        }
+        expect(transfers::credit_payouts(&self.client, &self.user).await?.len(), 1)
+    }
+
+    async fn inquiry(&self, order: u64, customer: &str) -> api::Result<()> {
+        let hold = self.charge(order, customer, "pm_card_createDisputeInquiry").await?;
+        let activity = self
+            .wait_for_activity(&hold, |activity| !activity.disputes.is_empty())
+            .await?;
+        expect((activity.disputes[0].is_refundable, activity.withdrawn()), (true, 0))?;
+        self.refund_buyer(&self.transfer(&hold, "inquiry", PRICE)).await
+    }
+
     async fn chargeback(&self, order: u64, customer: &str) -> api::Result<()> {
         let hold = self.charge(order, customer, "pm_card_createDispute").await?;
-        self.wait_for(|| records::chargeback(&self.client, &hold))
-            .await
-            .map(drop)
+        let activity = self
+            .wait_for_activity(&hold, |activity| activity.withdrawn() > 0)
+            .await?;
+        expect(activity.withdrawn(), PRICE * self.unit)
+    }
+
+    async fn wait_for_activity(&self, hold: &str, test: fn(&ChargeActivity) -> bool) -> api::Result<ChargeActivity> {
+        let activity = || async {
+            Ok(records::charge(&self.client, hold)
+                .await?
+                .map(|it| it.activity)
+                .filter(test))
+        };
+        self.wait_for(activity).await
     }
 
     async fn remove(&self, customer: &str, card: &str) -> api::Result<()> {
         for _ in 0..2 {
-            accounts::remove_card(&self.client, card).await?;
+            buyers::remove_card(&self.client, card).await?;
         }
         for _ in 0..2 {
-            accounts::delete_customer(&self.client, customer).await?;
+            buyers::delete_customer(&self.client, customer).await?;
         }
         Ok(())
     }

@@ -43,8 +43,10 @@ pub struct Settings {
     pub public_url: String,
     /// Marks this site's objects, so that several sites can share a Stripe account.
     pub site: String,
-    /// The currencies that lots may use. Empty allows every supported currency.
+    /// The currencies that lots may use. If empty, those in which the account settles.
     pub currencies: Vec<String>,
+    /// The countries in which sellers can be paid. If empty, those to which Stripe transfers from the account's country.
+    pub payout_countries: Vec<String>,
 }
 
 #[cfg(test)]

@@ -1,19 +1,43 @@
-//! Verifies Stripe's webhooks, and finds the order or user that each is about.
+//! Verifies Stripe's webhooks, finds the order or user that an event is about, and lists past events.
 //!
 //! The `Stripe-Signature` header is `t=SECONDS,v1=HEX`, with one `v1` for each active secret of the endpoint. A signature
 //! is the HMAC-SHA256 of the timestamp, a dot and the raw body (<https://docs.stripe.com/webhooks#verify-manually>).
 //! An event has the endpoint's API version rather than ours, so only fields that every version has are read.
 
 use crate::{
-    api::{Result, objects::Metadata},
+    api::{
+        Endpoint, Result, is_object_id,
+        objects::{Event, Metadata},
+    },
     charges,
     client::Client,
+    money::transfers::GROUP_PREFIX,
     settings::Mode,
 };
-use commerce_types::cards::ProcessorEvent;
+use commerce_types::{
+    cards::{PaymentRef, ProcessorEvent},
+    platform::ListingPage,
+};
 use ring::hmac;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 
+/// The events that report what has happened to a successful charge without a request from the site.
+pub(crate) const ACTIVITY_EVENTS: [&str; 11] = [
+    "charge.dispute.created",
+    "charge.dispute.closed",
+    "charge.dispute.updated",
+    "charge.dispute.funds_withdrawn",
+    "charge.dispute.funds_reinstated",
+    "charge.updated",
+    "radar.early_fraud_warning.created",
+    "refund.created",
+    "refund.failed",
+    "refund.updated",
+    "transfer.reversed",
+];
+/// Each event of a page may take another request.
+const PAGE_SIZE: usize = 20;
 const TOLERANCE_S: u64 = 300;
 /// Bounds the hashing that an unauthenticated request can cause. Stripe sends two signatures during a rotation.
 const MAX_SIGNATURES: usize = 8;
@@ -44,18 +68,6 @@ pub(crate) fn verify(secrets: &[String], header: &str, body: &[u8], now_s: u64) 
     Ok(())
 }
 
-#[derive(Deserialize)]
-pub(crate) struct Event {
-    #[serde(rename = "type")]
-    kind: String,
-    #[serde(default)]
-    livemode: bool,
-    /// The connected account on which the event occurred.
-    account: Option<String>,
-    #[serde(default)]
-    data: serde_json::Value,
-}
-
 pub(crate) async fn interpret(client: &Client, event: &Event) -> Result<ProcessorEvent> {
     // A live Connect endpoint receives test events too.
     if event.livemode != (client.mode == Mode::Live) {
@@ -70,14 +82,48 @@ pub(crate) async fn interpret(client: &Client, event: &Event) -> Result<Processo
         _ if event.account.is_some() => None,
         ("checkout.session", _) => payment(&metadata).or(client.user_of(&metadata).map(ProcessorEvent::CardSetup)),
         ("payment_intent", _) => payment(&metadata),
-        ("charge.dispute" | "refund", _) => match object["payment_intent"].as_str() {
-            Some(id) => match charges::intent(client, id).await {
-                Err(error) if error.is_missing() => None,
-                intent => payment(&intent?.metadata),
-            },
+        _ => match hold_of(event) {
+            Some(hold) => payment_of_hold(client, hold).await?.map(ProcessorEvent::Payment),
             None => None,
         },
-        _ => None,
     };
     Ok(subject.unwrap_or(ProcessorEvent::Ignored))
+}
+
+/// The PaymentIntent to which an event's charge, refund, transfer, dispute or fraud warning belongs.
+fn hold_of(event: &Event) -> Option<&str> {
+    let object = &event.data["object"];
+    match event.kind.split('.').next()? {
+        "charge" | "refund" | "radar" => object["payment_intent"].as_str(),
+        "transfer" => object["transfer_group"].as_str()?.strip_prefix(GROUP_PREFIX),
+        _ => None,
+    }
+    .filter(|hold| is_object_id(hold))
+}
+
+async fn payment_of_hold(client: &Client, hold: &str) -> Result<Option<PaymentRef>> {
+    match charges::intent(client, hold).await {
+        Err(error) if error.is_missing() => Ok(None),
+        intent => Ok(client.payment_of(&intent?.metadata)),
+    }
+}
+
+/// The payments that the [`ACTIVITY_EVENTS`] since a time are about. Stripe keeps events for 30 days.
+pub(crate) async fn changed_payments(
+    client: &Client,
+    since_ms: u64,
+    cursor: Option<&str>,
+) -> Result<ListingPage<PaymentRef>> {
+    let request = client
+        .api
+        .request(Endpoint::ListEvents)
+        .array("types", &ACTIVITY_EVENTS);
+    let request = request.param("created[gte]", since_ms / 1_000);
+    let ListingPage::<Event> { items: events, next } = request.page(PAGE_SIZE, cursor).await?;
+    let holds: BTreeSet<&str> = events.iter().filter_map(hold_of).collect();
+    let mut items = Vec::new();
+    for hold in holds {
+        items.extend(payment_of_hold(client, hold).await?);
+    }
+    Ok(ListingPage { items, next })
 }

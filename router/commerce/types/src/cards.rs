@@ -228,7 +228,11 @@ impl ChargeRecord {
     /// Whether the buyer has all of it back.
     #[must_use]
     pub fn is_returned(&self) -> bool {
-        let lost = self.activity.disputes.iter().filter(|one| one.status == Chargeback::Lost);
+        let lost = self
+            .activity
+            .disputes
+            .iter()
+            .filter(|one| one.status == Chargeback::Lost);
         lost.fold(self.activity.refunded(), |sum, one| sum.saturating_add(one.withdrawn)) >= self.amount
     }
 }
@@ -264,6 +268,15 @@ pub struct ChargePage {
     pub next: Option<String>,
 }
 
+/// What the operator's account at the processor can do. A list is empty if it is unknown, and then restricts nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccountLimits {
+    /// The currencies in which buyers can be charged and sellers paid.
+    pub currencies: Vec<Currency>,
+    /// The ISO 3166-1 alpha-2 codes of the countries in which sellers can be paid.
+    pub payout_countries: Vec<String>,
+}
+
 /// A card processor. Every call may be repeated, and two nodes may make the same call at once.
 #[async_trait]
 pub trait CardProcessor: Send + Sync + 'static {
@@ -272,6 +285,11 @@ pub trait CardProcessor: Send + Sync + 'static {
 
     /// Fails with the cause if the processor cannot charge this amount.
     fn check_amount(&self, currency: Currency, amount: Money) -> Result<(), String>;
+
+    /// The limits of the operator's account, as last read. It makes no request.
+    fn limits(&self) -> AccountLimits {
+        AccountLimits::default()
+    }
 
     /// Creates the processor's record of a buyer, and returns its id. A repeat may create another.
     async fn create_customer(&self, user: &Id) -> ProviderResult<String>;
@@ -291,6 +309,21 @@ pub trait CardProcessor: Send + Sync + 'static {
     /// Creates a seller's payout account, and returns its id. A repeat may create another.
     /// `PaymentError::Declined` means that sellers in this country cannot be paid.
     async fn create_payout_account(&self, seller: &Id, country: &str) -> ProviderResult<String>;
+
+    /// The same with the seller's email address, if they have given one. `None` if the processor needs it.
+    async fn open_payout_account(
+        &self,
+        seller: &Id,
+        country: &str,
+        _email: Option<&str>,
+    ) -> ProviderResult<Option<String>> {
+        self.create_payout_account(seller, country).await.map(Some)
+    }
+
+    /// Returns a URL that signs the seller in to the processor's pages for their account, once.
+    async fn payout_dashboard_url(&self, account: &str) -> ProviderResult<String> {
+        self.onboarding_url(account, "/").await
+    }
 
     /// Returns the URL at which the seller completes that account. It returns to `return_path` on our site.
     async fn onboarding_url(&self, account: &str, return_path: &str) -> ProviderResult<String>;

@@ -105,6 +105,7 @@ impl CardSite {
             public_url: SITE_URL.into(),
             site: "test".into(),
             currencies: Vec::new(),
+            payout_countries: Vec::new(),
         });
         let payments = Arc::new(client.unwrap());
         options.orders.commission_bps = 1_000;

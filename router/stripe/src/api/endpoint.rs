@@ -1,4 +1,4 @@
-//! Every request that this crate can send. A test has stripe-mock validate each of them.
+//! Every request that this crate can send. A test validates each of them against Stripe's own description.
 
 use reqwest::Method;
 
@@ -45,9 +45,17 @@ endpoints! {
     CreateRefund = POST "/v1/refunds";
     ListRefunds = GET "/v1/refunds";
     ListDisputes = GET "/v1/disputes";
+    ListFraudWarnings = GET "/v1/radar/early_fraud_warnings";
+    ListEvents = GET "/v1/events";
+    CreateAccountV2 = POST "/v2/core/accounts";
+    ListAccountsV2 = GET "/v2/core/accounts";
+    CreateAccountLinkV2 = POST "/v2/core/account_links";
     CreateAccount = POST "/v1/accounts";
     GetAccount = GET "/v1/accounts/{id}";
     CreateAccountLink = POST "/v1/account_links";
+    CreateLoginLink = POST "/v1/accounts/{id}/login_links";
+    GetOwnAccount = GET "/v1/account";
+    ListBalanceTransactions = GET "/v1/balance_transactions";
     GetBalance = GET "/v1/balance";
     ListWebhookEndpoints = GET "/v1/webhook_endpoints";
 }

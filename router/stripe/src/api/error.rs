@@ -1,7 +1,9 @@
-//! Why a call failed. `Display` is safe to log: it omits Stripe's message, which can quote a key or personal data.
+//! Why a call failed. `Display` is safe to log: it has Stripe's message, but no key, email or shipping address.
 
 use serde::Deserialize;
 use std::fmt;
+
+const MAX_MESSAGE_CHARS: usize = 400;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
@@ -39,6 +41,31 @@ pub(crate) struct ErrorDetails {
     message: Option<String>,
 }
 
+impl ErrorDetails {
+    /// The message as one line, without the words that could be a secret or an email address.
+    fn safe_message(&self) -> Option<String> {
+        if self.param.as_ref().is_some_and(|param| param.contains("shipping")) {
+            return None;
+        }
+        let is_secret = |word: &str| {
+            ["k_test_", "k_live_", "whsec_", "_secret_", "@"]
+                .iter()
+                .any(|it| word.contains(it))
+        };
+        let words = self.message.as_ref()?.split_whitespace();
+        let words: Vec<&str> = words
+            .map(|word| if is_secret(word) { "[redacted]" } else { word })
+            .collect();
+        let line = words.join(" ");
+        Some(
+            line.chars()
+                .filter(|it| !it.is_control())
+                .take(MAX_MESSAGE_CHARS)
+                .collect(),
+        )
+    }
+}
+
 impl fmt::Display for ErrorResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} returned HTTP {}", self.request, self.status)?;
@@ -53,7 +80,9 @@ impl fmt::Display for ErrorResponse {
                 write!(f, ", {name} {}", value.escape_debug())?;
             }
         }
-        Ok(())
+        self.details
+            .safe_message()
+            .map_or(Ok(()), |message| write!(f, ": {message}"))
     }
 }
 
@@ -76,27 +105,54 @@ impl Error {
         self.details()?.kind.as_deref()
     }
 
+    pub(crate) fn code(&self) -> Option<&str> {
+        self.details()?.code.as_deref()
+    }
+
+    pub(crate) fn param(&self) -> Option<&str> {
+        self.details()?.param.as_deref()
+    }
+
+    /// Whether Stripe's message contains the text. For the errors that have no code.
+    pub(crate) fn mentions(&self, text: &str) -> bool {
+        let message = self.details().and_then(|details| details.message.as_ref());
+        message.is_some_and(|message| message.contains(text))
+    }
+
+    pub(crate) fn is_card_error(&self) -> bool {
+        self.kind() == Some("card_error")
+    }
+
     /// Whether Stripe refused the request for its content. A wrong key, a rate limit or a proxy's error is no refusal.
     pub(crate) fn is_refusal(&self) -> bool {
         matches!(self.status(), Some(400 | 402 | 404))
             && matches!(self.kind(), Some("card_error" | "invalid_request_error"))
+            && !matches!(
+                self.code(),
+                Some("rate_limit" | "lock_timeout" | "idempotency_key_in_use")
+            )
     }
 
     pub(crate) fn is_missing(&self) -> bool {
-        self.status() == Some(404)
-            && self.details().and_then(|details| details.code.as_deref()) == Some("resource_missing")
+        self.status() == Some(404) && self.code() == Some("resource_missing")
     }
 
     /// Whether a repeat under the same idempotency key may get this error until Stripe prunes the key.
     pub(crate) fn blocks_key(&self) -> bool {
-        self.status() == Some(500) || (self.status() == Some(400) && self.kind() == Some("idempotency_error"))
+        self.status() == Some(500) || self.is_key_mismatch()
     }
 
-    /// The error with Stripe's message, for an operator's terminal. The message of a 401 or 403 quotes part of the key.
-    pub(crate) fn explain(&self) -> String {
-        match self.details().and_then(|details| details.message.as_ref()) {
-            Some(message) if self.is_refusal() => format!("{self}: {message}"),
-            _ => self.to_string(),
+    /// Whether an earlier request has used the idempotency key with other parameters.
+    pub(crate) fn is_key_mismatch(&self) -> bool {
+        self.status() == Some(400) && self.kind() == Some("idempotency_error")
+    }
+
+    /// Stripe's own words and its code, for an operator.
+    pub(crate) fn reason(&self) -> String {
+        match (self.details().and_then(ErrorDetails::safe_message), self.code()) {
+            (Some(message), Some(code)) => format!("{message} ({})", code.escape_debug()),
+            (Some(message), None) => message,
+            (None, _) => self.to_string(),
         }
     }
 }

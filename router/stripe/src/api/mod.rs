@@ -1,4 +1,4 @@
-//! Stripe's HTTP API: form-encoded requests, JSON responses and cursor pagination. Retries are left to the caller.
+//! Stripe's HTTP API: form-encoded requests (JSON in v2) and cursor pagination. Retries are left to the caller.
 
 mod endpoint;
 mod error;
@@ -9,6 +9,7 @@ pub(crate) use error::{Error, ErrorDetails, Result};
 
 use crate::settings::Secrets;
 use arc_swap::ArcSwap;
+use commerce_types::platform::ListingPage;
 use error::ErrorResponse;
 use objects::{List, Listed};
 use reqwest::{Method, Url, header::CONTENT_TYPE, redirect::Policy};
@@ -65,7 +66,9 @@ impl Api {
             endpoint,
             id,
             params: Vec::new(),
+            json: None,
             key: None,
+            account: None,
         }
     }
 }
@@ -76,7 +79,9 @@ pub(crate) struct Request<'a> {
     endpoint: Endpoint,
     id: &'a str,
     params: Vec<(String, String)>,
+    json: Option<serde_json::Value>,
     key: Option<String>,
+    account: Option<String>,
 }
 
 impl Request<'_> {
@@ -89,6 +94,24 @@ impl Request<'_> {
     pub(crate) fn map<K: Display>(self, name: &str, entries: &[(K, String)]) -> Self {
         let add = |request: Self, (key, value): &(K, String)| request.param(&format!("{name}[{key}]"), value);
         entries.iter().fold(self, add)
+    }
+
+    /// Adds the parameters `name[index]=value`.
+    pub(crate) fn array(self, name: &str, values: &[&str]) -> Self {
+        let entries: Vec<_> = values.iter().map(ToString::to_string).enumerate().collect();
+        self.map(name, &entries)
+    }
+
+    /// Sets the body of a request to API v2.
+    pub(crate) fn json(mut self, body: serde_json::Value) -> Self {
+        self.json = Some(body);
+        self
+    }
+
+    /// Makes the request as a connected account.
+    pub(crate) fn on_account(mut self, account: &str) -> Self {
+        self.account = Some(account.to_owned());
+        self
     }
 
     /// Sets the idempotency key to a hash of the endpoint and `parts`, because Stripe allows only 255 characters.
@@ -124,21 +147,29 @@ impl Request<'_> {
         })))
     }
 
+    /// Reads the page of a list that follows the cursor.
+    pub(crate) async fn page<T: Listed>(self, size: usize, cursor: Option<&str>) -> Result<ListingPage<T>> {
+        let mut request = self.param("limit", size);
+        if let Some(cursor) = cursor {
+            request = request.param("starting_after", cursor);
+        }
+        let List::<T> { data, has_more } = request.send().await?;
+        let next = data.last().filter(|_| has_more).map(|last| last.id().to_owned());
+        Ok(ListingPage { items: data, next })
+    }
+
     /// Reads every page of a list. It fails rather than return a part, in which a caller could miss a transfer.
     pub(crate) async fn list<T: Listed>(self) -> Result<Vec<T>> {
-        let (first, mut all) = (self.param("limit", MAX_PAGE_SIZE), Vec::<T>::new());
+        let (mut all, mut cursor) = (Vec::new(), None::<String>);
         for _ in 0..MAX_PAGES {
-            let request = match all.last() {
-                Some(last) => first.clone().param("starting_after", last.id()),
-                None => first.clone(),
-            };
-            let page: List<T> = request.send().await?;
-            all.extend(page.data);
-            if !page.has_more {
+            let page = self.clone().page(MAX_PAGE_SIZE, cursor.as_deref()).await?;
+            all.extend(page.items);
+            cursor = page.next;
+            if cursor.is_none() {
                 return Ok(all);
             }
         }
-        let path = first.endpoint.route().1;
+        let path = self.endpoint.route().1;
         Err(Error::Unexpected(format!("{path} has more than {MAX_PAGES} pages")))
     }
 
@@ -155,7 +186,10 @@ impl Request<'_> {
         if !self.params.is_empty() {
             url.query_pairs_mut().extend_pairs(&self.params);
         }
-        let mut request = if method == Method::POST {
+        let mut request = if let Some(body) = &self.json {
+            let request = self.api.http.post(url).body(body.to_string());
+            request.header(CONTENT_TYPE, "application/json")
+        } else if method == Method::POST {
             // A form body has the same encoding as a query.
             let form = url.query().unwrap_or_default().to_owned();
             url.set_query(None);
@@ -166,6 +200,9 @@ impl Request<'_> {
         };
         if let Some(key) = &self.key {
             request = request.header("Idempotency-Key", key);
+        }
+        if let Some(account) = &self.account {
+            request = request.header("Stripe-Account", account);
         }
         let request = request.header("Stripe-Version", API_VERSION);
         Ok(request.bearer_auth(&self.api.secrets.load().api_key))

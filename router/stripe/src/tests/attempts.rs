@@ -3,6 +3,9 @@
 use super::*;
 use commerce_types::cards::{ChargeAttempt, ChargedLot};
 
+/// The most lots in an order.
+const MAX_LINES: usize = 100;
+
 async fn all_attempts(stripe: &Stripe, since_ms: u64) -> Vec<ChargeAttempt> {
     let (mut all, mut cursor) = (Vec::new(), None::<String>);
     loop {
@@ -27,7 +30,7 @@ async fn the_largest_order_fits_into_a_charges_metadata() {
         has_base_fee: number == 0,
         commission_bps: 10_000,
     };
-    let lots = Vec::from_iter((0..order_model::MAX_LINES).map(lot));
+    let lots = Vec::from_iter((0..MAX_LINES).map(lot));
     let site = Site::start().await;
     let request = ChargeRequest {
         lots: &lots,

@@ -156,7 +156,13 @@ async fn a_wrong_key_or_an_outage_is_no_decline() {
         (502, &proxy_page),
         (200, &proxy_page),
     ] {
-        let stripe = Stripe::new(settings(&canned(status, body.clone()).await)).unwrap();
+        // With these settings, the first request is the one that creates the page.
+        let (url, payout_countries) = (canned(status, body.clone()).await, vec!["US".into()]);
+        let stripe = Stripe::new(Settings {
+            payout_countries,
+            ..settings(&url)
+        })
+        .unwrap();
         let prepared = stripe
             .prepare_charge(&charge_request("charge", &ChargeSource::PaymentPage))
             .await;
@@ -165,11 +171,20 @@ async fn a_wrong_key_or_an_outage_is_no_decline() {
 }
 
 #[tokio::test]
-async fn an_amount_below_the_minimum_is_declined_without_a_request() {
-    let stripe = Stripe::new(settings(&canned(503, json!({})).await)).unwrap();
+async fn an_amount_below_the_minimum_is_refused_without_a_request() {
+    let (url, payout_countries) = (canned(503, json!({})).await, vec!["US".into()]);
+    let stripe = Stripe::new(Settings {
+        payout_countries,
+        ..settings(&url)
+    })
+    .unwrap();
     let request = ChargeRequest {
         amount: 49,
         ..charge_request("charge", &ChargeSource::PaymentPage)
     };
-    assert_eq!(stripe.prepare_charge(&request).await, Err(PaymentError::Declined));
+    let reason = "a card payment must be at least 0.50 USD".into();
+    assert_eq!(
+        stripe.prepare_charge(&request).await,
+        Err(PaymentError::Refused(reason))
+    );
 }

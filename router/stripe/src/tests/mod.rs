@@ -1,5 +1,7 @@
 //! Tests against three servers on loopback: the stateful stand-in, Stripe's own stripe-mock, and canned responses.
 
+mod accounts;
+mod activity;
 mod attempts;
 mod charges;
 mod operator;
@@ -40,6 +42,7 @@ fn settings(url: &str) -> Settings {
         public_url: SITE_URL.into(),
         site: "site".into(),
         currencies: vec!["USD".into(), "KRW".into(), "ISK".into()],
+        payout_countries: Vec::new(),
     }
 }
 
@@ -68,13 +71,16 @@ fn charge_request<'a>(key: &'a str, source: &'a ChargeSource) -> ChargeRequest<'
         amount: PRICE,
         currency: currency("USD"),
         order_number: "A&B=주문 1",
+        shipping: None,
         source,
         return_path: "/orders/a",
     }
 }
 
 async fn start_fake() -> FakeStripe {
-    FakeStripe::start(fake_stripe::Options::default()).await.unwrap()
+    let fake = FakeStripe::start(fake_stripe::Options::default()).await.unwrap();
+    fake.change_account(|account| account.currencies.push("isk".into()));
+    fake
 }
 
 /// Serves `routes` on loopback until the test ends, and returns the base URL.
@@ -145,6 +151,7 @@ impl Site {
         let Ok(CardSetup::Saved(card)) = self.stripe.card_setup(&page.id).await else {
             panic!("the card was not saved");
         };
+        assert!(!card.fingerprint.is_empty());
         ChargeSource::SavedCard {
             customer,
             card: card.id,

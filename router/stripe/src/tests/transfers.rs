@@ -5,7 +5,7 @@ use commerce_types::{
     cards::Chargeback,
     payments::{PaymentError, Payments as _, TransferRequest},
 };
-use fake_stripe::DisputeStatus;
+use fake_stripe::{Action, DisputeStatus};
 use serde_json::json;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -75,7 +75,7 @@ impl Sale {
         transfer(&self.hold, "key", &self.account)
     }
 
-    async fn send(&self, request: TransferRequest<'_>) -> ProviderResult<()> {
+    async fn send(&self, request: TransferRequest<'_>) -> ProviderResult<String> {
         match self.kind {
             Kind::Payout => self.site.stripe.pay_out(&request).await,
             Kind::Reversal => self.site.stripe.reverse_payout(&request).await,
@@ -83,15 +83,23 @@ impl Sale {
         }
     }
 
-    /// The amounts that the stand-in has moved.
-    fn moved(&self) -> Vec<u64> {
+    fn movements(&self) -> Vec<fake_stripe::Movement> {
         let mut charge = self.site.fake.books().charges.remove(0);
-        let movements = match self.kind {
+        match self.kind {
             Kind::Payout => charge.transfers.into_iter().map(|payout| payout.movement).collect(),
             Kind::Reversal => charge.transfers.remove(0).reversals,
             Kind::Refund => charge.refunds,
-        };
-        movements.iter().map(|movement| movement.amount).collect()
+        }
+    }
+
+    fn withdraw(&self) {
+        let account = self.account.clone();
+        self.site.fake.perform(Action::Withdraw { account }).unwrap();
+    }
+
+    /// The amounts that the stand-in has moved.
+    fn moved(&self) -> Vec<u64> {
+        self.movements().iter().map(|movement| movement.amount).collect()
     }
 }
 
@@ -117,7 +125,8 @@ async fn an_unknown_outcome_never_moves_money_twice() {
             }
             for _ in 0..2 {
                 sale.site.fake.expire_keys();
-                assert_eq!(sale.send(sale.request()).await, Ok(()), "{case}");
+                let id = sale.send(sale.request()).await;
+                assert_eq!(id, Ok(sale.movements().remove(0).id), "{case}");
             }
             assert_eq!(sale.moved(), [kind.amount()], "{case}");
         }
@@ -130,7 +139,7 @@ async fn concurrent_calls_move_money_once() {
         let sale = Sale::start(kind).await;
         sale.site.fake.inject(Fault::Slow(50), kind.path());
         let (first, second) = tokio::join!(sale.send(sale.request()), sale.send(sale.request()));
-        assert_eq!(first.or(second), Ok(()), "{kind:?}");
+        assert_eq!(first.or(second), Ok(sale.movements().remove(0).id), "{kind:?}");
         assert_eq!(sale.moved(), [kind.amount()], "{kind:?}");
     }
 }
@@ -178,12 +187,96 @@ async fn an_earlier_refund_is_found_on_a_later_page() {
 }
 
 #[tokio::test]
+async fn more_reversals_than_a_transfer_embeds_are_found_and_read() {
+    let sale = Sale::start(Kind::Reversal).await;
+    for key in (0..11).chain([0]) {
+        sale.site.fake.expire_keys();
+        let key = &key.to_string();
+        sale.send(TransferRequest { key, ..sale.request() }).await.unwrap();
+    }
+    let mut activity = sale.site.stripe.charge(&sale.hold).await.unwrap().unwrap().activity;
+    let keys = activity
+        .payouts
+        .remove(0)
+        .reversals
+        .into_iter()
+        .map(|reversal| reversal.key);
+    assert!(keys.eq((0..11).map(|key| key.to_string())));
+}
+
+#[tokio::test]
+async fn a_reversal_never_overdraws_the_seller_and_its_refused_key_stays_refused() {
+    for has_reserves in [false, true] {
+        let sale = Sale::start(Kind::Reversal).await;
+        sale.site.fake.change_account(|it| it.connected_reserves = has_reserves);
+        sale.withdraw();
+        let refused = sale.send(sale.request()).await;
+        assert!(matches!(&refused, Err(PaymentError::Refused(reason)) if reason.contains("does not cover")));
+
+        // Another sale refills the seller's balance, and then a delayed request under the old key arrives.
+        let card = sale.site.save_card(Card::Success).await;
+        let hold = sale.site.pay(&charge_request("another", &card)).await;
+        sale.site
+            .stripe
+            .pay_out(&transfer(&hold, "payout", &sale.account))
+            .await
+            .unwrap();
+        assert_eq!((sale.send(sale.request()).await, sale.moved()), (refused, vec![]));
+        sale.send(TransferRequest {
+            key: "new",
+            ..sale.request()
+        })
+        .await
+        .unwrap();
+        assert_eq!(sale.site.fake.books().connected_balances[&sale.account]["usd"], 0);
+    }
+}
+
+#[tokio::test]
+async fn a_reversal_with_an_unknown_outcome_is_not_refused_when_the_seller_withdraws() {
+    let sale = Sale::start(Kind::Reversal).await;
+    sale.site.fake.inject(Fault::ErrorWithoutEffect, "/reversals");
+    assert_eq!(sale.send(sale.request()).await, Err(PaymentError::Unavailable));
+    sale.withdraw();
+    assert_eq!(sale.send(sale.request()).await, Err(PaymentError::Unavailable));
+}
+
+#[tokio::test]
+async fn only_the_refusal_of_the_creating_request_is_final() {
+    let sale = Sale::start(Kind::Payout).await;
+    let account = sale.account.clone();
+    sale.site.fake.perform(Action::Restrict { account }).unwrap();
+    let refused = sale.send(sale.request()).await;
+    assert!(matches!(refused, Err(PaymentError::Refused(reason)) if reason.contains("transfers capability")));
+    let nothing = TransferRequest {
+        commission: 1_000,
+        ..sale.request()
+    };
+    assert_eq!(sale.send(nothing).await, Ok(String::new()));
+
+    let url = canned(400, json!({"error": {"type": "invalid_request_error"}})).await;
+    let (stripe, request) = (Stripe::new(settings(&url)).unwrap(), sale.request());
+    for result in [
+        stripe.pay_out(&request).await,
+        stripe.reverse_payout(&request).await,
+        stripe.refund(&request).await,
+    ] {
+        assert_eq!(result, Err(PaymentError::Unavailable));
+    }
+}
+
+#[tokio::test]
 async fn only_a_refund_that_has_succeeded_is_done() {
     for (status, expected) in [
-        ("succeeded", Ok(())),
+        ("succeeded", Ok("re_1".into())),
         ("pending", Err(PaymentError::Unavailable)),
         ("requires_action", Err(PaymentError::Unavailable)),
-        ("failed", Err(PaymentError::Declined)),
+        (
+            "failed",
+            Err(PaymentError::Refused(
+                "the refund re_1 has failed; reason: unknown".into(),
+            )),
+        ),
     ] {
         let refund = json!({"id": "re_1", "amount": 1_000, "status": status, "metadata": {"rushroom_key": "key"}});
         let url = canned(200, json!({"data": [refund], "has_more": false})).await;
@@ -236,12 +329,12 @@ async fn records_are_in_our_units_and_stripes_books_in_its_own() {
         );
         let record = site.stripe.charge(&hold).await.unwrap().unwrap();
         assert_eq!(
-            (record.amount, record.refunded, record.paid_out),
+            (record.amount, record.activity.refunded(), record.activity.paid_out()),
             (PRICE, 1_000, 8_100),
             "{code}"
         );
         assert_eq!(
-            (record.currency, record.payment, record.chargeback),
+            (record.currency, record.payment, record.activity.chargeback()),
             (currency, payment(), Some(Chargeback::Open))
         );
     }

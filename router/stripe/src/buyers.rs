@@ -1,10 +1,11 @@
-//! Users at Stripe: buyers as customers with a saved card, and sellers as connected accounts.
+//! Buyers at Stripe: customers with a saved card.
 
 use crate::{
     api::{
         Endpoint, Error, Result,
-        objects::{Account, AccountLink, Object, PaymentMethod, Session, SetupIntent},
+        objects::{Object, PaymentMethod, Session, SetupIntent},
     },
+    charges,
     client::Client,
 };
 use auction::Id;
@@ -30,12 +31,9 @@ pub(crate) async fn start_card_setup(
     customer: &str,
     return_path: &str,
 ) -> Result<HostedPage> {
-    let request = client
-        .api
-        .request(Endpoint::CreateSession)
+    let request = charges::new_session(client)
         .param("mode", "setup")
         .param("customer", customer)
-        .param("payment_method_types[0]", "card")
         .param("success_url", client.site_url(return_path))
         .param("cancel_url", client.site_url(return_path))
         .map("metadata", &client.user_tags(user));
@@ -67,6 +65,7 @@ pub(crate) async fn card_setup(client: &Client, page: &str) -> Result<CardSetup>
             id,
             brand: card.brand,
             last4: card.last4,
+            fingerprint: card.fingerprint.unwrap_or_default(),
         }),
         _ => CardSetup::Expired,
     })
@@ -82,41 +81,10 @@ pub(crate) async fn remove_card(client: &Client, card: &str) -> Result<()> {
 }
 
 /// `None` if the payment method no longer belongs to a customer.
-async fn attached_method(client: &Client, id: &str) -> Result<Option<PaymentMethod>> {
+pub(crate) async fn attached_method(client: &Client, id: &str) -> Result<Option<PaymentMethod>> {
     let request = client.api.request_on(Endpoint::GetPaymentMethod, id);
     match request.send::<PaymentMethod>().await {
         Err(error) if error.is_missing() => Ok(None),
         method => Ok(Some(method?).filter(|method| method.customer.is_some())),
     }
-}
-
-/// Creates an account with the Express Dashboard: Stripe verifies the seller, and the platform bears fees and losses.
-pub(crate) async fn create_payout_account(client: &Client, seller: &Id, country: &str) -> Result<String> {
-    let request = client
-        .api
-        .request(Endpoint::CreateAccount)
-        .param("country", country)
-        .param("controller[fees][payer]", "application")
-        .param("controller[losses][payments]", "application")
-        .param("controller[stripe_dashboard][type]", "express")
-        .param("capabilities[transfers][requested]", true)
-        .map("metadata", &client.user_tags(seller));
-    Ok(request.send::<Object>().await?.id)
-}
-
-pub(crate) async fn onboarding_url(client: &Client, account: &str, return_path: &str) -> Result<String> {
-    let request = client
-        .api
-        .request(Endpoint::CreateAccountLink)
-        .param("account", account)
-        .param("type", "account_onboarding")
-        .param("return_url", client.site_url(return_path))
-        .param("refresh_url", client.site_url(return_path));
-    Ok(request.send::<AccountLink>().await?.url)
-}
-
-pub(crate) async fn is_payout_account_ready(client: &Client, account: &str) -> Result<bool> {
-    let account: Account = client.api.request_on(Endpoint::GetAccount, account).send().await?;
-    let transfers = account.capabilities.and_then(|capabilities| capabilities.transfers);
-    Ok(account.payouts_enabled && transfers.as_deref() == Some("active"))
 }
