@@ -1,12 +1,11 @@
 //! The inputs and outputs of the order model: who acts, what they do, and what follows.
 
-use super::{
-    order::{Address, CancelReason},
-    restores::RestoreAction,
-};
-use auction::{AuctionId, Id, Money};
+use crate::state::{CancelReason, EarlierCharge, LineIndex, Money, PaymentIndex, TransferIndex};
+use auction::{AuctionId, Id};
 use commerce_types::{
-    cards::{ChargeOutcome, ChargeSource, Chargeback, PreparedCharge},
+    activity::ChargeActivity,
+    address::Address,
+    cards::{ChargeOutcome, ChargeSource, ChargedLot, PreparedCharge},
     ids::system_actor,
 };
 use serde::{Deserialize, Serialize};
@@ -78,7 +77,7 @@ pub enum Action {
         /// The other lots.
         lots: Vec<AuctionId>,
         /// The quoted total of the unpaid lots.
-        total: Option<Money>,
+        total: Option<u64>,
         /// The buyer's name, if the buyer is a guest.
         guest_name: String,
     },
@@ -92,14 +91,14 @@ pub enum Action {
         /// The provider's id of the payment method.
         method: String,
         /// The amount that the buyer saw.
-        amount: Option<Money>,
+        amount: Option<u64>,
     },
     /// Pays the parcel's unpaid lots through the card processor.
     Charge {
         /// How they are paid.
         source: ChargeSource,
         /// The amount that the buyer saw.
-        amount: Option<Money>,
+        amount: Option<u64>,
     },
     /// The `pay` step of the first order API: pays or reports a payment, even before checkout.
     PayWithoutCheckout {
@@ -111,19 +110,19 @@ pub enum Action {
         /// Helps the seller to find the payment.
         note: String,
         /// The amount that the buyer saw.
-        amount: Option<Money>,
+        amount: Option<u64>,
     },
     /// Confirms a direct payment: the reported one, or else one for the parcel's unpaid lots.
     ConfirmPayment {
         /// The amount that the seller saw.
-        amount: Option<Money>,
+        amount: Option<u64>,
     },
     /// Records a payment that the operator's own system has received.
     MarkPaid {
         /// Its id in that system.
         reference: String,
         /// The amount received.
-        amount: Option<Money>,
+        amount: Option<u64>,
     },
     /// The reported payment has not arrived.
     RejectPayment,
@@ -140,7 +139,8 @@ pub enum Action {
     ConfirmDelivery,
     /// The `settle` step of the first order API: this lot is paid and has been handed over, with or without shipping.
     Settle,
-    /// Ends the sale of this lot: as `Decline` if it is unpaid, and otherwise as `Refund`.
+    /// Ends the sale of this lot: as `Decline` if it is unpaid, and otherwise as `Refund`. A buyer can end a paid sale
+    /// only if it was not shipped in time.
     Cancel,
     /// The buyer ends an unpaid sale.
     Decline,
@@ -153,10 +153,16 @@ pub enum Action {
     /// Returns part of the money for this lot. Unlike other actions, repeating it does it again.
     RefundPart {
         /// How much.
-        amount: Money,
+        amount: u64,
     },
     /// The buyer has been refunded outside the payment provider.
     ConfirmRefund,
+    /// The operator pays for a refund that could not be recovered from the seller, who then owes that money.
+    AdvanceRefund,
+    /// The operator has paid the seller outside the payment provider.
+    ConfirmPayout,
+    /// Calls the provider again for this lot's refused and failed transfers.
+    RetryTransfers,
     /// Moves the payment deadline.
     SetDeadline {
         /// The payment period, starting now.
@@ -171,8 +177,8 @@ pub enum Action {
     },
     /// Stores the provider's response.
     FinishAuthorization {
-        /// The index of the payment.
-        payment: usize,
+        /// The payment.
+        payment: PaymentIndex,
         /// The response.
         result: Authorization,
     },
@@ -185,48 +191,76 @@ pub enum Action {
     },
     /// Stores the object that the card processor has created for a payment.
     StorePreparedCharge {
-        /// The index of the payment.
-        payment: usize,
+        /// The payment.
+        payment: PaymentIndex,
         /// The object.
         prepared: PreparedCharge,
     },
     /// Stores the outcome of a card payment.
     FinishCharge {
-        /// The index of the payment.
-        payment: usize,
+        /// The payment.
+        payment: PaymentIndex,
         /// The object that has this outcome. `None` if the payment fails before it has one.
         prepared: Option<PreparedCharge>,
         /// The outcome.
         outcome: ChargeOutcome,
     },
-    /// Stores the state of a payment's chargeback.
-    RecordChargeback {
-        /// The index of the payment.
-        payment: usize,
-        /// The state.
-        status: Chargeback,
+    /// Makes the order agree with what the card processor has recorded for a payment.
+    RecordActivity {
+        /// The payment.
+        payment: PaymentIndex,
+        /// `ProviderFacts::revision` from before the processor was read. If it has changed, the read may be outdated,
+        /// and is ignored.
+        revision: u32,
+        /// What the processor has recorded.
+        activity: ChargeActivity,
     },
     /// Requests the payouts that are due.
     ReleasePayouts {
         /// The seller's account at the card processor. Empty for another provider.
         destination: String,
+        /// What the seller owes, which the payouts repay first.
+        #[serde(default)]
+        debt: Money,
     },
-    /// A refund is unnecessary, because a chargeback has returned the money.
-    CoverByChargeback {
-        /// The index of the transfer.
-        transfer: usize,
+    /// Takes back a requested payout that the provider has not made, so that it waits again.
+    WithdrawPayout {
+        /// The transfer.
+        transfer: TransferIndex,
     },
     /// The provider has refused a transfer.
     RecordRefusal {
-        /// The index of the transfer.
-        transfer: usize,
+        /// The transfer.
+        transfer: TransferIndex,
+        /// The number of its refusals before this one.
+        #[serde(default)]
+        attempt: u32,
+        /// The provider's reason.
+        #[serde(default)]
+        reason: String,
     },
     /// The provider has made a transfer.
     FinishTransfer {
-        /// The index of the transfer.
-        transfer: usize,
+        /// The transfer.
+        transfer: TransferIndex,
+        /// The provider's id of it.
+        #[serde(default)]
+        reference: String,
     },
-    /// Cancels every line whose deadline has passed.
+    /// The seller has no debt, so the refunds that wait for the seller's money can be made.
+    FundRefunds,
+    /// The seller can receive payouts now, so the lines that have waited for that can be charged.
+    ResumePayment {
+        /// The new payment period.
+        period_ms: u64,
+        /// The buyer's saved card.
+        source: Option<ChargeSource>,
+    },
+    /// The platform cannot take this line's payment, so its buyer earns no strike.
+    Excuse,
+    /// Changes nothing but the order's format.
+    Upgrade,
+    /// Advances every line whose deadline has passed.
     Expire,
     /// Cancels every unpaid line.
     CancelUnpaid {
@@ -243,6 +277,26 @@ pub enum Action {
     ErasePersonalData {
         /// Wait until the lots that are paid, or reported as paid, have shipped.
         is_deferrable: bool,
+    },
+}
+
+/// What a job does to a line because of a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RestoreAction {
+    /// Records that the buyer of an unpaid line has been charged for it before.
+    Hold(EarlierCharge),
+    /// Records an earlier charge as the payment of its lots.
+    Adopt {
+        /// The processor's id of the charge.
+        hold: String,
+        /// What it paid for.
+        lots: Vec<ChargedLot>,
+    },
+    /// The auction has closed again with the same buyer and price, so the line stands.
+    KeepSale {
+        /// The new closing hash.
+        closing_hash: String,
     },
 }
 
@@ -268,6 +322,9 @@ pub enum ActionName {
     RefundInFull,
     RefundPart,
     ConfirmRefund,
+    AdvanceRefund,
+    ConfirmPayout,
+    RetryTransfers,
     SetDeadline,
     OpenDispute,
     ResolveDispute,
@@ -294,7 +351,7 @@ impl ActionName {
             | Self::RefundPart
             | Self::ConfirmRefund
             | Self::SetDeadline => &[Seller, Operator],
-            Self::MarkPaid => &[Operator],
+            Self::MarkPaid | Self::AdvanceRefund | Self::ConfirmPayout | Self::RetryTransfers => &[Operator],
             Self::Internal => &[System],
         };
         roles.contains(&role)
@@ -323,6 +380,9 @@ impl Action {
             Action::RefundInFull => ActionName::RefundInFull,
             Action::RefundPart { .. } => ActionName::RefundPart,
             Action::ConfirmRefund => ActionName::ConfirmRefund,
+            Action::AdvanceRefund => ActionName::AdvanceRefund,
+            Action::ConfirmPayout => ActionName::ConfirmPayout,
+            Action::RetryTransfers => ActionName::RetryTransfers,
             Action::SetDeadline { .. } => ActionName::SetDeadline,
             Action::OpenDispute => ActionName::OpenDispute,
             Action::ResolveDispute { .. } => ActionName::ResolveDispute,
@@ -330,9 +390,13 @@ impl Action {
             | Action::CheckOutWin { .. }
             | Action::StorePreparedCharge { .. }
             | Action::FinishCharge { .. }
-            | Action::RecordChargeback { .. }
+            | Action::RecordActivity { .. }
             | Action::ReleasePayouts { .. }
-            | Action::CoverByChargeback { .. }
+            | Action::WithdrawPayout { .. }
+            | Action::FundRefunds
+            | Action::ResumePayment { .. }
+            | Action::Excuse
+            | Action::Upgrade
             | Action::RecordRefusal { .. }
             | Action::FinishTransfer { .. }
             | Action::Expire
@@ -346,8 +410,8 @@ impl Action {
 
     /// One instance of each action that an order's page can offer. No stored parcel has their empty address or carrier,
     /// so none of them counts as a repeat.
-    pub(super) fn examples(amount_due: Money) -> [Action; 14] {
-        let (amount, text) = (Some(amount_due), String::new);
+    pub(crate) fn examples(amount_due: Money) -> [Action; 17] {
+        let (amount, text) = (Some(amount_due.get()), String::new);
         [
             Action::Checkout {
                 address: Address::default(),
@@ -372,6 +436,9 @@ impl Action {
             Action::RefundInFull,
             Action::RefundPart { amount: 1 },
             Action::ConfirmRefund,
+            Action::AdvanceRefund,
+            Action::ConfirmPayout,
+            Action::RetryTransfers,
             Action::OpenDispute,
             Action::ResolveDispute { refund: false },
         ]
@@ -438,6 +505,18 @@ pub enum EventKind {
     DisputeResolved,
     /// The personal data was erased.
     PersonalDataErased,
+    /// Staff took over a dispute, so the buyer can no longer withdraw it.
+    DisputeEscalated,
+    /// Part of a payout went to the seller's balance, to repay a debt.
+    DebtRepaid,
+    /// A payout could not be taken back, so the seller owes it.
+    ReversalFailed,
+    /// A refund no longer waits for the seller's money.
+    RefundFunded,
+    /// A refund did not reach the buyer.
+    RefundFailed,
+    /// An operator had refused or failed transfers tried again.
+    TransfersRetried,
 }
 
 /// An entry of an order's history. It holds no personal data.
@@ -446,7 +525,7 @@ pub struct Event {
     /// What happened.
     pub kind: EventKind,
     /// The indexes of the lines that it happened to.
-    pub lines: Vec<usize>,
+    pub lines: Vec<LineIndex>,
     /// The sum of their totals, or the amount of a partial refund or a reversal.
     pub amount: Money,
     /// Who caused it.
@@ -461,13 +540,15 @@ pub enum Effect {
     /// Announce the event with this index in the transition, by webhook and notification.
     Publish(usize),
     /// List the new line with this index among the seller's sales and the buyer's purchases.
-    IndexLine(usize),
+    IndexLine(LineIndex),
     /// Apply `Action::Expire` at this Unix time, instead of any earlier one.
     SetDeadline(Option<u64>),
     /// Apply `Action::ReleasePayouts` at this Unix time, instead of any earlier one.
     SetPayoutTime(Option<u64>),
     /// Collect the order's pending payments from the provider.
     Collect,
+    /// Read what the card processor has recorded for this payment.
+    Refresh(PaymentIndex),
     /// Make the order's ready transfers.
     Transfer,
     /// The start of the personal data's retention period has changed.

@@ -1,6 +1,10 @@
 //! How the model's types are stored as records, exported and erased.
 
-use super::{Event, Order, SaleTerms, ledger::Balances};
+use crate::{
+    action::Event,
+    money::ledger::Balances,
+    state::{Order, SaleTerms},
+};
 use commerce_types::record_kind::{Erasure, Export, RecordKind, Retention};
 
 /// The erasure rule of records that both parties need for their books.
@@ -10,11 +14,15 @@ pub const FINANCIAL_RECORD: Erasure =
 /// Named by the order's id.
 impl RecordKind for Order {
     const KIND: &'static str = "order";
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = 2;
     const EXPORT: Export = Export::Section("checkouts");
     const ERASURE: Erasure =
         Erasure::Custom("the buyer's address, notes and tracking numbers, once paid lots have shipped");
     const RETENTION: Retention = Retention::Until("`orders.address_days` for personal data; the rest is permanent");
+
+    fn format(&self) -> u32 {
+        if self.is_v1() { 1 } else { 2 }
+    }
 }
 
 /// Named by the order's id and a sequence number.
@@ -38,8 +46,12 @@ impl RecordKind for Balances {
 /// Named after the lot, and written once.
 impl RecordKind for SaleTerms {
     const KIND: &'static str = "sale_terms";
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = 2;
     const EXPORT: Export = Export::Omitted("public, and served with each lot");
     const ERASURE: Erasure = Erasure::Keep("part of a public auction");
     const RETENTION: Retention = Retention::Permanent;
+
+    fn format(&self) -> u32 {
+        if self.needs_version_7() { 2 } else { 1 }
+    }
 }

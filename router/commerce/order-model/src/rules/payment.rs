@@ -3,11 +3,15 @@
 //! A payment covers the lines that were payable when it began. While it is pending they cannot change, expire or be
 //! cancelled, so its outcome applies to the same lines and amounts.
 
-use super::{
-    Authorization, Draft, EarlierCharge, EventKind, Funding, Line, LineState, Payment, PaymentMethod, PaymentMode,
-    PaymentStatus, checkout::reset_parcels_without_base_fee, wrong_state,
+use super::checkout::reset_parcels_without_base_fee;
+use crate::{
+    action::{Authorization, EventKind, PaymentMode},
+    draft::{Draft, wrong_state},
+    state::{
+        Attempt, Deadline, EarlierCharge, Funding, Line, LineIndex, LineState, Money, Payment, PaymentIndex,
+        PaymentMethod, PaymentState, PaymentStatus, Stage,
+    },
 };
-use auction::Money;
 use commerce_types::error::{Error, Result};
 
 /// For this long after a checkout has raised the amount due, a confirmation must name the amount.
@@ -17,15 +21,15 @@ const RETRY_PERIOD_MS: u64 = 3_600_000;
 /// Failed payments after which an order takes no more from the buyer. It bounds the order's size, and card testing.
 const MAX_FAILED_PAYMENTS: usize = 50;
 
-fn check_amount(draft: &Draft<'_>, line: usize, amount: Option<Money>) -> Result<()> {
+fn check_amount(draft: &Draft<'_>, line: LineIndex, amount: Option<u64>) -> Result<()> {
     let due = draft.order.amount_due(line);
     match amount {
-        Some(amount) if amount != due => Err(Error::Stale(format!("amount: {due} is due"))),
+        Some(amount) if due != amount => Err(Error::Stale(format!("amount: {due} is due"))),
         _ => Ok(()),
     }
 }
 
-pub(super) fn check_not_on_hold(line: &Line) -> Result<()> {
+pub(crate) fn check_not_on_hold(line: &Line) -> Result<()> {
     match line.earlier_charge {
         Some(EarlierCharge::Unsettled) => Err(Error::WrongState(
             "the buyer has already paid for this lot, and an operator must settle that payment first".into(),
@@ -35,7 +39,7 @@ pub(super) fn check_not_on_hold(line: &Line) -> Result<()> {
 }
 
 /// A confirmation without an amount may rest on a view from before the buyer added lots.
-fn check_confirmed_amount(draft: &Draft<'_>, line: usize, amount: Option<Money>) -> Result<()> {
+fn check_confirmed_amount(draft: &Draft<'_>, line: LineIndex, amount: Option<u64>) -> Result<()> {
     let raised_ms = draft.order.lines[line].amount_raised_ms;
     if amount.is_none() && raised_ms.is_some_and(|at_ms| draft.now_ms < at_ms + AMOUNT_REQUIRED_MS) {
         let due = draft.order.amount_due(line);
@@ -46,64 +50,74 @@ fn check_confirmed_amount(draft: &Draft<'_>, line: usize, amount: Option<Money>)
 }
 
 /// Starts a payment for a payable line and the others in its parcel. Returns its index.
-fn begin(draft: &mut Draft<'_>, line: usize, method: PaymentMethod) -> usize {
+fn begin(draft: &mut Draft<'_>, line: LineIndex, method: PaymentMethod) -> PaymentIndex {
     let order = &mut draft.order;
-    let (payment, amount) = (order.payments.len(), order.amount_due(line));
+    let payment = order.add_payment(Payment::pending(method, order.amount_due(line)));
     for at in order.payable_with(line) {
         let line = &mut order.lines[at];
-        if line.state == LineState::AwaitingCheckout {
+        if line.state() == LineState::AwaitingCheckout {
             (line.shipping_fee, line.has_base_fee) = (line.terms.base_fee, true);
         }
         let amount = line.total();
         line.funding = vec![Funding::new(payment, amount)];
     }
-    order.payments.push(Payment::pending(method, amount));
     payment
 }
 
-/// Moves a payment's lines to `state`.
-fn advance(draft: &mut Draft<'_>, payment: usize, state: LineState, event: EventKind) {
+/// Records an event for a payment's lines, and moves them to `stage`.
+fn advance(draft: &mut Draft<'_>, payment: PaymentIndex, stage: Option<Stage>, event: EventKind) {
     let lines = draft.order.lines_where(|line| line.payment() == Some(payment));
-    lines.iter().for_each(|at| draft.order.lines[*at].state = state);
+    for at in &lines {
+        let progress = &mut draft.order.lines[*at].progress;
+        progress.stage = stage.unwrap_or(progress.stage);
+    }
     draft.record(event, &lines);
 }
 
-pub(super) fn receive(draft: &mut Draft<'_>, payment: usize) {
+/// `reference` is the payment's id at the provider or in the operator's system, or empty.
+pub(crate) fn receive(draft: &mut Draft<'_>, payment: PaymentIndex, reference: &str) {
     let received = &mut draft.order.payments[payment];
-    (received.status, received.received_ms) = (PaymentStatus::Received, Some(draft.now_ms));
-    for at in draft.order.lines_where(|line| line.payment() == Some(payment)) {
-        draft.order.lines[at].earlier_charge = None;
+    (received.state, received.received_ms) = (PaymentState::Received(reference.into()), Some(draft.now_ms));
+    let has_fee = received.method == PaymentMethod::Provider;
+    let lines = draft.order.lines_where(|line| line.payment() == Some(payment));
+    for at in &lines {
+        let line = &mut draft.order.lines[*at];
+        (line.earlier_charge, line.awaits_payout_account) = (None, false);
+        if has_fee {
+            let fixed = (*at == lines[0]).then_some(line.terms.processing_fixed);
+            line.processing_fee = line.total().share(line.terms.processing_bps) + fixed.unwrap_or_default();
+        }
     }
-    advance(draft, payment, LineState::Paid, EventKind::Paid);
+    advance(draft, payment, Some(Stage::Paid), EventKind::Paid);
 }
 
 /// Makes a payment's lines payable again.
-pub(super) fn fail(draft: &mut Draft<'_>, payment: usize, event: EventKind) {
-    draft.order.payments[payment].status = PaymentStatus::Failed;
+pub(crate) fn fail(draft: &mut Draft<'_>, payment: PaymentIndex, event: EventKind) {
+    draft.order.payments[payment].state = PaymentState::Failed;
     let lines = draft.order.lines_where(|line| line.payment() == Some(payment));
     draft.record(event, &lines);
     for at in lines {
         let line = &mut draft.order.lines[at];
-        (line.state, line.funding) = (LineState::AwaitingPayment, Vec::new());
+        (line.progress.stage, line.funding) = (Stage::AwaitingPayment, Vec::new());
         if line.parcel.is_none() {
-            (line.state, line.shipping_fee, line.has_base_fee) = (LineState::AwaitingCheckout, 0, false);
+            (line.progress.stage, line.shipping_fee, line.has_base_fee) = (Stage::AwaitingCheckout, Money::ZERO, false);
         }
-        if event == EventKind::PaymentRejected && line.expires {
-            line.due_ms = line.due_ms.max(Some(draft.now_ms + RETRY_PERIOD_MS));
+        if let (EventKind::PaymentRejected, Deadline::Expires(due_ms)) = (event, &mut line.deadline) {
+            *due_ms = (*due_ms).max(draft.now_ms + RETRY_PERIOD_MS);
         }
     }
     reset_parcels_without_base_fee(draft);
 }
 
 /// The buyer's side of a payment in the site's mode. Returns the new payment's index, or `None` for a repeat.
-pub(super) fn begin_by_buyer(
+pub(crate) fn begin_by_buyer(
     draft: &mut Draft<'_>,
-    line: usize,
+    line: LineIndex,
     text: &str,
-    amount: Option<Money>,
-) -> Result<Option<usize>> {
+    amount: Option<u64>,
+) -> Result<Option<PaymentIndex>> {
     let own = &draft.order.lines[line];
-    if own.state.is_paid() || (own.state.is_unshipped() && !own.is_payable()) {
+    if own.state().is_paid() || (own.state().is_unshipped() && !own.is_payable()) {
         return Ok(None);
     }
     if !own.is_payable() {
@@ -116,8 +130,8 @@ pub(super) fn begin_by_buyer(
     }
     if draft.mode == PaymentMode::Provider {
         let payment = begin(draft, line, PaymentMethod::Provider);
-        draft.order.payments[payment].reference = text.into();
-        advance(draft, payment, draft.order.lines[line].state, EventKind::PaymentStarted);
+        draft.order.payments[payment].state = PaymentState::Pending(Attempt::Confirmation(text.into()));
+        advance(draft, payment, None, EventKind::PaymentStarted);
         return Ok(Some(payment));
     }
     let payment = begin(draft, line, PaymentMethod::Direct);
@@ -126,14 +140,14 @@ pub(super) fn begin_by_buyer(
     if !text.is_empty() {
         draft.order.personal_data_ms.get_or_insert(draft.now_ms);
     }
-    advance(draft, payment, LineState::PaymentReported, EventKind::PaymentReported);
+    advance(draft, payment, Some(Stage::PaymentReported), EventKind::PaymentReported);
     Ok(Some(payment))
 }
 
-pub(super) fn check_mode_and_checkout(draft: &Draft<'_>, line: usize, mode: PaymentMode) -> Result<()> {
+pub(crate) fn check_mode_and_checkout(draft: &Draft<'_>, line: LineIndex, mode: PaymentMode) -> Result<()> {
     let own = &draft.order.lines[line];
     match (own.is_payable(), mode) {
-        (true, _) if own.state == LineState::AwaitingCheckout => Err(wrong_state(own)),
+        (true, _) if own.state() == LineState::AwaitingCheckout => Err(wrong_state(own)),
         (true, PaymentMode::Direct) if draft.mode != mode => Err(Error::WrongState(
             "this site takes payments through its provider".into(),
         )),
@@ -144,17 +158,17 @@ pub(super) fn check_mode_and_checkout(draft: &Draft<'_>, line: usize, mode: Paym
     }
 }
 
-pub(super) fn pay(draft: &mut Draft<'_>, line: usize, method: &str, amount: Option<Money>) -> Result<()> {
+pub(crate) fn pay(draft: &mut Draft<'_>, line: LineIndex, method: &str, amount: Option<u64>) -> Result<()> {
     check_mode_and_checkout(draft, line, PaymentMode::Provider)?;
     begin_by_buyer(draft, line, method, amount).map(drop)
 }
 
-pub(super) fn report(draft: &mut Draft<'_>, line: usize, note: &str, amount: Option<Money>) -> Result<()> {
+pub(crate) fn report(draft: &mut Draft<'_>, line: LineIndex, note: &str, amount: Option<u64>) -> Result<()> {
     check_mode_and_checkout(draft, line, PaymentMode::Direct)?;
     begin_by_buyer(draft, line, note, amount).map(drop)
 }
 
-pub(super) fn pay_without_checkout(draft: &mut Draft<'_>, line: usize, method: &str) -> Result<()> {
+pub(crate) fn pay_without_checkout(draft: &mut Draft<'_>, line: LineIndex, method: &str) -> Result<()> {
     let text = if draft.mode == PaymentMode::Provider {
         method
     } else {
@@ -163,14 +177,14 @@ pub(super) fn pay_without_checkout(draft: &mut Draft<'_>, line: usize, method: &
     begin_by_buyer(draft, line, text, None)?;
     if let Some(payment) = draft.order.lines[line].payment() {
         let payment = &mut draft.order.payments[payment];
-        payment.is_pay_step |= payment.status == PaymentStatus::Pending;
+        payment.is_pay_step |= payment.status() == PaymentStatus::Pending;
     }
     Ok(())
 }
 
-pub(super) fn confirm(draft: &mut Draft<'_>, line: usize, amount: Option<Money>) -> Result<()> {
+pub(crate) fn confirm(draft: &mut Draft<'_>, line: LineIndex, amount: Option<u64>) -> Result<()> {
     let own = &draft.order.lines[line];
-    let reported = match own.state {
+    let reported = match own.state() {
         state if state.is_paid() => return Ok(()),
         LineState::PaymentReported => own.payment(),
         LineState::AwaitingPayment if own.is_payable() && draft.mode == PaymentMode::Direct => None,
@@ -178,67 +192,57 @@ pub(super) fn confirm(draft: &mut Draft<'_>, line: usize, amount: Option<Money>)
     };
     check_confirmed_amount(draft, line, amount)?;
     let payment = reported.unwrap_or_else(|| begin(draft, line, PaymentMethod::Direct));
-    receive(draft, payment);
+    receive(draft, payment, "");
     Ok(())
 }
 
-pub(super) fn mark_paid(draft: &mut Draft<'_>, line: usize, reference: &str, amount: Option<Money>) -> Result<()> {
+pub(crate) fn mark_paid(draft: &mut Draft<'_>, line: LineIndex, reference: &str, amount: Option<u64>) -> Result<()> {
     let own = &draft.order.lines[line];
     let received = draft
         .order
         .payment_of(line)
-        .filter(|payment| payment.status == PaymentStatus::Received);
+        .filter(|payment| payment.status() == PaymentStatus::Received);
     if let Some(payment) = received {
         // A migrated line has no expiry, and its payment has neither a reference nor who confirmed it.
-        let is_unknown = reference.is_empty() || (payment.reference.is_empty() && !own.expires);
+        let is_unknown = reference.is_empty() || (payment.reference().is_empty() && own.deadline.expires_ms().is_none());
         let is_same_reference = if is_unknown {
-            !own.state.is_ended()
+            !own.state().is_ended()
         } else {
-            payment.reference == reference
+            payment.reference() == reference
         };
-        let is_repeat = is_same_reference && amount.is_none_or(|amount| amount == payment.amount);
+        let is_repeat = is_same_reference && amount.is_none_or(|amount| payment.amount == amount);
         let refusal = || Error::WrongState("the order has been paid by another payment".into());
         return is_repeat.then_some(()).ok_or_else(refusal);
     }
-    let reported = match own.state {
+    let reported = match own.state() {
         LineState::PaymentReported => own.payment(),
         _ if own.is_payable() => None,
         _ => return Err(wrong_state(own)),
     };
     check_confirmed_amount(draft, line, amount)?;
     let payment = reported.unwrap_or_else(|| begin(draft, line, PaymentMethod::External));
-    let external = &mut draft.order.payments[payment];
-    (external.method, external.reference) = (PaymentMethod::External, reference.into());
-    receive(draft, payment);
+    draft.order.payments[payment].method = PaymentMethod::External;
+    receive(draft, payment, reference);
     Ok(())
 }
 
-pub(super) fn reject(draft: &mut Draft<'_>, line: usize) -> Result<()> {
+pub(crate) fn reject(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     let own = &draft.order.lines[line];
     match own.payment() {
-        Some(payment) if own.state == LineState::PaymentReported => fail(draft, payment, EventKind::PaymentRejected),
-        _ if own.state.is_unpaid() => {}
+        Some(payment) if own.state() == LineState::PaymentReported => fail(draft, payment, EventKind::PaymentRejected),
+        _ if own.state().is_unpaid() => {}
         _ => return Err(wrong_state(own)),
     }
     Ok(())
 }
 
-pub(super) fn finish_authorization(draft: &mut Draft<'_>, payment: usize, result: &Authorization) -> Result<()> {
-    let attempt = draft.order.payments.get_mut(payment);
-    let attempt = attempt.ok_or_else(|| Error::NotFound("the order has no such payment".into()))?;
-    if (attempt.method, attempt.status) != (PaymentMethod::Provider, PaymentStatus::Pending) || attempt.charge.is_some()
-    {
-        return Ok(());
-    }
+pub(crate) fn finish_authorization(draft: &mut Draft<'_>, payment: PaymentIndex, result: &Authorization) -> Result<()> {
+    let attempt = draft.payment(payment)?;
+    let is_awaited = matches!(attempt.state, PaymentState::Pending(Attempt::Confirmation(_)));
     match result {
-        Authorization::Held(hold) => {
-            attempt.reference.clone_from(hold);
-            receive(draft, payment);
-        }
-        Authorization::Declined => {
-            attempt.reference.clear();
-            fail(draft, payment, EventKind::PaymentDeclined);
-        }
+        _ if attempt.method != PaymentMethod::Provider || !is_awaited => {}
+        Authorization::Held(hold) => receive(draft, payment, hold),
+        Authorization::Declined => fail(draft, payment, EventKind::PaymentDeclined),
     }
     Ok(())
 }

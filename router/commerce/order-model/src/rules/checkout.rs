@@ -3,15 +3,22 @@
 //! Every parcel has exactly one lot that pays the base fee. The others pay their additional fee. A lot's fee can change
 //! only while the lot is payable.
 
-use super::{Address, Draft, EventKind, Line, LineState, Order, Parcel, wrong_state};
-use auction::{AuctionId, Money};
-use commerce_types::error::{Error, Result};
+use crate::{
+    action::EventKind,
+    draft::{Draft, wrong_state},
+    state::{Line, LineIndex, LineState, Money, Order, Parcel, ParcelIndex, Stage},
+};
+use auction::AuctionId;
+use commerce_types::{
+    address::Address,
+    error::{Error, Result},
+};
 
 /// What a checkout would cost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quote {
     /// The index and the shipping fee of each line in the parcel, starting with the quoted one.
-    pub lines: Vec<(usize, Money)>,
+    pub lines: Vec<(LineIndex, Money)>,
     /// The prices of the lots that are still to be paid.
     pub subtotal: Money,
     /// Their shipping fees.
@@ -25,7 +32,7 @@ pub struct Quote {
 impl Order {
     /// The lots that share a line's parcel, sorted. Empty before checkout.
     #[must_use]
-    pub fn combined_with(&self, line: usize) -> Vec<&str> {
+    pub fn combined_with(&self, line: LineIndex) -> Vec<&str> {
         let lines = self.parcel_lines(line, |other| other.parcel.is_some());
         let mut lots: Vec<&str> = lines.iter().map(|at| self.lines[*at].auction.as_str()).collect();
         lots.sort_unstable();
@@ -33,23 +40,32 @@ impl Order {
     }
 
     /// Whether a line's parcel is fixed, because a payment covers it and the seller may have printed its address.
-    fn is_locked(&self, line: usize) -> bool {
+    fn is_locked(&self, line: LineIndex) -> bool {
         !self.lines[line].is_payable() && self.address_of(line).is_some()
     }
 
-    pub(super) fn address_of(&self, line: usize) -> Option<&Address> {
-        self.parcel_of(line)?.address.as_ref()
+    /// The part of its parcel's base fee that a paid line ships without, because the lot with that fee was not paid.
+    #[must_use]
+    pub fn unpaid_base_fee(&self, line: LineIndex) -> Money {
+        let own = &self.lines[line];
+        let has_fee = |other: &Line| other.has_base_fee && other.undisputed_state() != LineState::Canceled;
+        let is_parted = own.parcel.is_none() || own.undisputed_state() != LineState::Paid;
+        let ended = self.parcel_lines(line, |other| other.has_base_fee);
+        match is_parted || ended.is_empty() || !self.parcel_lines(line, has_fee).is_empty() {
+            true => Money::ZERO,
+            false => own.terms.base_fee.excess_over(own.shipping_fee),
+        }
     }
 
-    fn check_open_for_checkout(&self, line: usize) -> Result<()> {
-        if !self.lines[line].state.is_unshipped() || self.is_locked(line) {
+    fn check_open_for_checkout(&self, line: LineIndex) -> Result<()> {
+        if !self.lines[line].state().is_unshipped() || self.is_locked(line) {
             return Err(Error::WrongState("the order can no longer be changed".into()));
         }
         Ok(())
     }
 
     /// Each line's shipping fee, and whether it is the base fee, if `lines` formed a parcel.
-    fn fees(&self, lines: &[usize]) -> Vec<(Money, bool)> {
+    fn fees(&self, lines: &[LineIndex]) -> Vec<(Money, bool)> {
         let lines = lines.iter().map(|at| &self.lines[*at]);
         let mut needs_base_fee = !lines.clone().any(|line| !line.is_payable() && line.has_base_fee);
         let fee = |line: &Line| match line.is_payable() {
@@ -61,16 +77,16 @@ impl Order {
     }
 
     /// Quotes a line's checkout, alone or with every other lot that can ship with it.
-    pub fn quote(&self, line: usize, combine: bool) -> Result<Quote> {
+    pub fn quote(&self, line: LineIndex, combine: bool) -> Result<Quote> {
         self.check_open_for_checkout(line)?;
-        let mut others = self.lines_where(|other| combine && other.state.is_unshipped());
+        let mut others = self.lines_where(|other| combine && other.state().is_unshipped());
         others.retain(|other| *other != line);
         // Join the first paid parcel, and leave out any other.
         let locked = others.iter().copied().find(|other| self.is_locked(*other));
         let joined = locked.and_then(|other| self.lines[other].parcel);
         others.retain(|other| !self.is_locked(*other) || self.lines[*other].parcel == joined);
-        let lines: Vec<usize> = [line].into_iter().chain(others).collect();
-        let fees: Vec<(usize, Money)> = lines
+        let lines: Vec<LineIndex> = [line].into_iter().chain(others).collect();
+        let fees: Vec<(LineIndex, Money)> = lines
             .iter()
             .zip(self.fees(&lines))
             .map(|(at, fee)| (*at, fee.0))
@@ -80,7 +96,7 @@ impl Order {
         let any_given = || self.parcels.iter().rev().find_map(|parcel| parcel.address.as_ref());
         Ok(Quote {
             subtotal: payable.clone().map(|(at, _)| self.lines[*at].price).sum(),
-            shipping_fee: payable.map(|(_, fee)| fee).sum(),
+            shipping_fee: payable.map(|(_, fee)| *fee).sum(),
             address: given.or_else(any_given).cloned(),
             is_address_locked: locked.is_some(),
             lines: fees,
@@ -88,12 +104,12 @@ impl Order {
     }
 
     /// The line, followed by the unshipped lines of `lots`.
-    pub fn select(&self, line: usize, lots: &[AuctionId]) -> Result<Vec<usize>> {
+    pub fn select(&self, line: LineIndex, lots: &[AuctionId]) -> Result<Vec<LineIndex>> {
         let mut selected = vec![line];
         for lot in lots {
             let mut lines = self.lines.iter();
-            let at = lines.position(|other| other.auction == *lot && other.state.is_unshipped());
-            let at = at.ok_or_else(|| Error::invalid("lots", "must be unshipped lots of this order"))?;
+            let at = lines.position(|other| other.auction == *lot && other.state().is_unshipped());
+            let at = at.map(LineIndex).ok_or_else(|| Error::invalid("lots", "must be unshipped lots of this order"))?;
             if !selected.contains(&at) {
                 selected.push(at);
             }
@@ -103,12 +119,12 @@ impl Order {
     }
 }
 
-pub(super) fn check_out(
+pub(crate) fn check_out(
     draft: &mut Draft<'_>,
-    line: usize,
+    line: LineIndex,
     address: &Address,
     lots: &[AuctionId],
-    total: Option<Money>,
+    total: Option<u64>,
     guest_name: &str,
 ) -> Result<()> {
     let before = draft.order.clone();
@@ -125,8 +141,8 @@ pub(super) fn check_out(
         .iter()
         .zip(&fees)
         .filter(|(at, _)| before.lines[**at].is_payable());
-    let due: Money = payable.map(|(at, (fee, _))| before.lines[*at].price + fee).sum();
-    if total.is_some_and(|quoted| quoted != due) {
+    let due: Money = payable.map(|(at, (fee, _))| before.lines[*at].price + *fee).sum();
+    if total.is_some_and(|quoted| due != quoted) {
         return Err(Error::Stale(format!("total: the total is now {due}")));
     }
     let parcel = parcel_for(&mut draft.order, &lines);
@@ -135,10 +151,10 @@ pub(super) fn check_out(
         let line = &mut draft.order.lines[*at];
         (line.parcel, line.shipping_fee, line.has_base_fee) = (Some(parcel), fee, has_base_fee);
         if line.is_payable() {
-            if line.state == LineState::AwaitingPayment && due > before.amount_due(*at) {
+            if line.state() == LineState::AwaitingPayment && due > before.amount_due(*at) {
                 line.amount_raised_ms = Some(draft.now_ms);
             }
-            line.state = LineState::AwaitingPayment;
+            line.progress.stage = Stage::AwaitingPayment;
         }
     }
     if draft.order == before {
@@ -156,44 +172,41 @@ pub(super) fn check_out(
 }
 
 /// The parcel for `lines`: a paid one that they join, one that no other lot is in, or a new one.
-fn parcel_for(order: &mut Order, lines: &[usize]) -> usize {
+fn parcel_for(order: &mut Order, lines: &[LineIndex]) -> ParcelIndex {
     let locked = lines.iter().find(|at| order.is_locked(**at));
-    let is_free = |parcel: &usize| {
+    let is_free = |parcel: &ParcelIndex| {
         let users = order.lines_where(|line| line.parcel == Some(*parcel));
         users.iter().all(|at| lines.contains(at))
     };
     // Reusing parcels keeps repeated checkouts from growing the order.
     let own = order.lines[lines[0]].parcel.into_iter();
-    let free = || own.chain(0..order.parcels.len()).find(is_free);
+    let free = || own.chain((0..order.parcels.len()).map(ParcelIndex)).find(is_free);
     let found = locked.and_then(|at| order.lines[*at].parcel).or_else(free);
-    found.unwrap_or_else(|| {
-        order.parcels.push(Parcel::default());
-        order.parcels.len() - 1
-    })
+    found.unwrap_or_else(|| order.add_parcel(Parcel::default()))
 }
 
 /// Sends unpaid lots back to checkout if the lot with their base fee has shipped, ended or moved to another parcel.
-pub(super) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
+pub(crate) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
     let order = &draft.order;
     let pays_base_fee = |line: &Line| line.has_base_fee && line.undisputed_state().is_unshipped();
-    let mut stranded = order.lines_where(|line| line.is_payable() && line.state == LineState::AwaitingPayment);
+    let mut stranded = order.lines_where(|line| line.is_payable() && line.state() == LineState::AwaitingPayment);
     stranded.retain(|at| order.parcel_lines(*at, pays_base_fee).is_empty());
     if stranded.is_empty() {
         return;
     }
     for at in &stranded {
         let line = &mut draft.order.lines[*at];
-        (line.state, line.parcel, line.shipping_fee) = (LineState::AwaitingCheckout, None, 0);
+        (line.progress.stage, line.parcel, line.shipping_fee) = (Stage::AwaitingCheckout, None, Money::ZERO);
     }
     draft.record(EventKind::CheckoutReset, &stranded);
 }
 
-pub(super) fn correct_address(draft: &mut Draft<'_>, line: usize, address: &Address) -> Result<()> {
+pub(crate) fn correct_address(draft: &mut Draft<'_>, line: LineIndex, address: &Address) -> Result<()> {
     let own = &draft.order.lines[line];
-    let can_change = own.state.is_unshipped() && draft.order.is_locked(line);
+    let can_change = own.state().is_unshipped() && draft.order.is_locked(line);
     let parcel = own.parcel.filter(|_| can_change).ok_or_else(|| wrong_state(own))?;
     if draft.order.parcels[parcel].address.replace(address.clone()).as_ref() != Some(address) {
-        let lines = draft.order.parcel_lines(line, |other| other.state.is_unshipped());
+        let lines = draft.order.parcel_lines(line, |other| other.state().is_unshipped());
         draft.record(EventKind::AddressChanged, &lines);
     }
     Ok(())

@@ -1,24 +1,26 @@
 //! Shipping and delivery. A delivery starts the wait for the payout, which only the buyer or an operator can cut short.
 
-use super::{
-    Draft, EventKind, Funding, LineState, Order, Parcel, Payment, PaymentMethod, Role,
-    checkout::reset_parcels_without_base_fee, payment, wrong_state,
+use super::{checkout::reset_parcels_without_base_fee, payment};
+use crate::{
+    action::{EventKind, Role},
+    draft::{Draft, wrong_state},
+    state::{Funding, Line, LineIndex, LineState, Order, Parcel, ParcelIndex, Payment, PayoutState, Stage},
 };
 use auction::AuctionId;
 use commerce_types::error::{Error, Result};
 
-pub(super) fn ship(
+pub(crate) fn ship(
     draft: &mut Draft<'_>,
-    line: usize,
+    line: LineIndex,
     carrier: &str,
     tracking_number: &str,
     lots: &Option<Vec<AuctionId>>,
 ) -> Result<()> {
     let order = &mut draft.order;
-    let (lines, event) = match order.lines[line].state {
+    let (lines, event) = match order.lines[line].state() {
         LineState::Paid => (lines_to_ship(order, line, lots)?, EventKind::Shipped),
         LineState::Shipped => {
-            let lines = order.parcel_lines(line, |other| other.state == LineState::Shipped);
+            let lines = order.parcel_lines(line, |other| other.state() == LineState::Shipped);
             (lines, EventKind::TrackingChanged)
         }
         _ => return Err(wrong_state(&order.lines[line])),
@@ -36,14 +38,14 @@ pub(super) fn ship(
     if !tracking_number.is_empty() {
         order.personal_data_ms.get_or_insert(draft.now_ms);
     }
-    lines.iter().for_each(|at| order.lines[*at].state = LineState::Shipped);
+    lines.iter().for_each(|at| order.lines[*at].progress.stage = Stage::Shipped);
     draft.record(event, &lines);
     reset_parcels_without_base_fee(draft);
     Ok(())
 }
 
-fn lines_to_ship(order: &Order, line: usize, lots: &Option<Vec<AuctionId>>) -> Result<Vec<usize>> {
-    let paid = order.parcel_lines(line, |other| other.state == LineState::Paid);
+fn lines_to_ship(order: &Order, line: LineIndex, lots: &Option<Vec<AuctionId>>) -> Result<Vec<LineIndex>> {
+    let paid = order.parcel_lines(line, |other| other.state() == LineState::Paid);
     let Some(lots) = lots else { return Ok(paid) };
     let selected = order.select(line, lots)?;
     if !selected.iter().all(|at| paid.contains(at)) {
@@ -53,30 +55,29 @@ fn lines_to_ship(order: &Order, line: usize, lots: &Option<Vec<AuctionId>>) -> R
 }
 
 /// Returns a parcel that holds exactly `lines`. If theirs has other lots, they get a new one with the same address.
-fn separate(order: &mut Order, lines: &[usize]) -> usize {
+fn separate(order: &mut Order, lines: &[LineIndex]) -> ParcelIndex {
     let is_whole = order.parcel_lines(lines[0], |_| true).len() == lines.len();
     if let Some(parcel) = order.lines[lines[0]].parcel.filter(|_| is_whole) {
         return parcel;
     }
     let shared = order.parcel_of(lines[0]).cloned().unwrap_or_default();
-    order.parcels.push(Parcel {
+    let parcel = order.add_parcel(Parcel {
         address: shared.address,
         checkout_ms: shared.checkout_ms,
         ..Parcel::default()
     });
-    let parcel = order.parcels.len() - 1;
     lines.iter().for_each(|at| order.lines[*at].parcel = Some(parcel));
     parcel
 }
 
-pub(super) fn confirm(draft: &mut Draft<'_>, line: usize) -> Result<()> {
-    match draft.order.lines[line].state {
+pub(crate) fn confirm(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
+    match draft.order.lines[line].state() {
         LineState::Delivered if draft.actor.role == Role::Seller => {}
         LineState::Delivered => accept(draft, line),
         LineState::Shipped => {
             let lines = draft
                 .order
-                .parcel_lines(line, |other| other.state == LineState::Shipped);
+                .parcel_lines(line, |other| other.state() == LineState::Shipped);
             deliver(draft, &lines);
         }
         _ => return Err(wrong_state(&draft.order.lines[line])),
@@ -84,9 +85,9 @@ pub(super) fn confirm(draft: &mut Draft<'_>, line: usize) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn settle(draft: &mut Draft<'_>, line: usize) -> Result<()> {
+pub(crate) fn settle(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     accept_pay_step(draft, line);
-    match draft.order.lines[line].state {
+    match draft.order.lines[line].state() {
         LineState::Delivered => {}
         LineState::Paid | LineState::Shipped => {
             deliver(draft, &[line]);
@@ -99,9 +100,9 @@ pub(super) fn settle(draft: &mut Draft<'_>, line: usize) -> Result<()> {
 
 /// The first order API has no step to confirm a direct payment. Settling or refunding a lot implies that its share
 /// arrived, and says nothing about the other lots of the payment.
-pub(super) fn accept_pay_step(draft: &mut Draft<'_>, line: usize) {
+pub(crate) fn accept_pay_step(draft: &mut Draft<'_>, line: LineIndex) {
     let (order, own) = (&draft.order, &draft.order.lines[line]);
-    let reported = own.payment().filter(|_| own.state == LineState::PaymentReported);
+    let reported = own.payment().filter(|_| own.state() == LineState::PaymentReported);
     let Some(mut payment) = reported.filter(|at| order.payments[*at].is_pay_step) else {
         return;
     };
@@ -109,39 +110,55 @@ pub(super) fn accept_pay_step(draft: &mut Draft<'_>, line: usize) {
     if order.payments[payment].amount > amount {
         order.payments[payment].amount -= amount;
         let share = order.payments[payment].clone();
-        order.payments.push(Payment { amount, ..share });
-        payment = order.payments.len() - 1;
+        payment = order.add_payment(Payment { amount, ..share });
         order.lines[line].funding = vec![Funding::new(payment, amount)];
     }
-    payment::receive(draft, payment);
+    payment::receive(draft, payment, "");
 }
 
-fn deliver(draft: &mut Draft<'_>, lines: &[usize]) {
-    let (order, now_ms) = (&mut draft.order, draft.now_ms);
+/// How long the payout waits after a delivery that this role has confirmed.
+fn payout_delay_ms(line: &Line, role: Role) -> u64 {
+    let least_ms = line.terms.deadlines.map_or(0, |limits| limits.min_payout_delay_ms);
+    match role {
+        Role::Operator => 0,
+        Role::Buyer | Role::System => least_ms,
+        Role::Seller => least_ms.max(line.terms.payout_delay_ms),
+    }
+}
+
+pub(crate) fn deliver(draft: &mut Draft<'_>, lines: &[LineIndex]) {
+    let (order, role, now_ms) = (&mut draft.order, draft.actor.role, draft.now_ms);
     for at in lines {
+        let is_held = order.payments_for(*at).any(|payment| payment.hold().is_some());
         let line = &mut order.lines[*at];
-        (line.state, line.delivered_ms) = (LineState::Delivered, Some(now_ms));
-        let delay_ms = if draft.actor.role == Role::Seller {
-            line.terms.payout_delay_ms
-        } else {
-            0
+        let is_unproven = role == Role::Seller && line.state() == LineState::Paid && line.terms.deadlines.is_some();
+        (line.progress.stage, line.delivered_ms) = (Stage::Delivered, Some(now_ms));
+        line.payout = match line.payout {
+            // A restore has lost the delivery, but not its payout.
+            PayoutState::Made => PayoutState::Made,
+            _ if !is_held => PayoutState::Idle,
+            _ if is_unproven => PayoutState::AwaitsConfirmation,
+            _ => PayoutState::Due(now_ms + payout_delay_ms(line, role)),
         };
-        let is_held = |funding: &Funding| order.payments[funding.payment].method == PaymentMethod::Provider;
-        line.payout_due_ms = line.funding.iter().any(is_held).then_some(now_ms + delay_ms);
     }
     draft.record(EventKind::Delivered, lines);
 }
 
-/// Confirms a delivery that the seller has reported, so that the payout need not wait.
-fn accept(draft: &mut Draft<'_>, line: usize) {
-    let now_ms = draft.now_ms;
-    let waiting = draft.order.parcel_lines(line, |other| {
-        other.state == LineState::Delivered && other.payout_due_ms.is_some_and(|due_ms| due_ms > now_ms)
+/// Confirms a delivery that another party has reported, so that the payout waits less.
+fn accept(draft: &mut Draft<'_>, line: LineIndex) {
+    let (role, now_ms) = (draft.actor.role, draft.now_ms);
+    let earliest_ms = |line: &Line| now_ms.max(line.delivered_ms.unwrap_or(0) + payout_delay_ms(line, role));
+    let waiting = draft.order.parcel_lines(line, |other| match other.payout {
+        _ if other.state() != LineState::Delivered => false,
+        PayoutState::AwaitsConfirmation => true,
+        PayoutState::Due(due_ms) => due_ms > earliest_ms(other),
+        PayoutState::Idle | PayoutState::Made => false,
     });
+    for at in &waiting {
+        let line = &mut draft.order.lines[*at];
+        line.payout = PayoutState::Due(earliest_ms(line));
+    }
     if !waiting.is_empty() {
-        waiting
-            .iter()
-            .for_each(|at| draft.order.lines[*at].payout_due_ms = Some(now_ms));
         draft.record(EventKind::DeliveryAccepted, &waiting);
     }
 }

@@ -1,8 +1,8 @@
 //! The erasure of an order's personal data.
 
-use super::{Draft, EventKind, LineState};
+use crate::{action::EventKind, draft::Draft, state::LineState};
 
-pub(super) fn erase(draft: &mut Draft<'_>, is_deferrable: bool) {
+pub(crate) fn erase(draft: &mut Draft<'_>, is_deferrable: bool) {
     if is_deferrable {
         draft.order.is_erasure_pending = draft.order.personal_data_ms.is_some();
     } else {
@@ -11,11 +11,11 @@ pub(super) fn erase(draft: &mut Draft<'_>, is_deferrable: bool) {
 }
 
 /// Runs after every action, so a deferred erasure happens in the commit that ends the need for the address.
-pub(super) fn erase_if_due(draft: &mut Draft<'_>) {
+pub(crate) fn erase_if_due(draft: &mut Draft<'_>) {
     let mut lines = draft.order.lines.iter();
     let needs_address = lines.any(|line| {
-        let is_being_paid = line.state.is_unshipped() && !line.is_payable();
-        is_being_paid || line.state == LineState::Disputed
+        let is_being_paid = line.state().is_unshipped() && !line.is_payable();
+        is_being_paid || line.state() == LineState::Disputed
     });
     if draft.order.is_erasure_pending && !needs_address {
         erase_now(draft);

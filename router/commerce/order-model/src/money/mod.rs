@@ -1,0 +1,9 @@
+//! What follows from an order's state for its money. No I/O.
+
+mod flow;
+pub(crate) mod invariants;
+pub mod ledger;
+mod ledger_v1;
+mod schedule;
+
+pub use flow::Flow;

@@ -1,0 +1,203 @@
+//! Makes an order agree with what the card processor has recorded for one of its charges.
+//!
+//! The order adopts every refund, payout and reversal, whether it lost the response to its own call, a restore lost the
+//! transfer, or somebody made it in the processor's dashboard. It infers nothing from a missing object, because the
+//! read may predate a call.
+
+use super::{
+    disputes::{dispute, end_dispute},
+    settlement::{account_for_outside_returns, fail_refund},
+    transfers,
+};
+use crate::{
+    action::{Actor, EventKind, PaymentMode},
+    draft::Draft,
+    state::{
+        DisputeOpener, LineIndex, Money, Order, OutsideRefund, PaymentIndex, Transfer, TransferIndex, TransferKind,
+        TransferStatus,
+    },
+};
+use commerce_types::{
+    activity::{ChargeActivity, Chargeback, PayoutRecord, RefundRecord, RefundStatus, ReversalRecord},
+    error::{Error, Result},
+};
+
+impl Order {
+    /// Whether recording `activity` for a payment would change nothing.
+    #[must_use]
+    pub fn has_recorded(&self, payment: PaymentIndex, activity: &ChargeActivity) -> bool {
+        let (actor, revision) = (Actor::system(), self.payments.get(payment.0).map(|own| own.facts.revision));
+        let mut draft = Draft::new(self.clone(), &actor, PaymentMode::Provider, 0);
+        revision.is_some_and(|revision| record(&mut draft, payment, revision, activity).is_ok()) && draft.order == *self
+    }
+}
+
+pub(crate) fn record(draft: &mut Draft<'_>, payment: PaymentIndex, revision: u32, seen: &ChargeActivity) -> Result<()> {
+    let charged = draft.payment(payment)?;
+    let missing = || Error::NotFound("the order has no such charge".into());
+    let hold = charged.hold().ok_or_else(missing)?.to_owned();
+    if charged.facts.revision != revision {
+        return Ok(());
+    }
+    let (before, mut outside, mut preferred) = (draft.order.clone(), Vec::new(), None);
+    for refund in &seen.refunds {
+        if !match_refund(draft, &hold, refund)? && refund.status != RefundStatus::Failed {
+            let (id, amount) = (refund.id.clone(), Money::new(refund.amount));
+            let mut known = before.payments[payment].facts.outside_refunds.iter();
+            if !known.any(|other| other.id == id) {
+                preferred = preferred.or(line_named(&draft.order, payment, &refund.line));
+            }
+            outside.push(OutsideRefund { id, amount });
+        }
+    }
+    if draft.order.is_v1() {
+        record_chargeback(draft, payment, v1_chargeback(&draft.order, payment, seen));
+        return Ok(());
+    }
+    for payout in &seen.payouts {
+        adopt_payout(draft, payment, &hold, payout)?;
+    }
+    let facts = &mut draft.order.payments[payment].facts;
+    let is_warned = seen.has_fraud_warning && !facts.has_fraud_warning;
+    facts.has_fraud_warning |= is_warned;
+    (facts.fee, facts.outside_refunds) = (seen.fee.map(Money::new).or(facts.fee), outside);
+    facts.disputes.clone_from(&seen.disputes);
+    record_chargeback(draft, payment, seen.chargeback());
+    let warned = draft
+        .order
+        .lines_where(|line| is_warned && line.payment() == Some(payment) && line.undisputed_state().is_paid());
+    for line in warned {
+        dispute(draft, line, DisputeOpener::Staff);
+    }
+    account_for_outside_returns(draft, payment, preferred);
+    if draft.order != before {
+        draft.order.payments[payment].facts.revision += 1;
+    }
+    Ok(())
+}
+
+/// Release 0.3.0 has only whole chargebacks, and a lost one is final. A partial one stays open until the upgrade.
+fn v1_chargeback(order: &Order, payment: PaymentIndex, seen: &ChargeActivity) -> Option<Chargeback> {
+    let charged = &order.payments[payment];
+    match seen.chargeback() {
+        _ if charged.chargeback == Some(Chargeback::Lost) => charged.chargeback,
+        Some(Chargeback::Lost) if seen.withdrawn().saturating_add(seen.refunded()) < charged.amount.get() => {
+            Some(Chargeback::Open)
+        }
+        state => state,
+    }
+}
+
+/// A chargeback disputes the payment's lines until the bank decides. An inquiry only holds their payouts.
+fn record_chargeback(draft: &mut Draft<'_>, payment: PaymentIndex, state: Option<Chargeback>) {
+    let own = draft.order.lines_where(|line| line.payment() == Some(payment));
+    let charged = &mut draft.order.payments[payment];
+    let is_new = state.is_some() && std::mem::replace(&mut charged.chargeback, state) != state;
+    let is_blocking = charged.has_blocking_chargeback();
+    match state {
+        _ if !is_new => {}
+        Some(Chargeback::Open) => draft.record(EventKind::ChargebackOpened, &own),
+        _ => draft.record(EventKind::ChargebackClosed, &own),
+    }
+    for at in own {
+        let line = &draft.order.lines[at];
+        // A lot that a restore has sold twice still needs an operator.
+        let is_banks = line.progress.dispute == Some(DisputeOpener::Bank) && !line.is_replaced;
+        if is_blocking && line.state().is_paid() {
+            dispute(draft, at, DisputeOpener::Bank);
+        } else if !is_blocking && is_banks {
+            end_dispute(draft, at);
+        }
+    }
+}
+
+fn line_named(order: &Order, payment: PaymentIndex, name: &str) -> Option<LineIndex> {
+    let mut lines = order.flows_of_payment(payment).into_iter().map(|flow| flow.line);
+    lines.find(|at| order.lines[*at].transfer_name() == name)
+}
+
+/// The transfer that has this id, or that made the object with this key and amount.
+fn find(order: &Order, kind: TransferKind, hold: &str, (id, key, amount): (&str, &str, u64)) -> Option<TransferIndex> {
+    let all = order.transfers_where(|made| made.kind == kind && made.hold == hold);
+    let has_key = |at: &&TransferIndex| {
+        let made = &order.transfers[**at];
+        let is_live = made.status.is_unfinished() || (made.status == TransferStatus::Done && made.reference.is_empty());
+        let suffix = key.strip_prefix(&order.key_of_attempt(**at, 0));
+        is_live && made.net() == amount && suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('.'))
+    };
+    let by_id = all.iter().find(|at| order.transfers[**at].reference == id);
+    by_id.or_else(|| all.iter().find(has_key)).copied()
+}
+
+/// Finishes a transfer, or adds the id that release 0.3.0 did not store.
+fn confirm(draft: &mut Draft<'_>, at: TransferIndex, id: &str) -> Result<()> {
+    transfers::finish(draft, at, id)?;
+    if !draft.order.is_v1() {
+        draft.order.transfers[at].reference = id.into();
+    }
+    Ok(())
+}
+
+/// Updates the transfer that made a refund. Returns `false` if none did.
+fn match_refund(draft: &mut Draft<'_>, hold: &str, seen: &RefundRecord) -> Result<bool> {
+    let order = &draft.order;
+    let Some(at) = find(order, TransferKind::Refund, hold, (&seen.id, &seen.key, seen.amount)) else {
+        return Ok(false);
+    };
+    let refund = &order.transfers[at];
+    let is_current = seen.key == order.transfer_key(at);
+    // The call itself reports a refund that has failed at once as a refusal.
+    let was_refused = refund.status == TransferStatus::Refused
+        && seen.key == order.key_of_attempt(at, refund.refusals.saturating_sub(1));
+    match seen.status {
+        RefundStatus::Succeeded => confirm(draft, at, &seen.id)?,
+        RefundStatus::Failed if !order.is_v1() && (is_current || was_refused || refund.reference == seen.id) => {
+            let refund = &mut draft.order.transfers[at];
+            refund.refusals += u32::from(is_current);
+            refund.refusal_reason = "the buyer's bank did not accept the refund".into();
+            fail_refund(draft, at);
+        }
+        RefundStatus::Pending | RefundStatus::Failed => {}
+    }
+    Ok(true)
+}
+
+fn adopt_payout(draft: &mut Draft<'_>, payment: PaymentIndex, hold: &str, seen: &PayoutRecord) -> Result<()> {
+    let order = &mut draft.order;
+    let flows = order.flows_of_payment(payment);
+    let named = line_named(order, payment, &seen.line);
+    let Some(flow) = flows.iter().find(|flow| Some(flow.line) == named).or(flows.first()) else {
+        return Ok(());
+    };
+    let all = order.transfers_where(|made| made.kind == TransferKind::Payout && made.hold == hold);
+    let is_own = |made: &Transfer| {
+        let is_live = made.status.is_active() || (made.status == TransferStatus::Done && made.reference.is_empty());
+        is_live && Some(made.line) == named
+    };
+    let by_id = all.iter().find(|at| order.transfers[**at].reference == seen.id);
+    let found = by_id.or_else(|| all.iter().find(|at| is_own(&order.transfers[**at])));
+    let at = found.copied().unwrap_or_else(|| {
+        let mut payout = Transfer::new(TransferKind::Payout, flow.line, hold, Money::ZERO);
+        if flow.credited().is_zero() {
+            payout.commission = flow.fees();
+        }
+        order.transfers.push(payout);
+        TransferIndex(order.transfers.len() - 1)
+    });
+    let payout = &mut order.transfers[at];
+    payout.amount = Money::new(seen.amount) + payout.commission;
+    let line = payout.line;
+    confirm(draft, at, &seen.id)?;
+    let mut reversals = seen.reversals.iter();
+    reversals.try_for_each(|reversal| adopt_reversal(draft, line, hold, reversal))
+}
+
+fn adopt_reversal(draft: &mut Draft<'_>, line: LineIndex, hold: &str, seen: &ReversalRecord) -> Result<()> {
+    let order = &mut draft.order;
+    let at = find(order, TransferKind::Reversal, hold, (&seen.id, &seen.key, seen.amount)).unwrap_or_else(|| {
+        let reversal = Transfer::new(TransferKind::Reversal, line, hold, Money::new(seen.amount));
+        order.transfers.push(reversal);
+        TransferIndex(order.transfers.len() - 1)
+    });
+    confirm(draft, at, &seen.id)
+}

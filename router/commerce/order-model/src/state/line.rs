@@ -1,0 +1,561 @@
+//! A line: one lot of an order.
+
+use super::{
+    amount::Money,
+    index::{LineIndex, ParcelIndex, PaymentIndex, indexed_by},
+    is_default,
+    terms::SaleTerms,
+};
+use auction::{AuctionId, Id};
+use commerce_types::cards::DeclineReason;
+use serde::{Deserialize, Serialize};
+
+/// A line's state, as the API shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LineState {
+    /// The buyer has not given an address.
+    AwaitingCheckout,
+    /// The buyer has checked out.
+    AwaitingPayment,
+    /// The buyer has reported a direct payment, which the seller must confirm or reject.
+    PaymentReported,
+    /// The lot is paid and can ship.
+    Paid,
+    /// The lot is on its way.
+    Shipped,
+    /// The buyer has the lot.
+    Delivered,
+    /// The sale ended unpaid.
+    Canceled,
+    /// The sale ended after payment, and the buyer has not got the money back yet.
+    RefundDue,
+    /// The buyer has got the money back.
+    Refunded,
+    /// An operator must decide whether the buyer is refunded.
+    Disputed,
+}
+
+impl LineState {
+    /// The state's name in the API.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            LineState::AwaitingCheckout => "awaiting_checkout",
+            LineState::AwaitingPayment => "awaiting_payment",
+            LineState::PaymentReported => "payment_reported",
+            LineState::Paid => "paid",
+            LineState::Shipped => "shipped",
+            LineState::Delivered => "delivered",
+            LineState::Canceled => "canceled",
+            LineState::RefundDue => "refund_due",
+            LineState::Refunded => "refunded",
+            LineState::Disputed => "disputed",
+        }
+    }
+
+    /// Whether no payment has been made or reported, and one is expected.
+    #[must_use]
+    pub const fn is_unpaid(self) -> bool {
+        matches!(self, LineState::AwaitingCheckout | LineState::AwaitingPayment)
+    }
+
+    /// Whether the buyer has paid and keeps the lot.
+    #[must_use]
+    pub const fn is_paid(self) -> bool {
+        matches!(self, LineState::Paid | LineState::Shipped | LineState::Delivered)
+    }
+
+    /// Whether the lot is still to be shipped.
+    #[must_use]
+    pub const fn is_unshipped(self) -> bool {
+        self.is_unpaid() || matches!(self, LineState::PaymentReported | LineState::Paid)
+    }
+
+    /// Whether the buyer does not get the lot, so that it can be offered to another bidder.
+    #[must_use]
+    pub const fn is_ended(self) -> bool {
+        matches!(self, LineState::Canceled | LineState::RefundDue | LineState::Refunded)
+    }
+}
+
+/// Why a sale ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CancelReason {
+    /// The buyer cancelled.
+    Buyer,
+    /// The seller cancelled.
+    Seller,
+    /// An operator cancelled, or decided a dispute.
+    Operator,
+    /// The payment deadline passed.
+    Expired,
+    /// The seller is banned or has erased their account.
+    SellerUnavailable,
+    /// A restore rewound the auction, and it closed differently.
+    Superseded,
+    /// The buyer's bank has reversed the charge.
+    Chargeback,
+    /// The seller did not ship in time.
+    NotShipped,
+}
+
+/// A charge for the same lot and buyer from before a restore. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EarlierCharge {
+    /// The buyer is still out of that money, so the line is on hold and takes no payment.
+    Unsettled,
+    /// The buyer gets it back. They may pay the line, but are not charged automatically and earn no strike.
+    Returned,
+}
+
+/// How far a sale has come. A reason is `None` if a release before 0.3.0 ended the sale.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each variant is described at `LineState`")]
+pub enum Stage {
+    AwaitingCheckout,
+    AwaitingPayment,
+    PaymentReported,
+    Paid,
+    Shipped,
+    Delivered,
+    Canceled(Option<CancelReason>),
+    RefundDue(Option<CancelReason>),
+    Refunded(Option<CancelReason>),
+}
+
+impl Stage {
+    /// The stage of a state. `None` for `Disputed`, which can interrupt several.
+    #[must_use]
+    pub fn of(state: LineState, reason: Option<CancelReason>) -> Option<Stage> {
+        Some(match state {
+            LineState::AwaitingCheckout => Stage::AwaitingCheckout,
+            LineState::AwaitingPayment => Stage::AwaitingPayment,
+            LineState::PaymentReported => Stage::PaymentReported,
+            LineState::Paid => Stage::Paid,
+            LineState::Shipped => Stage::Shipped,
+            LineState::Delivered => Stage::Delivered,
+            LineState::Canceled => Stage::Canceled(reason),
+            LineState::RefundDue => Stage::RefundDue(reason),
+            LineState::Refunded => Stage::Refunded(reason),
+            LineState::Disputed => return None,
+        })
+    }
+
+    fn parts(self) -> (LineState, Option<CancelReason>) {
+        match self {
+            Stage::AwaitingCheckout => (LineState::AwaitingCheckout, None),
+            Stage::AwaitingPayment => (LineState::AwaitingPayment, None),
+            Stage::PaymentReported => (LineState::PaymentReported, None),
+            Stage::Paid => (LineState::Paid, None),
+            Stage::Shipped => (LineState::Shipped, None),
+            Stage::Delivered => (LineState::Delivered, None),
+            Stage::Canceled(reason) => (LineState::Canceled, reason),
+            Stage::RefundDue(reason) => (LineState::RefundDue, reason),
+            Stage::Refunded(reason) => (LineState::Refunded, reason),
+        }
+    }
+}
+
+/// Who opened a dispute, which determines who can end it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DisputeOpener {
+    /// The buyer, the seller or a restore. The buyer can withdraw it.
+    Party,
+    /// An operator, or a fraud warning. Only an operator can end it.
+    Staff,
+    /// A chargeback. The bank's decision ends it.
+    Bank,
+}
+
+/// A line's stage, and the dispute that interrupts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "ProgressJson", into = "ProgressJson")]
+pub struct Progress {
+    /// How far the sale has come.
+    pub stage: Stage,
+    /// Who opened its dispute, while it has one.
+    pub dispute: Option<DisputeOpener>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct ProgressJson {
+    state: LineState,
+    #[serde(default, skip_serializing_if = "is_default")]
+    disputed_from: Option<LineState>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_disputed_by_bank: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_disputed_by_staff: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    cancel_reason: Option<CancelReason>,
+}
+
+impl TryFrom<ProgressJson> for Progress {
+    type Error = &'static str;
+
+    fn try_from(json: ProgressJson) -> Result<Progress, Self::Error> {
+        let stage = Stage::of(json.disputed_from.unwrap_or(json.state), json.cancel_reason);
+        let opener = match (json.is_disputed_by_bank, json.is_disputed_by_staff) {
+            (true, _) => DisputeOpener::Bank,
+            (false, true) => DisputeOpener::Staff,
+            (false, false) => DisputeOpener::Party,
+        };
+        Ok(Progress {
+            stage: stage.ok_or("a disputed line lacks its earlier state")?,
+            dispute: json.disputed_from.map(|_| opener),
+        })
+    }
+}
+
+impl From<Progress> for ProgressJson {
+    fn from(Progress { stage, dispute }: Progress) -> ProgressJson {
+        let (state, cancel_reason) = stage.parts();
+        ProgressJson {
+            state: dispute.map_or(state, |_| LineState::Disputed),
+            disputed_from: dispute.map(|_| state),
+            is_disputed_by_bank: dispute == Some(DisputeOpener::Bank),
+            is_disputed_by_staff: dispute == Some(DisputeOpener::Staff),
+            cancel_reason,
+        }
+    }
+}
+
+/// A line's payment deadline, as a Unix time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "DeadlineJson", into = "DeadlineJson")]
+pub enum Deadline {
+    /// It has none, because it was migrated, or may have been paid before a restore.
+    None,
+    /// It is from a release before 0.3.0, and only allows the seller to end the sale.
+    Advisory(u64),
+    /// The sale ends then.
+    Expires(u64),
+}
+
+#[derive(Serialize, Deserialize)]
+struct DeadlineJson {
+    due_ms: Option<u64>,
+    expires: bool,
+}
+
+impl From<DeadlineJson> for Deadline {
+    fn from(json: DeadlineJson) -> Deadline {
+        match json.due_ms {
+            None => Deadline::None,
+            Some(due_ms) if json.expires => Deadline::Expires(due_ms),
+            Some(due_ms) => Deadline::Advisory(due_ms),
+        }
+    }
+}
+
+impl From<Deadline> for DeadlineJson {
+    fn from(deadline: Deadline) -> DeadlineJson {
+        DeadlineJson {
+            due_ms: deadline.due_ms(),
+            expires: deadline.expires_ms().is_some(),
+        }
+    }
+}
+
+impl Deadline {
+    /// When the payment is due.
+    #[must_use]
+    pub fn due_ms(self) -> Option<u64> {
+        match self {
+            Deadline::None => None,
+            Deadline::Advisory(due_ms) | Deadline::Expires(due_ms) => Some(due_ms),
+        }
+    }
+
+    /// When the sale ends by itself.
+    #[must_use]
+    pub fn expires_ms(self) -> Option<u64> {
+        match self {
+            Deadline::Expires(due_ms) => Some(due_ms),
+            Deadline::None | Deadline::Advisory(_) => None,
+        }
+    }
+}
+
+/// The progress of a line's payout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "PayoutJson", into = "PayoutJson")]
+pub enum PayoutState {
+    /// None is waiting: the lot is not delivered, the provider holds nothing for it, or a transfer has been requested.
+    Idle,
+    /// The seller has settled a lot that they never shipped. The buyer or an operator must confirm that it arrived.
+    AwaitsConfirmation,
+    /// It can be requested from this Unix time on.
+    Due(u64),
+    /// The seller has been paid.
+    Made,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct PayoutJson {
+    #[serde(skip_serializing_if = "is_default")]
+    payout_due_ms: Option<u64>,
+    #[serde(skip_serializing_if = "is_default")]
+    is_paid_out: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    is_delivery_unconfirmed: bool,
+}
+
+impl From<PayoutJson> for PayoutState {
+    fn from(json: PayoutJson) -> PayoutState {
+        match json.payout_due_ms {
+            _ if json.is_paid_out => PayoutState::Made,
+            _ if json.is_delivery_unconfirmed => PayoutState::AwaitsConfirmation,
+            due_ms => due_ms.map_or(PayoutState::Idle, PayoutState::Due),
+        }
+    }
+}
+
+impl From<PayoutState> for PayoutJson {
+    fn from(state: PayoutState) -> PayoutJson {
+        PayoutJson {
+            payout_due_ms: state.due_ms(),
+            is_paid_out: state == PayoutState::Made,
+            is_delivery_unconfirmed: state == PayoutState::AwaitsConfirmation,
+        }
+    }
+}
+
+impl PayoutState {
+    /// The earliest time at which the payout can be requested.
+    #[must_use]
+    pub fn due_ms(self) -> Option<u64> {
+        match self {
+            PayoutState::Due(due_ms) => Some(due_ms),
+            _ => None,
+        }
+    }
+
+    /// Whether the lot is delivered, and its payout has yet to be requested.
+    #[must_use]
+    pub fn is_waiting(self) -> bool {
+        matches!(self, PayoutState::AwaitsConfirmation | PayoutState::Due(_))
+    }
+}
+
+/// An amount that one payment contributes to a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Funding {
+    /// The payment.
+    pub payment: PaymentIndex,
+    /// The amount.
+    pub amount: Money,
+    /// The part of it that partial refunds return.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub refunded: Money,
+    /// How much of its refunds need not be recovered from the seller first: an operator has agreed to advance it, or
+    /// the seller's later payouts have repaid it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub advance: Money,
+}
+
+impl Funding {
+    /// An amount of which nothing has been refunded.
+    #[must_use]
+    pub fn new(payment: PaymentIndex, amount: Money) -> Funding {
+        Funding {
+            payment,
+            amount,
+            refunded: Money::ZERO,
+            advance: Money::ZERO,
+        }
+    }
+
+    /// What is left after partial refunds.
+    #[must_use]
+    pub fn remainder(&self) -> Money {
+        self.amount - self.refunded
+    }
+}
+
+/// One lot of an order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    /// The lot.
+    pub auction: AuctionId,
+    /// 1 for the winner, and one more for each further offer of this auction.
+    pub offer: u32,
+    /// The start of the auction's closing hash, in hex.
+    pub closing_hash: String,
+    /// The lot's title.
+    pub title: String,
+    /// The bidder. The lines of one order belong to one account, or to guests that it has claimed.
+    pub buyer: Id,
+    /// The price.
+    pub price: Money,
+    /// The frozen terms.
+    pub terms: SaleTerms,
+    /// When the auction closed.
+    pub created_ms: u64,
+    /// Its stage and its dispute.
+    #[serde(flatten)]
+    pub progress: Progress,
+    /// Its share of the shipping fee. 0 before checkout or payment.
+    pub shipping_fee: Money,
+    /// Whether that share is its parcel's base fee.
+    pub has_base_fee: bool,
+    /// Its parcel, from checkout on.
+    pub parcel: Option<ParcelIndex>,
+    /// The payments that cover its total, which may be only reported or in progress. The first is its own. Any other
+    /// brings the base fee of a refunded lot.
+    pub funding: Vec<Funding>,
+    /// The payment deadline.
+    #[serde(flatten)]
+    pub deadline: Deadline,
+    /// When a checkout last raised the amount due for this lot.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub amount_raised_ms: Option<u64>,
+    /// When the buyer had the lot.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub delivered_ms: Option<u64>,
+    /// The progress of its payout.
+    #[serde(flatten)]
+    pub payout: PayoutState,
+    /// Why its last card payment failed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub decline_reason: Option<DeclineReason>,
+    /// While it is unpaid: the buyer was charged for this lot before a restore.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub earlier_charge: Option<EarlierCharge>,
+    /// Whether the lot has since been offered to another bidder.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_replaced: bool,
+    /// The time of its last event after its creation, or 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub changed_ms: u64,
+    /// The seller's fee for its payment. A refund does not return it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub processing_fee: Money,
+    /// The platform or the seller has kept the buyer from paying, so the buyer earns no strike.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_excused: bool,
+    /// The buyer is not charged until the seller can receive payouts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub awaits_payout_account: bool,
+}
+
+indexed_by!(Line, LineIndex);
+
+impl Line {
+    /// A lot that has just been won or offered, without a deadline.
+    #[must_use]
+    pub fn new(auction: AuctionId, offer: u32, buyer: Id, price: Money, terms: SaleTerms) -> Line {
+        Line {
+            auction,
+            offer,
+            closing_hash: String::new(),
+            title: String::new(),
+            buyer,
+            price,
+            terms,
+            created_ms: 0,
+            progress: Progress {
+                stage: Stage::AwaitingCheckout,
+                dispute: None,
+            },
+            shipping_fee: Money::ZERO,
+            has_base_fee: false,
+            parcel: None,
+            funding: Vec::new(),
+            deadline: Deadline::None,
+            amount_raised_ms: None,
+            delivered_ms: None,
+            payout: PayoutState::Idle,
+            decline_reason: None,
+            earlier_charge: None,
+            is_replaced: false,
+            changed_ms: 0,
+            processing_fee: Money::ZERO,
+            is_excused: false,
+            awaits_payout_account: false,
+        }
+    }
+
+    /// The state.
+    #[must_use]
+    pub fn state(&self) -> LineState {
+        match self.progress.dispute {
+            Some(_) => LineState::Disputed,
+            None => self.undisputed_state(),
+        }
+    }
+
+    /// The state, looking through a dispute.
+    #[must_use]
+    pub fn undisputed_state(&self) -> LineState {
+        self.progress.stage.parts().0
+    }
+
+    /// Why the sale ended, if that is known.
+    #[must_use]
+    pub fn cancel_reason(&self) -> Option<CancelReason> {
+        self.progress.stage.parts().1
+    }
+
+    /// Whether the seller has been paid what the payment provider held.
+    #[must_use]
+    pub fn is_paid_out(&self) -> bool {
+        self.payout == PayoutState::Made
+    }
+
+    /// The price and the shipping fee.
+    #[must_use]
+    pub fn total(&self) -> Money {
+        self.price + self.shipping_fee
+    }
+
+    /// The sum of its partial refunds.
+    #[must_use]
+    pub fn refunded(&self) -> Money {
+        self.funding.iter().map(|funding| funding.refunded).sum()
+    }
+
+    /// The operator's share, rounded down. A partial refund counts as a lower price.
+    #[must_use]
+    pub fn commission(&self) -> Money {
+        let refunded = self.funding.first().map_or(Money::ZERO, |own| own.refunded);
+        let price = self.price.excess_over(refunded);
+        let share = price.share(self.terms.commission_bps);
+        share.max(self.terms.min_commission).min(price)
+    }
+
+    /// The line's own payment.
+    #[must_use]
+    pub fn payment(&self) -> Option<PaymentIndex> {
+        self.funding.first().map(|funding| funding.payment)
+    }
+
+    /// Whether a payment can be started. It cannot while an authorization is in flight.
+    #[must_use]
+    pub fn is_payable(&self) -> bool {
+        self.state().is_unpaid() && self.funding.is_empty()
+    }
+
+    /// Whether it is unpaid after its deadline.
+    #[must_use]
+    pub fn is_overdue(&self, now_ms: u64) -> bool {
+        self.is_payable() && self.deadline.due_ms().is_some_and(|due_ms| due_ms <= now_ms)
+    }
+
+    /// Names this offer of this close. It differs if a restore makes the auction close again.
+    #[must_use]
+    pub fn key(&self) -> String {
+        format!("{}.{}.{}", self.auction, self.offer, self.closing_hash)
+    }
+
+    /// Names this offer among the lots of one hold. It stays the same if a restore makes the auction close again, so
+    /// the transfers of an adopted charge are found and not repeated.
+    #[must_use]
+    pub fn transfer_name(&self) -> String {
+        format!("{}.{}", self.auction, self.offer)
+    }
+}

@@ -1,0 +1,26 @@
+//! An order's state. The JSON of these types is a stored format.
+//!
+//! Lines, parcels, payments and transfers refer to each other by typed indexes, and are never removed. Where the JSON
+//! spreads one state over several fields, the type is an enum, and a private struct beside it has those fields.
+
+mod amount;
+mod index;
+mod line;
+mod order;
+mod payment;
+mod terms;
+mod transfer;
+
+pub use amount::Money;
+pub use index::{LineIndex, ParcelIndex, PaymentIndex, TransferIndex};
+pub use line::{
+    CancelReason, Deadline, DisputeOpener, EarlierCharge, Funding, Line, LineState, PayoutState, Progress, Stage,
+};
+pub use order::{MAX_LINES, Order, OrderFormat, Parcel};
+pub use payment::{Attempt, Charge, OutsideRefund, Payment, PaymentMethod, PaymentState, PaymentStatus, ProviderFacts};
+pub use terms::{Deadlines, SaleTerms};
+pub use transfer::{Transfer, TransferKind, TransferStatus};
+
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

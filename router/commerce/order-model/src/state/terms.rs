@@ -1,0 +1,51 @@
+//! The terms on which a lot is sold.
+
+use super::{amount::Money, is_default};
+use serde::{Deserialize, Serialize};
+
+/// What a lot costs beyond its price, and how long each step may take. It is frozen when the lot opens.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SaleTerms {
+    /// The shipping fee for a parcel's first lot.
+    pub base_fee: Money,
+    /// The shipping fee for each further lot.
+    pub additional_fee: Money,
+    /// The operator's share of the price, in hundredths of a percent.
+    pub commission_bps: u32,
+    /// How long the payout waits after a delivery that only the seller has confirmed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub payout_delay_ms: u64,
+    /// The least commission, unless the price is lower.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub min_commission: Money,
+    /// The seller's fee for a payment through the provider, in hundredths of a percent of the lot's total.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub processing_bps: u32,
+    /// The fixed part of that fee, which the first lot of each payment pays.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub processing_fixed: Money,
+    /// `None` if the lot opened below cluster version 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deadlines: Option<Deadlines>,
+}
+
+/// The time limits after a lot is paid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deadlines {
+    /// From the payment until the buyer may cancel a lot that has not shipped.
+    pub ship_ms: u64,
+    /// From shipping until the lot counts as delivered.
+    pub complete_ms: u64,
+    /// How long the payout waits after a delivery, unless an operator confirms that. 0 for an established seller.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub min_payout_delay_ms: u64,
+}
+
+impl SaleTerms {
+    /// Whether nodes of release 0.3.0 would drop some of these terms.
+    #[must_use]
+    pub fn needs_version_7(&self) -> bool {
+        let has_fees = !self.min_commission.is_zero() || self.processing_bps > 0 || !self.processing_fixed.is_zero();
+        has_fees || self.deadlines.is_some()
+    }
+}

@@ -1,0 +1,137 @@
+//! Turns a changed draft into everything that must be committed, or refuses it if money would not be conserved.
+
+use crate::{
+    action::{Effect, Event, EventKind},
+    draft::Draft,
+    money::{
+        invariants,
+        ledger::{Balances, position},
+    },
+    rules::{privacy, settlement},
+    state::{LineIndex, Order, OrderFormat, TransferIndex, TransferKind, TransferStatus},
+};
+use commerce_types::{
+    activity::Chargeback,
+    error::{Error, Result},
+};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// The outcome of an action. All of it must be committed together.
+#[derive(Clone, Debug)]
+pub struct Transition {
+    /// The new state.
+    pub order: Order,
+    /// The additions to the order's history. Empty for a repeat.
+    pub events: Vec<Event>,
+    /// The ledger entry. Its amounts sum to zero, and it is empty if no money is affected.
+    pub postings: Balances,
+    /// The provider's ids of the charges, refunds, payouts, reversals and disputes that have changed.
+    pub references: Vec<String>,
+    /// What must happen outside the order.
+    pub effects: Vec<Effect>,
+}
+
+/// Lets `change` edit a draft of `before` in at least this format, and derives everything that follows.
+pub(crate) fn run<'a>(
+    before: &Order,
+    mut draft: Draft<'a>,
+    format: OrderFormat,
+    change: impl FnOnce(&mut Draft<'a>) -> Result<()>,
+) -> Result<Transition> {
+    let refuse = |why: &str| Error::Unbalanced(format!("order {} of {}: {why}", before.id, before.seller));
+    let attempt = AssertUnwindSafe(|| {
+        upgrade(&mut draft.order, format);
+        change(&mut draft)?;
+        settlement::settle(&mut draft);
+        privacy::erase_if_due(&mut draft);
+        // An order that was stored with a violation must not be stuck with it.
+        match invariants::check(&draft.order) {
+            Err(violation) if invariants::check(before).is_ok() => Err(refuse(&violation)),
+            _ => Ok(derive(before, draft)),
+        }
+    });
+    catch_unwind(attempt).unwrap_or_else(|_| Err(refuse("an amount is out of range")))
+}
+
+fn upgrade(order: &mut Order, format: OrderFormat) {
+    if !order.is_v1() || format == OrderFormat::V1 {
+        return;
+    }
+    order.format = format;
+    // Release 0.3.0 stored a refused refund that a chargeback then covered like one that was made by hand.
+    for at in order.transfers_where(|made| (made.kind, made.status) == (TransferKind::Refund, TransferStatus::ByHand)) {
+        let payment = order.payment_with_hold(&order.transfers[at].hold);
+        if payment.is_some_and(|payment| order.payments[payment].chargeback == Some(Chargeback::Lost)) {
+            order.transfers[at].status = TransferStatus::Skipped;
+        }
+    }
+}
+
+fn derive(before: &Order, Draft { order, events, .. }: Draft<'_>) -> Transition {
+    Transition {
+        postings: position(&order).minus(&position(before)),
+        references: references(before, &order),
+        effects: effects(before, &order, &events),
+        order,
+        events,
+    }
+}
+
+fn has_new<T: PartialEq>(before: &Order, after: &Order, list: impl Fn(&Order) -> Vec<T>) -> bool {
+    let known = list(before);
+    list(after).iter().any(|item| !known.contains(item))
+}
+
+fn effects(before: &Order, order: &Order, events: &[Event]) -> Vec<Effect> {
+    let mut effects = Vec::new();
+    if order.next_deadline_ms() != before.next_deadline_ms() {
+        effects.push(Effect::SetDeadline(order.next_deadline_ms()));
+    }
+    if order.next_payout_ms() != before.next_payout_ms() {
+        effects.push(Effect::SetPayoutTime(order.next_payout_ms()));
+    }
+    effects.extend(has_new(before, order, Order::pending_authorizations).then_some(Effect::Collect));
+    let is_pending = |order: &Order| order.transfers_where(|made| made.status == TransferStatus::Pending);
+    // The job also reports a refund that has failed, until an operator has dealt with it.
+    let has_work = has_new(before, order, Order::ready_transfers)
+        || has_new(before, order, is_pending)
+        || events.iter().any(|event| event.kind == EventKind::RefundFailed);
+    effects.extend(has_work.then_some(Effect::Transfer));
+    let unread = |order: &Order| {
+        order.payments_where(|payment| !order.is_v1() && payment.hold().is_some() && payment.facts.fee.is_none())
+    };
+    let known = unread(before);
+    effects.extend(unread(order).into_iter().filter(|at| !known.contains(at)).map(Effect::Refresh));
+    if order.personal_data_ms != before.personal_data_ms {
+        effects.push(Effect::MoveRetention {
+            from_ms: before.personal_data_ms,
+            to_ms: order.personal_data_ms,
+        });
+    }
+    effects.extend((before.lines.len()..order.lines.len()).map(|at| Effect::IndexLine(LineIndex(at))));
+    effects.extend((0..events.len()).map(Effect::Publish));
+    effects
+}
+
+/// The hold of whatever has changed comes first, and then the ids of the changed objects.
+fn references(before: &Order, order: &Order) -> Vec<String> {
+    let mut ids: Vec<&str> = Vec::new();
+    for (at, payment) in order.payments.iter().enumerate() {
+        let old = before.payments.get(at).filter(|_| before.format == order.format);
+        let Some(hold) = payment.hold() else { continue };
+        let is_changed = |at: &TransferIndex| before.transfers.get(at.0) != Some(&order.transfers[*at]);
+        let own = order.transfers_where(|made| made.hold == hold);
+        let changed: Vec<_> = own.into_iter().filter(is_changed).collect();
+        if old != Some(payment) || !changed.is_empty() {
+            ids.push(hold);
+        }
+        ids.extend(changed.iter().map(|at| order.transfers[*at].reference.as_str()));
+        let (facts, known) = (&payment.facts, old.map(|old| old.facts.clone()).unwrap_or_default());
+        let disputes = facts.disputes.iter().filter(|one| !known.disputes.contains(one));
+        ids.extend(disputes.map(|one| one.id.as_str()));
+        let refunds = (facts.outside_refunds.iter()).filter(|one| !known.outside_refunds.contains(one));
+        ids.extend(refunds.map(|one| one.id.as_str()));
+    }
+    let ids = ids.into_iter().filter(|id| !id.is_empty() && !order.is_v1());
+    ids.map(String::from).collect()
+}
