@@ -42,7 +42,7 @@ async fn stripe_test_passes_with_a_test_key_and_refuses_a_live_one() {
         }
     }
     assert!(child.wait().await.unwrap().success());
-    assert_eq!(stripe.books().charges.len(), 3);
+    assert_eq!(stripe.books().charges.len(), 5);
 
     let mut doctor = rushroom(
         &stripe,
@@ -57,7 +57,9 @@ async fn stripe_test_passes_with_a_test_key_and_refuses_a_live_one() {
     let report = String::from_utf8(checked.await.unwrap().stdout).unwrap();
     for text in [
         "ok    payments     Stripe accepts the test key",
+        "ok    payments     the account is in US, and pays sellers in AT, BE",
         "FAIL  payments     no enabled webhook endpoint",
+        "orders.commission_bps is 0",
     ] {
         assert!(report.contains(text) && !report.contains("_simulated"), "{report}");
     }

@@ -98,4 +98,8 @@ pub struct OrderEventData {
     /// Orders the events of one `auction` and `offer`. It needs up to 53 bits. Absent below cluster version 6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<u64>,
+    /// Who received the payment, and so owes its payout or refund: `seller` (paid directly), `provider` (Rushroom pays
+    /// out and refunds) or `operator` (recorded with `mark-paid`). Absent until it is paid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_by: Option<String>,
 }

@@ -192,6 +192,8 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
         ("GET", "admin/users" | "admin/users/{id}" | "admin/people/{id}") => &[USERS_READ, USERS_WRITE],
         ("PUT", "admin/users/{id}" | "admin/people/{id}") => &[USERS_WRITE],
         ("GET", "admin/orders" | "admin/orders.csv" | "admin/orders.xlsx")
+        | ("GET", "admin/statement" | "admin/statement.csv" | "admin/statement.xlsx")
+        | ("GET", "balance" | "statement" | "statement.csv" | "statement.xlsx")
         | ("GET", "admin/sales" | "admin/payments/reconciliation") => &[ORDERS_READ],
         ("POST", "admin/orders/{id}/mark-paid") => &[ORDERS_MARK_PAID],
         ("POST", "admin/orders/{id}/mark-refunded") => &[ORDERS_MARK_REFUNDED],

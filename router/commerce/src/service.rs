@@ -85,7 +85,7 @@ impl Commerce {
     /// Runs jobs until the future is dropped.
     pub fn run_jobs(&self, admission: admission::Controller) -> BoxFuture<'static, ()> {
         let (runner, cx) = (self.runner.clone(), self.cx.clone());
-        Box::pin(async { _ = tokio::join!(runner.run(admission), shows::poll_until_upgrade(cx)) })
+        Box::pin(async { _ = tokio::join!(runner.run(admission), shows::poll_until_upgrade(cx.clone()), orders::migration::ledgers::start_after_upgrade(cx)) })
     }
 
     /// The number of jobs that keep failing on this node, by queue.

@@ -8,4 +8,5 @@ pub mod payments_api;
 mod routes;
 pub mod sale_terms;
 
+pub use orders::spreadsheet;
 pub use routes::OrderRoutes;

@@ -44,6 +44,13 @@ impl Stripe {
         Client::new(settings).map(|client| Stripe { client })
     }
 
+    /// Makes only the requests that `egress` allows. The others fail as they do while Stripe is unreachable.
+    #[must_use]
+    pub fn with_egress(mut self, egress: egress::Egress) -> Stripe {
+        self.client.api.egress = egress;
+        self
+    }
+
     /// Uses these secrets from now on. The key must belong to the same account and mode as the current one.
     pub fn replace_secrets(&self, secrets: Secrets) {
         self.client.api.secrets.store(Arc::new(secrets));

@@ -40,7 +40,9 @@ async function onboard({ page }) {
   await look(page, 'checklist');
   await page.click('[data-step=payouts] button');
   await page.waitForSelector(`${b.at('setup-dialog')} ${b.at('simulated')}`);
+  assert.equal(await page.locator('#payout-country option[value=KR]').count(), 0, 'a US platform cannot pay Korea');
   await page.selectOption('#payout-country', 'US');
+  await page.fill('#payout-email', 'sue@example.com');
   await glance(page, 'onboarding');
   await page.click(b.at('onboard'));
   await page.waitForSelector('[data-action=complete]');

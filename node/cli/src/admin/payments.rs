@@ -158,7 +158,12 @@ fn rfc3339(unix_ms: u64) -> String {
 /// Reconciles the charges since shortly before the restore point, and reports on stderr. The cluster's jobs adopt the
 /// charges that match an order, with or without this command, which only waits for them.
 pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> Result<Value> {
-    if client.overview().await?.map.cluster_version() < OUTBOX_VERSION {
+    let map = client.overview().await?.map;
+    if map.run_state != placement::RunState::default() {
+        print_stderr("payments: not reconciled, because this cluster's payments are on hold");
+        return Ok(json!({"status": "skipped"}));
+    }
+    if map.cluster_version() < OUTBOX_VERSION {
         print_stderr(&format!(
             "payments: not reconciled, because that needs cluster version {OUTBOX_VERSION}"
         ));

@@ -1,4 +1,4 @@
-//! Checks the Stripe account, without changing it: the key, the settlement currencies and the webhook endpoints.
+//! Checks the Stripe account, without changing it, and that the site charges something to cover Stripe's fees.
 
 use super::Finding;
 use rushroom_app::stripe_settings;
@@ -16,9 +16,14 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         Check::Warning(problem) => Finding::warning(CHECK, problem.message, problem.fix),
         Check::Failed(problem) => Finding::failed(CHECK, problem.message, problem.fix),
     };
-    checks::run(stripe_settings(config))
-        .await
-        .into_iter()
-        .map(finding)
-        .collect()
+    let checks = checks::run(stripe_settings(config)).await;
+    checks.into_iter().map(finding).chain(check_fees(config)).collect()
+}
+
+/// The site's settings are in the cluster, which need not be running.
+fn check_fees(config: &Config) -> Option<Finding> {
+    let message = "orders.commission_bps is 0: unless the site's settings have a commission or a processing fee, you pay \
+                   Stripe's fees on every sale";
+    let fix = "set orders.commission_bps, or a processing fee in the site's settings";
+    (config.orders_commission_bps == 0).then(|| Finding::warning(CHECK, message, fix))
 }

@@ -13,6 +13,12 @@ pub struct Options {
     pub commission_bps: u32,
     /// How long a payout waits after a delivery that only the seller has confirmed.
     pub payout_delay_ms: u64,
+    /// How long a new seller's payout waits after any delivery, with a card processor.
+    pub new_seller_delay_ms: u64,
+    /// How long a seller has to ship, from the payment.
+    pub ship_within_ms: u64,
+    /// How long after shipping a lot counts as delivered.
+    pub complete_after_ms: u64,
     /// How long a strike for an unpaid win counts.
     pub strike_lifetime_ms: u64,
     /// The highest bid of a new bidder in each currency that has one. The edge copies it from its policy for bidders.
@@ -33,6 +39,9 @@ impl Default for Options {
             payment_period_ms: 48 * HOUR_MS,
             commission_bps: 0,
             payout_delay_ms: 7 * 24 * HOUR_MS,
+            new_seller_delay_ms: 7 * 24 * HOUR_MS,
+            ship_within_ms: 14 * 24 * HOUR_MS,
+            complete_after_ms: 30 * 24 * HOUR_MS,
             strike_lifetime_ms: 90 * 24 * HOUR_MS,
             new_bidder_limits: Vec::new(),
             access_token_ttl_ms: HOUR_MS / 6,

@@ -44,6 +44,10 @@ pub(crate) fn run<'a>(
         change(&mut draft)?;
         settlement::settle(&mut draft);
         privacy::erase_if_due(&mut draft);
+        let now_ms = (!draft.order.is_v1()).then_some(draft.now_ms);
+        for transfer in draft.order.transfers.iter_mut().filter(|made| made.status.is_active()) {
+            transfer.requested_ms = transfer.requested_ms.or(now_ms);
+        }
         // An order that was stored with a violation must not be stuck with it.
         match invariants::check(&draft.order) {
             Err(violation) if invariants::check(before).is_ok() => Err(refuse(&violation)),

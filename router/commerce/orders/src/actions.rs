@@ -4,6 +4,7 @@
 //! trips between nodes, including the replication of the commit, whatever the number of lots.
 
 use super::{
+    balances::PayoutBlock,
     guests::party_ids,
     handover::hand_over,
     provider,
@@ -25,7 +26,7 @@ use commerce_types::{
     error::{Error, Result},
 };
 use order_model as model;
-use order_model::{Action, ActionName, Actor, LineState, Order, PaymentMode, PaymentStatus, Request, Role};
+use order_model::{Action, ActionName, Actor, LineIndex, LineState, Order, PaymentIndex, PaymentMode, PaymentStatus, Request, Role};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -64,7 +65,7 @@ pub struct OrderView {
     /// The order.
     pub order: Order,
     /// The index of the line that the request named.
-    pub line: usize,
+    pub line: LineIndex,
     /// The caller and their role.
     pub actor: Actor,
     /// All offers of the lot, and the bidders who can still get one. Not for a buyer's eyes.
@@ -75,6 +76,9 @@ pub struct OrderView {
     pub payment_instructions: String,
     /// Whether the seller may still be paid.
     pub is_seller_active: bool,
+    /// Why the seller's due payouts are not made. It is read only while the line has a payout to come.
+    #[serde(default)]
+    pub payout_block: Option<PayoutBlock>,
 }
 
 /// An order reference with everything that authorizes access to it.
@@ -126,10 +130,15 @@ impl Access {
             return Ok(None);
         };
         let (at, role) = self.select(&sale).map(|(offer, role)| (offer.at, role))?;
-        let is_seller_active = !SellerStatus::read(tx).await?.is_banned;
+        let (status, order) = (SellerStatus::read(tx).await?, store::load(tx, at.order).await?);
+        let (is_seller_active, line) = (!status.is_banned, &order.lines[at.line]);
+        let payout_block = match role != Role::Buyer && !line.is_paid_out() && !order.flows(at.line).is_empty() {
+            true => PayoutBlock::check(tx, status).await?.err(),
+            false => None,
+        };
         let instructions = SellerSettings::read(tx).await?.payment_instructions;
         Ok(Some(OrderView {
-            order: store::load(tx, at.order).await?,
+            order,
             line: at.line,
             actor: Actor {
                 id: self.caller.id.clone(),
@@ -139,6 +148,7 @@ impl Access {
             mode: store::payment_mode(tx.context()),
             payment_instructions: if is_seller_active { instructions } else { String::new() },
             is_seller_active,
+            payout_block,
         }))
     }
 
@@ -179,7 +189,8 @@ pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Or
     operation.0.call(cx, &operation).await
 }
 
-/// Like [`read`], but a buyer who returns from a payment page need not wait for the processor's webhook.
+/// Like [`read`], but a buyer who returns from a payment page need not wait for the processor's webhook, and
+/// an operator sees what the processor has recorded for the order's charges.
 #[erased::boxed]
 pub async fn read_refreshed(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<OrderView> {
     let mut view = read(cx, target, caller).await?;
@@ -190,6 +201,13 @@ pub async fn read_refreshed(cx: &Context, target: &OrderRef, caller: &Caller) ->
         let refresh = tokio::time::timeout(PAGE_REFRESH_TIMEOUT, provider::collect(cx, &mut view.order, page));
         if let Ok(Err(error)) = refresh.await {
             tracing::debug!(auction = %target.auction, %error, "a payment page is left to its job");
+        }
+    }
+    let is_staff = view.actor.role == Role::Operator && cx.ports.payments.cards().is_some();
+    if let Some(payment) = view.order.lines[view.line].payment().filter(|_| is_staff) {
+        let refresh = tokio::time::timeout(PAGE_REFRESH_TIMEOUT, provider::sync(cx, &mut view.order, payment));
+        if let Ok(Err(error)) = refresh.await {
+            tracing::debug!(auction = %target.auction, %error, "an order is shown without reading its charge");
         }
     }
     Ok(view)
@@ -237,7 +255,11 @@ pub async fn act(
     let mut view = match operation.access.call(cx, &operation).await {
         Err(Error::PaymentPageOpen) => {
             let mut view = read(cx, target, caller).await?;
-            provider::close_pages(cx, &mut view.order, Some(view.line)).await?;
+            let pending = view.order.lines[view.line].payment();
+            let is_closable = |at: &PaymentIndex| view.actor.role == Role::Operator || view.order.payments[*at].is_on_page();
+            if let Some(payment) = pending.filter(is_closable) {
+                provider::close_page(cx, &mut view.order, payment).await?;
+            }
             operation.access.call(cx, &operation).await?
         }
         view => view?,
@@ -250,7 +272,7 @@ pub async fn act(
     if cx.ports.payments.cards().is_none() && transfers.any(|at| view.order.transfers[at].line == view.line) {
         provider::make_transfers(cx, &mut view.order).await?;
     }
-    match authorization.map(|payment| view.order.payments[payment].status) {
+    match authorization.map(|payment| view.order.payments[payment].status()) {
         Some(PaymentStatus::Failed) => Err(Error::Declined),
         // A repeat of a request whose payment has since been declined.
         None if is_payment && view.mode == PaymentMode::Provider => Err(Error::Declined),
@@ -308,7 +330,7 @@ pub(super) fn authorize(access: &Access, view: &OrderView, action: &Action) -> R
     if let Action::MarkPaid { .. } = action {
         // A payment that names no offer was made when there was only one.
         let is_current = access.target.offer.unwrap_or(1) == latest;
-        if !is_current && (access.target.offer.is_none() || line.state == LineState::Canceled) {
+        if !is_current && (access.target.offer.is_none() || line.state() == LineState::Canceled) {
             return Err(Error::Stale(format!("offer: the current offer is {latest}")));
         }
     }
@@ -354,16 +376,12 @@ impl Operation for ApplyAction {
         if let (Action::Charge { .. }, Some(cards)) = (&self.action, tx.context().ports.payments.cards())
             && view.order.lines[view.line].is_payable()
         {
-            let checked = cards.check_amount(view.order.currency, view.order.amount_due(view.line));
+            let checked = cards.check_amount(view.order.currency, view.order.amount_due(view.line).get());
             checked.map_err(|why| Error::invalid("amount", why))?;
         }
         let request = Request {
-            actor: view.actor.clone(),
-            line: view.line,
-            action: self.action.clone(),
             id: Some(self.request_id.clone()),
-            mode: view.mode,
-            now_ms: tx.now_ms(),
+            ..store::request(tx, view.actor.clone(), view.line, self.action.clone())
         };
         view.order = store::save(tx, model::apply(&view.order, &request)?).await?;
         Ok(Some(view))

@@ -59,8 +59,22 @@ impl Operation for ApplyAsSystem {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Order> {
         let (order, action) = (self.order, self.action.clone());
-        store::apply_as_system(tx, LineRef { order, line: 0 }, action).await
+        if action == Action::Expire {
+            excuse_unchargeable(tx, order).await?;
+        }
+        store::apply_as_system(tx, LineRef::first_of(order), action).await
     }
+}
+
+/// A buyer earns no strike for an amount that the card processor does not take.
+async fn excuse_unchargeable(tx: &mut Transaction<'_>, id: u64) -> Result<()> {
+    let order = store::load(tx, id).await?;
+    for line in order.lines_where(|line| line.is_payable()) {
+        if !provider::is_chargeable(tx.context(), &order, line) {
+            store::apply_as_system(tx, LineRef { order: id, line }, Action::Excuse).await?;
+        }
+    }
+    Ok(())
 }
 
 #[derive(Serialize, Deserialize)]
@@ -84,7 +98,7 @@ impl Operation for LoadOrder {
     }
 }
 
-/// Cancels an order's overdue lines.
+/// Advances the lines of an order whose deadlines have passed.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ExpireOrder {
     pub(super) order: u64,
@@ -170,7 +184,7 @@ impl Operation for ErasePersonalDataBatch {
                 return tx.schedule_at(&ExpirePersonalData {}, due_ms);
             }
             let erase = Action::ErasePersonalData { is_deferrable: false };
-            store::apply_as_system(tx, LineRef { order, line: 0 }, erase).await?;
+            store::apply_as_system(tx, LineRef::first_of(order), erase).await?;
         }
         Ok(())
     }
@@ -260,7 +274,7 @@ async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
     // A restore of the seller's shard may have lost the order, and given its id to another buyer's.
     let is_own = match cx.call(&load).await {
         Err(Error::NotFound(_)) => false,
-        found => found?.lines.get(line).is_some_and(|line| line.buyer == entry.partition),
+        found => found?.lines.get(line.0).is_some_and(|line| line.buyer == entry.partition),
     };
     if is_own {
         aftersale::privacy::erase_buyer(cx, &load.seller, order).await?;

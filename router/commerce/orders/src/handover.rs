@@ -2,8 +2,10 @@
 //! run it any number of times.
 
 use super::{
+    balances,
     close::{self, Close, Win},
     migration::import::import,
+    provider,
     records::{LineRef, Offer, Sale},
     store,
 };
@@ -11,6 +13,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     context::{Context, Operation, Transaction},
+    payout_accounts::PayoutAccount,
     ports::Consistency,
     registry::Registry,
     seller_status::SellerStatus,
@@ -22,9 +25,7 @@ use commerce_types::{
     ids::is_registered,
 };
 use order_model as model;
-use order_model::{
-    Action, Actor, Address, CancelReason, EarlierCharge, Line, Order, PaymentMethod, PaymentStatus, RestoreAction,
-};
+use order_model::{Action, Actor, Address, CancelReason, Deadline, EarlierCharge, Line, LineIndex, Order, RestoreAction};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
@@ -158,7 +159,9 @@ impl SavedCheckout {
 
     async fn check_out(&self, tx: &mut Transaction<'_>, at: LineRef) -> Result<()> {
         // The edge and the leader may be configured differently for a moment.
-        let source = tx.context().ports.payments.cards().and(self.source.clone());
+        let (cx, won) = (tx.context(), store::load(tx, at.order).await?);
+        let source = self.source.clone();
+        let source = source.filter(|_| provider::can_charge_automatically(cx, &won, at.line));
         let address = self.address.clone();
         let order = store::apply_as_system(tx, at, Action::CheckOutWin { address, source }).await?;
         // The account may have been erased since the read, and that erasure must reach this copy of the address.
@@ -217,7 +220,7 @@ impl Operation for RecordClose {
 async fn keep_or_supersede(tx: &mut Transaction<'_>, at: LineRef, close: &Close) -> Result<bool> {
     let order = store::load(tx, at.order).await?;
     let line = &order.lines[at.line];
-    let is_same_sale = |win: &Win| (&win.buyer, win.price) == (&line.buyer, line.price);
+    let is_same_sale = |win: &Win| (&win.buyer, win.price) == (&line.buyer, line.price.get());
     if close.win.as_ref().is_some_and(is_same_sale) && !line.is_replaced && !line.undisputed_state().is_ended() {
         let closing_hash = close.closing_hash.clone();
         store::apply_as_system(tx, at, Action::AfterRestore(RestoreAction::KeepSale { closing_hash })).await?;
@@ -234,9 +237,8 @@ async fn hold_if_paid_before(tx: &mut Transaction<'_>, sale: &Sale, win: &Win, a
     for offer in sale.offers.iter().filter(|offer| win.buyer_ids.contains(&offer.buyer)) {
         let order = store::load(tx, offer.at.order).await?;
         let payment = order.payment_of(offer.at.line);
-        if payment.is_some_and(|paid| (paid.method, paid.status) == (PaymentMethod::Provider, PaymentStatus::Received))
-        {
-            found = match order.lines[offer.at.line].state.is_ended() {
+        if payment.is_some_and(|paid| paid.hold().is_some()) {
+            found = match order.lines[offer.at.line].state().is_ended() {
                 true => found.or(Some(EarlierCharge::Returned)),
                 false => Some(EarlierCharge::Unsettled),
             };
@@ -252,16 +254,21 @@ async fn hold_if_paid_before(tx: &mut Transaction<'_>, sale: &Sale, win: &Win, a
     Ok(())
 }
 
-/// Adds a line with the default deadline.
+/// Adds a line with the default deadline. Its buyer is not charged while the seller has no payout account.
 pub(super) async fn add_line(tx: &mut Transaction<'_>, order: &Order, line: Line, actor: &Actor) -> Result<LineRef> {
+    let cx = tx.context();
+    let needs_account = balances::is_enabled(cx) && cx.ports.payments.cards().is_some();
+    let is_unpayable = needs_account && PayoutAccount::ready_id(tx).await?.is_none();
     let line = Line {
-        due_ms: Some(tx.now_ms() + tx.context().options.payment_period_ms),
-        expires: true,
+        deadline: Deadline::Expires(tx.now_ms() + cx.options.payment_period_ms),
+        awaits_payout_account: is_unpayable,
+        is_excused: is_unpayable,
         ..line
     };
-    store::save(tx, model::add_line(order, line, actor, tx.now_ms())?).await?;
+    let added = model::add_line(order, line, actor, balances::order_format(cx), tx.now_ms())?;
+    store::save(tx, added).await?;
     Ok(LineRef {
         order: order.id,
-        line: order.lines.len(),
+        line: LineIndex(order.lines.len()),
     })
 }

@@ -9,12 +9,14 @@
 //!   guests     guests that an account has claimed           migration the orders of older cluster versions
 //!   provider   charges, payouts, refunds and chargebacks    aftersale messages, disputes and ratings
 //!   parcels    a seller's parcels, and a show's recap
+//!   balances   a seller's ledger, debt and holds            staff     the staff's changes of those
 //!   sales_report   the site's sales, summed from all ledgers
 //!   store      writes a transition of `model` with its history, ledger entry and jobs
 //! ```
 
 pub mod actions;
 pub mod aftersale;
+pub mod balances;
 pub mod close;
 pub mod effects;
 pub mod guests;
@@ -28,14 +30,14 @@ pub mod provider;
 pub mod records;
 pub mod sales_report;
 pub mod sellers;
+pub mod staff;
 mod store;
 pub mod terms;
 mod webhook_events;
 
 pub use actions::{Caller, OrderRef, OrderView};
 pub use order_model as model;
-pub use store::outcomes;
-pub use webhook_events::{first_api_status, order_number};
+pub use webhook_events::{first_api_status, holder, order_number};
 
 use commerce_core::registry::Registry;
 
@@ -43,6 +45,7 @@ use commerce_core::registry::Registry;
 pub fn register(registry: &mut Registry) {
     actions::register(registry);
     aftersale::register(registry);
+    balances::register(registry);
     effects::register(registry);
     guests::register(registry);
     handover::register(registry);
@@ -54,5 +57,6 @@ pub fn register(registry: &mut Registry) {
     provider::register(registry);
     records::register(registry);
     sales_report::register(registry);
+    staff::register(registry);
     terms::register(registry);
 }

@@ -15,7 +15,7 @@ use commerce_core::{
 };
 use commerce_types::error::Result;
 use futures_util::future::try_join_all;
-use order_model::{Event, Order, ledger::Balances};
+use order_model::{LineIndex, Event, Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,7 +39,7 @@ pub struct ListedLine {
     /// The line's order.
     pub order: Arc<Order>,
     /// The line's index.
-    pub line: usize,
+    pub line: LineIndex,
 }
 
 fn newest_before(before: Option<&str>, limit: usize) -> Page<'_> {
@@ -112,7 +112,7 @@ async fn resolve(cx: &Context, entries: BTreeMap<String, (Id, LineRef)>, limit: 
     let listed = |(cursor, (seller, at)): (String, (Id, LineRef))| {
         let order = orders
             .get(&(seller, at.order))
-            .filter(|order| at.line < order.lines.len())?;
+            .filter(|order| at.line.0 < order.lines.len())?;
         Some(ListedLine {
             cursor,
             order: order.clone(),

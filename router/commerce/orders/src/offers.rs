@@ -16,7 +16,7 @@ use commerce_core::{
 use commerce_types::error::{Error, Result};
 use order_model as model;
 use order_model::{
-    Action, Line, Order, Request, Role,
+    Action, Line, Order, Role,
     pricing::{OfferPrice, PlacedBid, second_chance_price},
 };
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ pub async fn next_offer(cx: &Context, view: &OrderView) -> Result<NextOffer> {
     }
     // The price reveals information about the next bidder's maximum, so it is hidden during an active offer.
     let line = &view.order.lines[view.line];
-    if !line.state.is_ended() && !line.is_overdue(cx.now_ms()) {
+    if !line.state().is_ended() && !line.is_overdue(cx.now_ms()) {
         return Err(Error::WrongState(
             "the current offer must be cancelled or overdue first".into(),
         ));
@@ -144,14 +144,7 @@ impl Operation for MakeOffer {
         if !view.is_seller_active {
             return Err(Error::WrongState("the seller can no longer sell".into()));
         }
-        let end = Request {
-            actor: view.actor.clone(),
-            line: view.line,
-            action: Action::EndOverdue,
-            id: None,
-            mode: view.mode,
-            now_ms: tx.now_ms(),
-        };
+        let end = store::request(tx, view.actor.clone(), view.line, Action::EndOverdue);
         store::save(tx, model::apply(&view.order, &end)?).await?;
         let ended = LineRef {
             order: view.order.id,
@@ -162,7 +155,7 @@ impl Operation for MakeOffer {
             closing_hash: previous.closing_hash,
             title: previous.title,
             created_ms: previous.created_ms,
-            ..Line::new(previous.auction, number, buyer.clone(), price.price, previous.terms)
+            ..Line::new(previous.auction, number, buyer.clone(), price.price.into(), previous.terms)
         };
         let id = tx.next_sequence().await?;
         let order = Order::new(id, view.order.seller.clone(), view.order.currency, None);

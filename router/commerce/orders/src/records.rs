@@ -5,7 +5,7 @@ use commerce_core::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use order_model::{Event, EventKind, FINANCIAL_RECORD, Line, Order, ledger::Balances};
+use order_model::{Event, EventKind, FINANCIAL_RECORD, Line, LineIndex, Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
@@ -32,7 +32,16 @@ pub struct LineRef {
     /// The order's id.
     pub order: u64,
     /// The line's index.
-    pub line: usize,
+    pub line: LineIndex,
+}
+
+impl LineRef {
+    /// Stands for a whole order, in an action that names no line.
+    #[must_use]
+    pub fn first_of(order: u64) -> LineRef {
+        let line = LineIndex(0);
+        LineRef { order, line }
+    }
 }
 
 impl RecordKind for LineRef {
@@ -78,7 +87,7 @@ impl RecordKind for Sale {
 /// An entry of the seller's ledger, named by a sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerEntry {
-    /// The order's id.
+    /// The order's id, or 0 with a `seller_entry`.
     pub order: u64,
     /// The event that caused it.
     pub cause: Option<EventKind>,
@@ -90,6 +99,37 @@ pub struct LedgerEntry {
     pub at_ms: u64,
     /// Debits and credits, which sum to zero.
     pub postings: Balances,
+    /// The provider's ids of what has changed: a charge, and then its refunds, payouts, reversals and disputes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub references: Vec<String>,
+    /// The cause of an entry that belongs to no order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seller_entry: Option<SellerEntry>,
+}
+
+/// What an entry without an order records. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SellerEntryKind {
+    /// Staff have credited or charged the seller.
+    Adjustment,
+    /// The seller has paid commission on direct payments.
+    CommissionPaid,
+    /// The seller has paid a debt outside the provider.
+    DebtPaid,
+    /// A payout of the seller's credit was requested, made or withdrawn.
+    CreditPayout,
+}
+
+/// The cause of a ledger entry that belongs to no order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SellerEntry {
+    /// What it records.
+    pub kind: SellerEntryKind,
+    /// The operator who made it.
+    pub by: Option<Id>,
+    /// The operator's reason.
+    pub reason: String,
 }
 
 impl RecordKind for LedgerEntry {

@@ -1,21 +1,19 @@
 //! The only code that writes an order. The new state, its history, its ledger entry and its effects share one commit.
 
 use super::{
-    aftersale,
+    aftersale, balances,
     effects::{ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
+    outcomes::outcomes,
     provider::{
-        CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, earlier_charge, scan_pending,
-        watch_chargebacks,
+        CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, earlier_charge, read_fee_later,
+        scan_pending, wake_seller, watch_chargebacks,
     },
     records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
-    sales_report,
     webhook_events::order_webhooks,
 };
 use commerce_core::{
-    bidders::history::{OrderKey, RecordOutcome},
     context::{Context, Transaction},
     jobs::Job,
-    payout_accounts::PayoutAccount,
     ports::Notification,
     records::Page,
     webhooks,
@@ -23,7 +21,7 @@ use commerce_core::{
 use commerce_types::error::{Error, Result};
 use order_model as model;
 use order_model::{
-    Action, Actor, CancelReason, Effect, EventKind, LineState, Order, PaymentMode, Request, RestoreAction, Role,
+    Action, Actor, Effect, EventKind, LineIndex, LineState, Order, PaymentMode, Request, RestoreAction, Role,
     Transition, ledger::Balances,
 };
 
@@ -48,9 +46,15 @@ pub(super) async fn apply_as_system(tx: &mut Transaction<'_>, at: LineRef, actio
     save(tx, transition).await
 }
 
-fn system_request(tx: &Transaction<'_>, line: usize, action: Action) -> Request {
+fn system_request(tx: &Transaction<'_>, line: LineIndex, action: Action) -> Request {
+    request(tx, Actor::system(), line, action)
+}
+
+/// A request without an id.
+pub(super) fn request(tx: &Transaction<'_>, actor: Actor, line: LineIndex, action: Action) -> Request {
     Request {
-        actor: Actor::system(),
+        actor,
+        format: balances::order_format(tx.context()),
         line,
         action,
         id: None,
@@ -59,23 +63,18 @@ fn system_request(tx: &Transaction<'_>, line: usize, action: Action) -> Request 
     }
 }
 
-/// Where the seller's payouts go. `None` while they have no account at the card processor.
-async fn payout_destination(tx: &mut Transaction<'_>) -> Result<Option<String>> {
-    let provider = &tx.context().ports.payments;
-    if provider.cards().is_some() {
-        return PayoutAccount::ready_id(tx).await;
-    }
-    // Without a provider, a payout that is left over from one waits until that is back.
-    Ok((!provider.is_direct()).then(String::new))
-}
-
-/// Requests an order's due payouts if the seller can receive them.
-pub(super) async fn release_due_payouts(tx: &mut Transaction<'_>, order: Order) -> Result<Order> {
+/// Requests an order's due payouts if the seller may be paid, and funds its refunds if the seller owes nothing.
+pub(super) async fn advance_money(tx: &mut Transaction<'_>, mut order: Order) -> Result<Order> {
     if order.next_payout_ms().is_some_and(|due_ms| due_ms <= tx.now_ms())
-        && let Some(destination) = payout_destination(tx).await?
+        && let Some(destination) = balances::payout_destination(tx).await?
     {
-        let request = system_request(tx, 0, Action::ReleasePayouts { destination });
-        return write(tx, model::apply(&order, &request)?).await;
+        let debt = balances::debt(tx, order.currency).await?;
+        let request = system_request(tx, LineIndex(0), Action::ReleasePayouts { destination, debt });
+        order = write(tx, model::apply(&order, &request)?).await?;
+    }
+    if order.line_indexes().any(|at| order.has_unfunded_refund(at)) && balances::is_solvent(tx, order.currency).await? {
+        let request = system_request(tx, LineIndex(0), Action::FundRefunds);
+        order = write(tx, model::apply(&order, &request)?).await?;
     }
     Ok(order)
 }
@@ -87,7 +86,7 @@ pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Re
         Effect::IndexLine(line) => Some(*line),
         _ => None,
     });
-    let added: Vec<usize> = added.collect();
+    let added: Vec<LineIndex> = added.collect();
     let mut order = write(tx, transition).await?;
     for line in added {
         if let Some(earlier) = earlier_charge(tx, &order.lines[line]).await? {
@@ -95,14 +94,14 @@ pub(super) async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Re
             order = write(tx, model::apply(&order, &hold)?).await?;
         }
     }
-    release_due_payouts(tx, order).await
+    advance_money(tx, order).await
 }
 
 /// Refuses to end an unpaid sale until the card payments that a restore has lost are known. It may have been paid.
 async fn check_scanned(tx: &Transaction<'_>, transition: &Transition) -> Result<()> {
     let lines = &transition.order.lines;
     let ends_unpaid = transition.events.iter().any(|event| {
-        event.kind == EventKind::Canceled && event.lines.iter().any(|at| lines[*at].state == LineState::Canceled)
+        event.kind == EventKind::Canceled && event.lines.iter().any(|at| lines[*at].state() == LineState::Canceled)
     });
     let needs_scan = ends_unpaid && tx.context().ports.payments.cards().is_some();
     if needs_scan && tx.last_restore().await?.is_some_and(|restore| !restore.is_scanned) {
@@ -116,6 +115,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
         order,
         events,
         postings,
+        references,
         effects,
     } = transition;
     let name = sortable(order.id);
@@ -133,7 +133,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
         sequences.push(sequence);
     }
     if !postings.is_empty() {
-        post(tx, &order, events.first(), postings).await?;
+        post(tx, &order, &events, postings, references).await?;
     }
     for effect in effects {
         match effect {
@@ -152,6 +152,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
                 let is_by_request = events.iter().any(|event| event.actor.role != Role::System);
                 schedule_call(tx, &CollectPayments { order: order.id }, is_by_request)?;
             }
+            Effect::Refresh(payment) => read_fee_later(tx, &order, payment)?,
             Effect::Transfer => {
                 let is_by_request = tx.context().ports.payments.cards().is_none();
                 schedule_call(tx, &MakeTransfers { order: order.id }, is_by_request)?;
@@ -168,26 +169,37 @@ fn schedule_call(tx: &mut Transaction<'_>, job: &impl Job, is_by_request: bool) 
     tx.schedule_at(job, tx.now_ms() + delay_ms)
 }
 
-async fn post(tx: &mut Transaction<'_>, order: &Order, cause: Option<&model::Event>, postings: Balances) -> Result<()> {
-    let currency = order.currency;
-    let balances = tx.get::<Balances>(currency.as_str()).await?.unwrap_or_default();
-    tx.put(currency.as_str(), &balances.plus(&postings)).await?;
+async fn post(
+    tx: &mut Transaction<'_>,
+    order: &Order,
+    events: &[model::Event],
+    postings: Balances,
+    references: Vec<String>,
+) -> Result<()> {
+    let cause = events.first();
     // Otherwise all sales of older releases would be reported on the day of the upgrade.
     let migration = cause.filter(|event| event.kind == EventKind::Migrated);
     let migrated_line = migration.and_then(|event| event.lines.first().copied());
     let reported_ms = migrated_line.map_or(tx.now_ms(), |at| order.lines[at].created_ms);
-    sales_report::add_entry(tx, currency.as_str(), reported_ms, &postings).await?;
-    let lines = cause.into_iter().flat_map(|event| &event.lines);
+    let lines = cause.map_or_else(|| order.line_indexes().collect(), |event| event.lines.clone());
     let entry = LedgerEntry {
         order: order.id,
         cause: cause.map(|event| event.kind),
-        lots: lines.map(|at| order.lines[*at].auction.clone()).collect(),
-        currency,
+        lots: lines.into_iter().map(|at| order.lines[at].auction.clone()).collect(),
+        currency: order.currency,
         at_ms: tx.now_ms(),
         postings,
+        references,
+        seller_entry: None,
     };
-    let name = sortable(tx.next_sequence().await?);
-    tx.append(&name, &entry)
+    if balances::post(tx, &entry, reported_ms).await? {
+        wake_seller(tx)?;
+    }
+    let paid_out = order.lines.iter().filter(|line| line.is_paid_out() && !order.is_v1());
+    match paid_out.filter_map(|line| line.delivered_ms).min() {
+        Some(delivered_ms) => balances::note_payout(tx, delivered_ms).await,
+        None => Ok(()),
+    }
 }
 
 fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequence: u64) -> Result<()> {
@@ -208,7 +220,7 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
             buyer: line.buyer.clone(),
             notification: Notification::Offered {
                 auction: line.auction.clone(),
-                amount: line.price,
+                amount: line.price.get(),
                 currency: order.currency,
             },
         })?;
@@ -225,7 +237,7 @@ fn warn_buyer(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> 
     let notification = match event.kind {
         EventKind::PaymentDeclined if tx.context().ports.payments.cards().is_some() => Notification::PaymentDeclined {
             auction,
-            amount: event.amount,
+            amount: event.amount.get(),
         },
         EventKind::Delivered if event.actor.role == Role::Seller => Notification::DeliveryReported {
             auction,
@@ -241,31 +253,7 @@ fn warn_buyer(tx: &mut Transaction<'_>, order: &Order, event: &model::Event) -> 
     })
 }
 
-/// Counts a paid order in its buyer's favour, and an abandoned win against them. A declined offer is no strike.
-pub fn outcomes(order: &Order, event: &model::Event) -> Vec<RecordOutcome> {
-    let mut outcomes = Vec::new();
-    for line in event.lines.iter().map(|at| &order.lines[*at]) {
-        let is_buyers_fault = matches!(line.cancel_reason, Some(CancelReason::Buyer | CancelReason::Expired))
-            && line.earlier_charge.is_none();
-        let unpaid = match event.kind {
-            EventKind::Paid => None,
-            EventKind::Canceled if is_buyers_fault && line.offer == 1 => Some(line.auction.clone()),
-            _ => continue,
-        };
-        outcomes.push(RecordOutcome {
-            bidder: line.buyer.clone(),
-            order: OrderKey {
-                seller: order.seller.clone(),
-                order: order.id,
-            },
-            unpaid,
-            at_ms: event.at_ms,
-        });
-    }
-    outcomes
-}
-
-async fn index_line(tx: &mut Transaction<'_>, order: &Order, line: usize, events: &[model::Event]) -> Result<()> {
+async fn index_line(tx: &mut Transaction<'_>, order: &Order, line: LineIndex, events: &[model::Event]) -> Result<()> {
     let is_migrated = events.iter().any(|event| event.kind == EventKind::Migrated);
     let added_ms = if is_migrated { 0 } else { tx.now_ms() };
     let (at, own) = (LineRef { order: order.id, line }, &order.lines[line]);
@@ -274,7 +262,7 @@ async fn index_line(tx: &mut Transaction<'_>, order: &Order, line: usize, events
 }
 
 /// Lists a line among its buyer's purchases. An erasure of the account after `added_ms` covers the order.
-pub(super) fn index_purchase(tx: &mut Transaction<'_>, order: &Order, line: usize, added_ms: u64) -> Result<()> {
+pub(super) fn index_purchase(tx: &mut Transaction<'_>, order: &Order, line: LineIndex, added_ms: u64) -> Result<()> {
     let (at, own) = (LineRef { order: order.id, line }, &order.lines[line]);
     tx.schedule(&IndexPurchase {
         buyer: own.buyer.clone(),

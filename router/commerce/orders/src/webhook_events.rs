@@ -4,7 +4,7 @@ use api::webhook::{ORDER_EVENT_TYPES, OrderEventData};
 use auction::AuctionId;
 use commerce_core::webhooks::WebhookEvent;
 use commerce_types::ids::base32;
-use order_model::{Event, EventKind, Line, LineState, Order};
+use order_model::{Event, EventKind, Line, LineIndex, LineState, Order, PaymentMethod, PaymentStatus};
 
 /// The order number that people quote, such as `7K3M-9QXA-2B`. Each offer of a lot has its own.
 #[must_use]
@@ -52,6 +52,7 @@ fn webhook_type(kind: EventKind) -> Option<&'static str> {
         EventKind::CheckoutReset
         | EventKind::AddressChanged
         | EventKind::DeadlineChanged
+        | EventKind::RefundFailed
         | EventKind::TrackingChanged => "order.updated",
         EventKind::Migrated
         | EventKind::PaymentStarted
@@ -60,28 +61,45 @@ fn webhook_type(kind: EventKind) -> Option<&'static str> {
         | EventKind::PayoutReversed
         | EventKind::RefundSent
         | EventKind::HoldReleased
+        | EventKind::DisputeEscalated
+        | EventKind::DebtRepaid
+        | EventKind::ReversalFailed
+        | EventKind::RefundFunded
+        | EventKind::TransfersRetried
         | EventKind::PersonalDataErased => return None,
     })
 }
 
-fn webhook_data(order: &Order, at: usize, sequence: u64) -> OrderEventData {
+/// Who received a line's payment, and so owes its payout or its refund. `None` until it is paid.
+#[must_use]
+pub fn holder(order: &Order, at: LineIndex) -> Option<&'static str> {
+    let payment = order.payment_of(at)?;
+    (payment.status() == PaymentStatus::Received).then_some(match payment.method {
+        PaymentMethod::Direct => "seller",
+        PaymentMethod::Provider => "provider",
+        PaymentMethod::External => "operator",
+    })
+}
+
+fn webhook_data(order: &Order, at: LineIndex, sequence: u64) -> OrderEventData {
     let line = &order.lines[at];
     OrderEventData {
         auction: line.auction.as_str().to_owned(),
         number: order_number(&line.auction, line.offer),
         offer: line.offer,
         status: first_api_status(line).as_str().to_owned(),
-        state: Some(line.state.as_str().to_owned()),
+        state: Some(line.state().as_str().to_owned()),
         seller: order.seller.as_str().to_owned(),
         buyer: line.buyer.as_str().to_owned(),
         currency: order.currency.as_str().to_owned(),
-        amount: line.price,
-        shipping_fee: line.shipping_fee,
-        total: line.total(),
-        refunded: Some(line.refunded()),
-        amount_due: Some(order.amount_due(at)),
+        amount: line.price.get(),
+        shipping_fee: line.shipping_fee.get(),
+        total: line.total().get(),
+        refunded: Some(line.refunded().get()),
+        amount_due: Some(order.amount_due(at).get()),
         combined: order.combined_with(at).into_iter().map(str::to_owned).collect(),
         sequence: Some(sequence),
+        held_by: holder(order, at).map(String::from),
     }
 }
 
@@ -94,7 +112,7 @@ pub(super) fn order_webhooks(order: &Order, event: &Event, sequence: u64) -> Vec
         ORDER_EVENT_TYPES.iter().any(|(listed, _)| *listed == kind),
         "{kind} is missing from the API description"
     );
-    let webhook = |at: &usize| {
+    let webhook = |at: &LineIndex| {
         let occurrence = format!("{} {sequence} {}", order.lines[*at].key(), event.at_ms);
         let data = webhook_data(order, *at, sequence);
         WebhookEvent::new(kind, &occurrence, &data, event.at_ms)

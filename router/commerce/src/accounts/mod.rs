@@ -144,7 +144,9 @@ impl Operation for RefreshSeller {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<SellerStatus> {
-        SellerStatus::refresh(tx).await
+        let status = SellerStatus::refresh(tx).await?;
+        commerce_orders::staff::after_ban_change(tx, status).await?;
+        Ok(status)
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) async fn purchase_of_line<'a>(reader: &Reader<'a>, order: &Order, at:
         seller: seller.clone(),
         at: LineRef {
             order: order.id,
-            line: at,
+            line: order_model::LineIndex(at),
         },
         added_ms: line.created_ms,
     };
@@ -94,7 +94,7 @@ pub(super) async fn purchase<'a>(reader: &Reader<'a>, buyer: &Id, name: &str) ->
     };
     let (cx, Purchase { seller, at, added_ms }) = (reader.cx, entry.value.clone());
     let (order, erased_ms) = tokio::try_join!(reader.order(&seller, at.order), reader.erased_ms(buyer))?;
-    let line = order.as_ref().and_then(|order| order.lines.get(at.line));
+    let line = order.as_ref().and_then(|order| order.lines.get(at.line.0));
     let object = format!("user {buyer}");
     if !line.is_some_and(|line| line.buyer == *buyer && list_name(line) == name) {
         let description = format!("Their purchase {name} is not among the orders of seller {seller}.");
@@ -124,12 +124,12 @@ pub(super) async fn purchase<'a>(reader: &Reader<'a>, buyer: &Id, name: &str) ->
 
 /// The payments and abandoned wins in an order's history count for and against their buyers.
 pub(super) async fn outcomes_of_order<'a>(reader: &Reader<'a>, order: &Order) -> Result<Vec<Suspect<'a>>> {
-    if order.payments.is_empty() && order.lines.iter().all(|line| line.cancel_reason.is_none()) {
+    if order.payments.is_empty() && order.lines.iter().all(|line| line.cancel_reason().is_none()) {
         return Ok(Vec::new());
     }
     let mut events = lists::history(reader.cx, order).await?;
     // The history is read later, so it can name lines that were added meanwhile.
-    events.retain(|event| event.lines.iter().all(|line| *line < order.lines.len()));
+    events.retain(|event| event.lines.iter().all(|line| line.0 < order.lines.len()));
     let mut all: Vec<RecordOutcome> = events.iter().flat_map(|event| outcomes::outcomes(order, event)).collect();
     all.extend(outcomes::credits(reader.cx, order, &events).await?);
     let (mut jobs, mut suspects) = (Vec::new(), Vec::new());
@@ -177,7 +177,7 @@ async fn lacks_strike(reader: &Reader<'_>, outcome: &RecordOutcome) -> Result<bo
 pub(super) async fn paid_orders<'a>(reader: &Reader<'a>, bidder: &Id) -> Result<Vec<Suspect<'a>>> {
     let is_paid = |order: Order| {
         let mut payments = order.payments.iter();
-        payments.any(|payment| payment.status == PaymentStatus::Received)
+        payments.any(|payment| payment.status() == PaymentStatus::Received)
             && order.lines.iter().any(|line| line.buyer == *bidder)
     };
     let (cx, mut suspects) = (reader.cx, Vec::new());

@@ -51,7 +51,7 @@ async fn sale_of_line<'a>(reader: &Reader<'a>, order: &Order, at: usize) -> Resu
         reader.auction_of(seller, &line.auction)
     )?;
     let current = sale.and_then(|sale| sale.offers.last().map(|offer| offer.at));
-    if current.is_none_or(|current| (current.order, current.line) != (order.id, at)) {
+    if current.is_none_or(|current| (current.order, current.line.0) != (order.id, at)) {
         let description = "It is live, but is not its auction's current offer.";
         let remedy = Remedy::Manual("Cancel or refund this order.");
         return Ok(Some(Suspect::new(Code::DuplicateOrder, object, description, remedy)));
@@ -87,7 +87,7 @@ pub(super) async fn dispute<'a>(reader: &Reader<'a>, seller: &Id, name: &str) ->
         return Ok(Vec::new());
     };
     let at = name.split_once('.').and_then(|(order, line)| {
-        let (order, line) = (order.parse().ok()?, line.parse().ok()?);
+        let (order, line) = (order.parse().ok()?, order_model::LineIndex(line.parse().ok()?));
         Some(LineRef { order, line })
     });
     let at = at.ok_or_else(|| Error::Corrupt(OpenDispute::KIND.into()))?;

@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
             return Ok(false);
         };
         let order = self.order(seller, at.order).await?;
-        let line = order.as_ref().and_then(|order| order.lines.get(at.line));
+        let line = order.as_ref().and_then(|order| order.lines.get(at.line.0));
         Ok(line.is_some_and(|line| is_live(line) && !line.is_payable()))
     }
 }

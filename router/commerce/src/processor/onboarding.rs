@@ -1,4 +1,4 @@
-//! Creates a seller's payout account, and tracks whether it can receive payouts.
+//! Creates a seller's payout account, tracks whether it can receive payouts, and lets an operator reset it.
 //!
 //! Two reads of the processor can commit in the wrong order. Every commit that changes the readiness therefore schedules
 //! [`RefreshAccount`], which reads it again, so the last read always follows the last write.
@@ -14,6 +14,7 @@ use commerce_core::{
 };
 use commerce_orders::provider::release_payouts;
 use commerce_types::{
+    BALANCES_VERSION,
     error::{Error, Result},
     payments::PaymentError,
 };
@@ -23,7 +24,8 @@ use serde::{Deserialize, Serialize};
 const POLL_PERIOD_MS: u64 = 30 * DAY_MS;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.operation::<ChangeAccount>().job::<RefreshAccount>();
+    registry.operation::<ChangeAccount>().operation::<ResetAccount>();
+    registry.job::<RefreshAccount>();
 }
 
 async fn change(cx: &Context, seller: &Id, change: AccountChange) -> Result<Option<PayoutAccount>> {
@@ -31,23 +33,68 @@ async fn change(cx: &Context, seller: &Id, change: AccountChange) -> Result<Opti
     cx.call(&ChangeAccount { seller, change }).await
 }
 
-/// Returns the URL at which the seller completes their payout account. `country` applies only if they have none yet.
+/// What a new payout account is created with.
+pub struct NewAccount {
+    /// The seller's country, as an ISO 3166-1 alpha-2 code.
+    pub country: String,
+    /// The seller's email address. It is passed to the processor, and not stored.
+    pub email: Option<String>,
+}
+
+/// Returns the URL at which the seller completes their payout account. `new` applies only if they have none yet.
 #[erased::boxed]
-pub async fn start(cx: &Context, seller: &Id, country: &str, return_path: &str) -> Result<String> {
+pub async fn start(cx: &Context, seller: &Id, new: &NewAccount, return_path: &str) -> Result<String> {
     let cards = require_cards(cx)?;
-    let id = match PayoutAccount::of(cx, seller).await? {
-        Some(account) => account.id,
-        None => match cards.create_payout_account(seller, country).await {
-            Err(PaymentError::Declined) => {
-                let why = format!("the payment provider refused to create a payout account in {country}");
-                return Err(Error::invalid("country", why));
-            }
-            created => created?,
-        },
+    // An id that was read here is never written back, because that could undo a concurrent reset.
+    let next = match PayoutAccount::of(cx, seller).await? {
+        Some(_) => AccountChange::Refresh,
+        None => AccountChange::Onboard(create(cx, seller, new).await?),
     };
-    let stored = change(cx, seller, AccountChange::Onboard(id.clone())).await?;
-    let id = stored.map_or(id, |account| account.id);
-    Ok(cards.onboarding_url(&id, return_path).await?)
+    let was_reset = || Error::Stale("the payout account has just been reset; try again".into());
+    let account = change(cx, seller, next).await?.ok_or_else(was_reset)?;
+    Ok(cards.onboarding_url(&account.id, return_path).await?)
+}
+
+async fn create(cx: &Context, seller: &Id, new: &NewAccount) -> Result<String> {
+    match require_cards(cx)?
+        .open_payout_account(seller, &new.country, new.email.as_deref())
+        .await
+    {
+        Ok(Some(id)) => Ok(id),
+        Ok(None) => Err(Error::invalid(
+            "email",
+            "the payment provider needs it for a new payout account",
+        )),
+        Err(PaymentError::Declined) => {
+            let why = format!("the payment provider cannot pay this site's sellers in {}", new.country);
+            Err(Error::invalid("country", why))
+        }
+        Err(PaymentError::Refused(_)) => Err(Error::Unavailable(
+            "the payment provider does not let this site create payout accounts; its operator's log has the reason"
+                .into(),
+        )),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Returns a URL that signs the seller in to the processor's pages for their account, which must be ready.
+#[erased::boxed]
+pub async fn dashboard_url(cx: &Context, seller: &Id) -> Result<String> {
+    let cards = require_cards(cx)?;
+    let account = PayoutAccount::of(cx, seller).await?.filter(|account| account.is_ready);
+    let account = account.ok_or_else(|| Error::WrongState("the payout account is not ready".into()))?;
+    Ok(cards.payout_dashboard_url(&account.id).await?)
+}
+
+/// Forgets a seller's account if its id is `account`, so that they can create another. Returns whether it did.
+/// The account stays at the processor with its balance, so earlier payouts can still be reversed.
+#[erased::boxed]
+pub async fn reset(cx: &Context, seller: &Id, account: &str) -> Result<bool> {
+    if cx.ports.cluster.version() < BALANCES_VERSION {
+        return Err(Error::NeedsVersion(BALANCES_VERSION));
+    }
+    let (seller, account) = (seller.clone(), account.to_owned());
+    cx.call(&ResetAccount { seller, account }).await
 }
 
 /// Reads the account's readiness from the processor, and stores it. If that is slow or fails, the account is returned
@@ -117,6 +164,30 @@ impl Operation for ChangeAccount {
         tx.put("", &account).await?;
         tx.schedule_at(&RefreshAccount { started_ms: now_ms }, due_ms)?;
         Ok(Some(account))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct ResetAccount {
+    seller: Id,
+    account: String,
+}
+
+#[async_trait]
+impl Operation for ResetAccount {
+    const NAME: &'static str = "payout_account.reset";
+    type Output = bool;
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
+        match tx.get::<PayoutAccount>("").await? {
+            None => Ok(false),
+            Some(stored) if stored.id == self.account => tx.delete::<PayoutAccount>("").await.map(|()| true),
+            Some(_) => Err(Error::Stale("the seller has another payout account".into())),
+        }
     }
 }
 

@@ -3,9 +3,15 @@
 use auction::{Id, Money};
 use commerce_orders::order_number;
 use commerce_types::cards::{ChargeRecord, Chargeback};
-use order_model::{Order, PaymentMethod, PaymentStatus, TransferKind};
+use order_model::{Flow, Order, PaymentIndex, TransferKind, TransferStatus, ledger::Account};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A call that could have been made for this long is a difference.
+const OLD_CALL_MS: u64 = 3_600_000;
+/// The advice for whatever an order adopts by itself.
+const NOT_YET_RECORDED: &str = "Open the order as an operator, which makes it record this. Do not repeat the step in \
+    Rushroom, and check the webhook endpoint.";
 
 /// An amount for each currency.
 pub(super) type CurrencyTotals = BTreeMap<String, i128>;
@@ -25,7 +31,11 @@ pub enum FindingKind {
     Payout,
     /// The state of a charge's chargeback.
     Chargeback,
-    /// A seller's escrow balance.
+    /// The processor's fees for a charge.
+    Fee,
+    /// A call that was refused, lacks the money, or has not succeeded for an hour.
+    Stuck,
+    /// A seller's balances.
     Ledger,
 }
 
@@ -40,6 +50,8 @@ impl FindingKind {
             FindingKind::Refund => "refund",
             FindingKind::Payout => "payout",
             FindingKind::Chargeback => "chargeback",
+            FindingKind::Fee => "fee",
+            FindingKind::Stuck => "stuck",
             FindingKind::Ledger => "ledger",
         }
     }
@@ -72,7 +84,7 @@ pub(super) struct ReceivedPayment {
 }
 
 /// The number of the first lot that a payment covers. A failed payment covers none.
-fn number_of(order: &Order, payment: usize) -> Option<String> {
+fn number_of(order: &Order, payment: PaymentIndex) -> Option<String> {
     let covered = order.lines.iter().find(|line| line.payment() == Some(payment));
     let line = covered.or(order.lines.first())?;
     Some(order_number(&line.auction, line.offer))
@@ -80,14 +92,11 @@ fn number_of(order: &Order, payment: usize) -> Option<String> {
 
 /// The order's payments that the processor received at or after a Unix time.
 pub(super) fn received_payments(order: &Order, since_ms: u64) -> Vec<ReceivedPayment> {
-    let received = order.payments.iter().enumerate().filter(|(_, payment)| {
-        (payment.method, payment.status) == (PaymentMethod::Provider, PaymentStatus::Received)
-            && payment.received_ms.unwrap_or(0) >= since_ms
-    });
-    let received = received.map(|(at, payment)| ReceivedPayment {
-        order: (!payment.is_adopted).then_some(order.id),
+    let received = order.payments_where(|own| own.hold().is_some() && own.received_ms.unwrap_or(0) >= since_ms);
+    let received = received.into_iter().map(|at| ReceivedPayment {
+        order: (!order.payments[at].is_adopted).then_some(order.id),
         number: number_of(order, at).unwrap_or_default(),
-        hold: payment.reference.clone(),
+        hold: order.payments[at].reference().into(),
     });
     received.collect()
 }
@@ -116,15 +125,18 @@ pub(super) fn compare_payment(
 }
 
 /// Compares a charge with the order that it names, which may not exist.
-pub(super) fn compare_charge(charge: &ChargeRecord, order: Option<&Order>) -> Vec<Finding> {
+pub(super) fn compare_charge(charge: &ChargeRecord, order: Option<&Order>, now_ms: u64) -> Vec<Finding> {
     let payment = order.and_then(|order| order.payment_with_hold(&charge.hold));
     let mut findings = ChargeFindings {
         charge,
-        number: order.and_then(|order| number_of(order, payment.unwrap_or(charge.payment.payment))),
+        number: order.and_then(|order| number_of(order, payment.unwrap_or(PaymentIndex(charge.payment.payment)))),
         list: Vec::new(),
     };
     match order.zip(payment) {
-        Some((order, payment)) => findings.compare_recorded(order, payment),
+        Some((order, payment)) => {
+            findings.compare_recorded(order, payment);
+            findings.list_unfinished(order, now_ms);
+        }
         None => findings.explain_unrecorded(order),
     }
     findings.list
@@ -161,21 +173,21 @@ impl ChargeFindings<'_> {
     fn explain_unrecorded(&mut self, order: Option<&Order>) {
         let (charge, kind) = (self.charge, FindingKind::UnrecordedCharge);
         let amount = self.money(charge.amount);
-        if order.is_some_and(|order| order.pending_authorizations().contains(&charge.payment.payment)) {
+        if order.is_some_and(|order| order.pending_authorizations().contains(&PaymentIndex(charge.payment.payment))) {
             return self.add(
                 kind,
                 true,
                 &format!("{amount} were charged, which the order has yet to record."),
             );
         }
-        if charge.is_returned() && charge.paid_out == 0 {
+        if charge.is_returned() && charge.activity.paid_out() == 0 {
             return;
         }
         let cause = match order {
             Some(_) => "the order does not record that, so the buyer may pay twice",
             None => "the order does not exist",
         };
-        let advice = match charge.paid_out {
+        let advice = match charge.activity.paid_out() {
             0 => "Refund the charge in the processor's dashboard.",
             _ => "The seller was paid from it. If the sale did not complete, refund it and reverse its transfers.",
         };
@@ -183,77 +195,96 @@ impl ChargeFindings<'_> {
         self.add(kind, false, &text);
     }
 
-    fn compare_recorded(&mut self, order: &Order, payment: usize) {
-        let (charge, expected) = (self.charge, order.expected_at_provider(payment));
-        if (charge.amount, charge.currency) != (expected.amount, order.currency) {
-            let (actual, recorded) = (self.money(charge.amount), expected.amount.into());
-            let recorded = minor_units(recorded, order.currency.as_str());
+    fn compare_recorded(&mut self, order: &Order, at: PaymentIndex) {
+        let (charge, payment, flows) = (self.charge, &order.payments[at], order.flows_of_payment(at));
+        if (charge.amount, charge.currency) != (payment.amount.get(), order.currency) {
+            let actual = self.money(charge.amount);
+            let recorded = minor_units(payment.amount.into(), order.currency.as_str());
             let text = format!(
                 "the processor charged {actual}, but the order records {recorded}. Settle the difference with the \
                  buyer, and report this as a bug."
             );
             self.add(FindingKind::Amount, false, &text);
         }
-        self.compare_refunds(expected.refunded, self.pending(order, TransferKind::Refund));
-        let [payouts, reversals] = [TransferKind::Payout, TransferKind::Reversal].map(|kind| self.pending(order, kind));
-        self.compare_payouts(expected.paid_out, payouts, reversals);
-        if charge.chargeback != expected.chargeback {
-            let [actual, recorded] = [charge.chargeback, expected.chargeback].map(describe_chargeback);
+        // Below cluster version 7, an order adopts no refund or transfer, and stores no amount of a dispute.
+        let advice = match order.is_v1() {
+            true => "Its own transfers wait until the cluster is upgraded to version 7. Do not repeat the step.",
+            false => NOT_YET_RECORDED,
+        };
+        let sum = |part: fn(&Flow) -> order_model::Money| flows.iter().map(|flow| part(flow).get()).sum::<Money>();
+        let (refunded, actual) = (sum(|flow| flow.refunded) + payment.refunded_outside().get(), &charge.activity);
+        if !(refunded..=refunded + sum(|flow| flow.refunding)).contains(&actual.refunded()) {
+            self.add_mismatch(FindingKind::Refund, "refunded", actual.refunded(), refunded, advice);
+        }
+        let paid = sum(|flow| flow.paid).saturating_sub(sum(|flow| flow.reversed));
+        let possible = paid.saturating_sub(sum(|flow| flow.reversing))..=paid + sum(|flow| flow.paying);
+        if !possible.contains(&actual.paid_out()) {
+            self.add_mismatch(FindingKind::Payout, "paid the seller", actual.paid_out(), paid, advice);
+        }
+        let has_other_amounts = !order.is_v1() && actual.disputes != payment.facts.disputes;
+        if actual.chargeback() != payment.chargeback || has_other_amounts {
+            let [now, recorded] = [actual.chargeback(), payment.chargeback].map(describe_chargeback);
+            let withdrawn = self.money(actual.withdrawn());
             let text = format!(
-                "the processor has {actual}, but the order records {recorded}. Check the webhook endpoint, and resend \
-                 the dispute's last event from the processor's dashboard."
+                "the processor has {now} and has withdrawn {withdrawn}, but the order records {recorded} with other \
+                 details. {NOT_YET_RECORDED}"
             );
             self.add(FindingKind::Chargeback, false, &text);
         }
-    }
-
-    /// What the unfinished transfers of one kind will move.
-    fn pending(&self, order: &Order, kind: TransferKind) -> Money {
-        let own = order.transfers.iter().filter(|made| made.hold == self.charge.hold);
-        let pending = own.filter(|made| made.kind == kind && !made.is_done);
-        match kind {
-            TransferKind::Refund => pending.map(|made| made.amount).sum(),
-            _ => pending.map(|made| made.amount - made.commission).sum(),
+        match (actual.fee, payment.facts.fee) {
+            _ if order.is_v1() => {}
+            (_, None) => self.add(FindingKind::Fee, true, "the order has yet to read the processor's fee."),
+            (Some(fee), Some(recorded)) if recorded != fee => {
+                self.add_mismatch(FindingKind::Fee, "taken a fee of", fee, recorded.get(), advice);
+            }
+            _ => {}
         }
     }
 
-    fn compare_refunds(&mut self, recorded: Money, pending: Money) {
-        let actual = self.charge.refunded;
-        let advice = if actual < recorded {
-            "A refund has failed at the bank. Return the rest to the buyer in another way."
-        } else if actual > recorded + pending {
-            "It was refunded outside Rushroom, or before a restore. Settle the order so that the seller is not paid \
-             that part."
-        } else {
-            if pending > 0 {
-                let text = format!("a refund of {} has not finished.", self.money(pending));
-                self.add(FindingKind::Refund, true, &text);
-            }
-            return;
-        };
+    fn add_mismatch(&mut self, kind: FindingKind, verb: &str, actual: Money, recorded: Money, advice: &str) {
         let (actual, recorded) = (self.money(actual), self.money(recorded));
-        let text = format!("the processor has refunded {actual}, but the order records {recorded}. {advice}");
-        self.add(FindingKind::Refund, false, &text);
+        let text = format!("the processor has {verb} {actual}, but the order records {recorded}. {advice}");
+        self.add(kind, false, &text);
     }
 
-    fn compare_payouts(&mut self, recorded: Money, payouts: Money, reversals: Money) {
-        let actual = self.charge.paid_out;
-        let advice = if actual + reversals < recorded {
-            "A transfer was reversed outside Rushroom, or before a restore. If that was a mistake, transfer it again."
-        } else if actual > recorded + payouts {
-            "A transfer was made outside Rushroom, or before a restore. Reverse it unless the lot was delivered."
-        } else {
-            for (name, amount) in [("payout", payouts), ("payout reversal", reversals)] {
-                if amount > 0 {
-                    let text = format!("a {name} of {} has not finished.", self.money(amount));
-                    self.add(FindingKind::Payout, true, &text);
+    /// Lists each unfinished transfer as in flight, or as a difference if it needs an operator.
+    fn list_unfinished(&mut self, order: &Order, now_ms: u64) {
+        let (hold, ready) = (&self.charge.hold, order.ready_transfers());
+        for at in order.transfers_where(|made| made.hold == *hold && made.status.is_unfinished()) {
+            let transfer = &order.transfers[at];
+            let (kind, name) = match transfer.kind {
+                TransferKind::Refund => (FindingKind::Refund, "refund"),
+                TransferKind::Reversal => (FindingKind::Payout, "payout reversal"),
+                _ => (FindingKind::Payout, "payout"),
+            };
+            let subject = format!("a {name} of {}", self.money(transfer.net().get()));
+            let is_old = ready.contains(&at) && transfer.requested_ms.is_some_and(|ms| ms + OLD_CALL_MS < now_ms);
+            let is_unfunded = order.has_unfunded_refund(transfer.line) && order.has_stuck_transfer(transfer.line);
+            let reason = transfer.refusal_reason.escape_debug();
+            let problem = match (transfer.kind, transfer.status) {
+                // The ledger shows it as the seller's debt.
+                (TransferKind::Reversal, TransferStatus::Failed) => continue,
+                (TransferKind::Refund, TransferStatus::Refused | TransferStatus::Failed) => format!(
+                    "was refused ({reason}). Take `retry_transfers` once the cause is gone, or pay the buyer in \
+                     another way and take `confirm_refund`."
+                ),
+                (TransferKind::Refund, _) if is_unfunded => "waits for money that the seller has withdrawn. It is made \
+                    once their later payouts have repaid it. To pay it from your own money now, take `advance_refund`."
+                    .into(),
+                (_, TransferStatus::Refused) => format!(
+                    "was refused ({reason}). Take `retry_transfers` once the cause is gone, reset the seller's payout \
+                     account, or pay them in another way and take `confirm_payout`."
+                ),
+                _ if is_old => "has failed for over an hour, and is still retried. The log has the cause. Do not make \
+                    it by hand."
+                    .into(),
+                _ => {
+                    self.add(kind, true, &format!("{subject} has not finished."));
+                    continue;
                 }
-            }
-            return;
-        };
-        let (actual, recorded) = (self.money(actual), self.money(recorded));
-        let text = format!("the processor has paid the seller {actual}, but the order records {recorded}. {advice}");
-        self.add(FindingKind::Payout, false, &text);
+            };
+            self.add(FindingKind::Stuck, false, &format!("{subject} {problem}"));
+        }
     }
 }
 
@@ -270,23 +301,45 @@ fn describe_chargeback(chargeback: Option<Chargeback>) -> &'static str {
     }
 }
 
-/// Compares a seller's escrow balances with what their orders hold.
-pub(super) fn compare_escrow(seller: &Id, ledger: &CurrencyTotals, orders: &CurrencyTotals) -> Vec<Finding> {
-    let currencies: BTreeSet<&String> = ledger.keys().chain(orders.keys()).collect();
-    let compare = |currency: &String| {
-        let amounts = [ledger, orders].map(|totals| totals.get(currency).copied().unwrap_or(0));
-        let [balance, held] = amounts.map(|amount| minor_units(amount, currency));
-        (balance != held).then(|| Finding {
-            kind: FindingKind::Ledger,
-            is_in_flight: false,
-            seller: seller.clone(),
-            order: None,
-            charge: None,
-            explanation: format!(
-                "Seller {seller}: the ledger's escrow balance is {balance}, but the orders hold {held}. Payouts follow \
-                 the orders. Keep a backup of the seller's shard, and report this as a bug."
-            ),
-        })
+fn ledger_finding(seller: &Id, is_in_flight: bool, text: &str) -> Finding {
+    Finding {
+        kind: FindingKind::Ledger,
+        is_in_flight,
+        seller: seller.clone(),
+        order: None,
+        charge: None,
+        explanation: format!("Seller {seller}: {text}"),
+    }
+}
+
+/// The currencies in which two totals differ, with both amounts.
+fn differences<'a>(a: &'a CurrencyTotals, b: &'a CurrencyTotals) -> impl Iterator<Item = [String; 2]> + 'a {
+    let currencies: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
+    let amounts = move |code: &String| [a, b].map(|totals| minor_units(totals.get(code).copied().unwrap_or(0), code));
+    currencies.into_iter().map(amounts).filter(|[a, b]| a != b)
+}
+
+/// Compares one of a seller's accounts with what their orders add up to.
+pub(super) fn compare_account(seller: &Id, account: Account, ledger: &CurrencyTotals, orders: &CurrencyTotals) -> Vec<Finding> {
+    let name = serde_json::to_string(&account).unwrap_or_default();
+    let describe = |[balance, held]: [String; 2]| {
+        let text = format!(
+            "the ledger's account {name} is {balance}, but the orders hold {held}. Payouts follow the orders. Keep a \
+             backup of the seller's shard, and report this as a bug."
+        );
+        ledger_finding(seller, false, &text)
     };
-    currencies.into_iter().filter_map(compare).collect()
+    differences(ledger, orders).map(describe).collect()
+}
+
+/// Compares the payouts of a seller's credit. While one is requested, the processor may be ahead.
+pub(super) fn compare_credit(seller: &Id, actual: &CurrencyTotals, recorded: &CurrencyTotals, is_paying: bool) -> Vec<Finding> {
+    let describe = |[actual, recorded]: [String; 2]| {
+        let text = format!(
+            "the processor has paid out a credit of {actual}, but the ledger records {recorded}. The ledger adopts \
+             that before it pays any more. After a restore, repeat the lost adjustment."
+        );
+        ledger_finding(seller, is_paying, &text)
+    };
+    differences(actual, recorded).map(describe).collect()
 }

@@ -1,16 +1,19 @@
-//! Reads a seller's orders in pages, and sums what they hold in escrow.
+//! Reads a seller's orders in pages, and sums what they contribute to some accounts.
 //!
 //! Orders change between two pages. Each page therefore first adds the new ledger entries of the orders that are already
 //! summed, so the final sum and the balance describe the same moment.
 
 use super::compare::{CurrencyTotals, ReceivedPayment, received_payments};
 use async_trait::async_trait;
-use auction::{Currency, Id};
+use auction::Id;
 use commerce_core::{
     context::{Operation, Transaction},
     records::Page,
 };
-use commerce_orders::records::{LedgerEntry, sortable};
+use commerce_orders::{
+    balances::SellerBook,
+    records::{LedgerEntry, sortable},
+};
 use commerce_types::error::Result;
 use order_model::{
     Order,
@@ -25,6 +28,19 @@ const ENTRIES_PER_PAGE: usize = 1_000;
 /// More currencies than exist.
 const MAX_CURRENCIES: usize = 500;
 
+/// The accounts that follow the processor's records.
+pub(super) const ACCOUNTS: [Account; 3] = [Account::Escrow, Account::Debt, Account::ProviderBalance];
+
+/// For each of [`ACCOUNTS`].
+pub(super) type AccountTotals = [CurrencyTotals; 3];
+
+fn add(totals: &mut AccountTotals, currency: &str, postings: &Balances) {
+    for (totals, account) in totals.iter_mut().zip(ACCOUNTS) {
+        let total = totals.entry(currency.into()).or_default();
+        *total = total.saturating_add(postings.of(account));
+    }
+}
+
 /// How far the scan of one seller has come.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ScanProgress {
@@ -32,15 +48,11 @@ pub(super) struct ScanProgress {
     last_order: Option<u64>,
     /// The name of the last ledger entry that the sum reflects.
     last_entry: Option<String>,
-    pub(super) escrow: CurrencyTotals,
+    #[serde(default)]
+    pub(super) sums: AccountTotals,
 }
 
 impl ScanProgress {
-    fn add(&mut self, currency: Currency, postings: &Balances) {
-        let total = self.escrow.entry(currency.as_str().into()).or_default();
-        *total = total.saturating_add(postings.of(Account::Escrow));
-    }
-
     /// Adds the changes to the summed orders since the last page. Returns whether it has seen all of them.
     async fn catch_up(&mut self, tx: &mut Transaction<'_>) -> Result<bool> {
         let Some(last_order) = self.last_order else {
@@ -58,8 +70,8 @@ impl ScanProgress {
         let entries = tx.list::<LedgerEntry>(page).await?;
         let is_complete = entries.len() < ENTRIES_PER_PAGE;
         for entry in entries {
-            if entry.value.order <= last_order {
-                self.add(entry.value.currency, &entry.value.postings);
+            if entry.value.order <= last_order && entry.value.seller_entry.is_none() {
+                add(&mut self.sums, entry.value.currency.as_str(), &entry.value.postings);
             }
             self.last_entry = Some(entry.name);
         }
@@ -79,13 +91,20 @@ pub(super) struct ScanOrders {
 pub(super) struct ScannedPage {
     pub(super) payments: Vec<ReceivedPayment>,
     pub(super) progress: ScanProgress,
-    /// On the last page: the ledger's escrow balances.
-    pub(super) balances: Option<CurrencyTotals>,
+    /// Only on the last page.
+    pub(super) ledger: Option<ScannedLedger>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct ScannedLedger {
+    pub(super) balances: AccountTotals,
+    pub(super) credit_paid: CurrencyTotals,
+    pub(super) is_paying_credit: bool,
 }
 
 #[async_trait]
 impl Operation for ScanOrders {
-    const NAME: &'static str = "reconcile.scan_orders";
+    const NAME: &'static str = "reconcile.scan_ledger";
     const IS_READ_ONLY: bool = true;
     type Output = ScannedPage;
 
@@ -97,7 +116,7 @@ impl Operation for ScanOrders {
         let mut page = ScannedPage {
             payments: Vec::new(),
             progress: self.progress.clone(),
-            balances: None,
+            ledger: None,
         };
         if !page.progress.catch_up(tx).await? {
             return Ok(page);
@@ -113,13 +132,20 @@ impl Operation for ScanOrders {
                 return Ok(page);
             }
             page.payments.extend(received_payments(order, self.since_ms));
-            page.progress.add(order.currency, &position(order));
+            add(&mut page.progress.sums, order.currency.as_str(), &position(order));
             page.progress.last_order = Some(order.id);
         }
         if orders.len() < ORDERS_PER_PAGE {
-            let balances = tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await?.into_iter();
-            let escrow = balances.map(|stored| (stored.name, stored.value.of(Account::Escrow)));
-            page.balances = Some(escrow.collect());
+            let mut ledger = ScannedLedger::default();
+            for stored in tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await? {
+                add(&mut ledger.balances, &stored.name, &stored.value);
+            }
+            for book in tx.list::<SellerBook>(Page::first(MAX_CURRENCIES)).await? {
+                add(&mut page.progress.sums, &book.name, &book.value.totals.position());
+                ledger.is_paying_credit |= book.value.payout.is_some();
+                ledger.credit_paid.insert(book.name, book.value.totals.credit_paid.into());
+            }
+            page.ledger = Some(ledger);
         }
         Ok(page)
     }

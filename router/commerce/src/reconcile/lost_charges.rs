@@ -48,7 +48,7 @@ pub(super) async fn explain(
     lots: &[ChargedLot],
     held_order: Option<String>,
 ) -> Result<Option<Finding>> {
-    if charge.is_returned() && charge.paid_out == 0 {
+    if charge.is_returned() && charge.activity.paid_out() == 0 {
         return Ok(None);
     }
     let progress = progress(cx, lots).await?;
@@ -69,7 +69,7 @@ pub(super) async fn explain(
             .into(),
     };
     let money = |amount: u64| minor_units(amount.into(), charge.currency.as_str());
-    let moved = match (charge.paid_out, charge.refunded) {
+    let moved = match (charge.activity.paid_out(), charge.activity.refunded()) {
         (0, 0) => String::new(),
         (paid_out, refunded) => format!(
             " Of these, {} were paid out and {} refunded.",

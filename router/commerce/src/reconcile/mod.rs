@@ -21,9 +21,9 @@ use commerce_types::{
     cards::ChargeRecord,
     error::{Error, Result},
 };
-use compare::{compare_charge, compare_escrow, compare_payment};
+use compare::{CurrencyTotals, compare_account, compare_charge, compare_credit, compare_payment};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use ledger_scan::{ScanOrders, ScanProgress};
+use ledger_scan::{ACCOUNTS, ScanOrders, ScanProgress};
 use serde::{Deserialize, Serialize};
 
 /// It also bounds the sellers in a cursor, which must fit in a URL.
@@ -125,7 +125,7 @@ async fn compare_located(cx: &Context, charge: &ChargeRecord, located: &LocatedC
     let order = located.order.as_ref();
     let is_recorded = order.is_some_and(|order| order.payment_with_hold(&charge.hold).is_some());
     let findings = match located.lost.as_ref().filter(|_| !is_recorded) {
-        None => compare_charge(charge, order),
+        None => compare_charge(charge, order, cx.now_ms()),
         Some(lost) if lost.state == LostChargeState::InReview => {
             let why = format!("{} is being compared with its order after a restore", charge.hold);
             return Err(Error::Unavailable(why));
@@ -191,16 +191,21 @@ impl SellerWalk {
                 .findings
                 .extend(compare_payment(&scan.seller, payment, charge.as_ref()));
         }
-        match page.balances {
-            Some(balances) => {
-                report.ledgers += 1;
-                report
-                    .findings
-                    .extend(compare_escrow(&scan.seller, &balances, &page.progress.escrow));
-                self.sellers.pop();
-            }
-            None => self.progress = page.progress,
+        let Some(ledger) = page.ledger else {
+            self.progress = page.progress;
+            return Ok(());
+        };
+        for ((account, balances), sums) in ACCOUNTS.into_iter().zip(&ledger.balances).zip(&page.progress.sums) {
+            (report.findings).extend(compare_account(&scan.seller, account, balances, sums));
         }
+        let mut credit_paid = CurrencyTotals::new();
+        for payout in cards.credit_payouts(&scan.seller).await? {
+            *credit_paid.entry(payout.currency.as_str().into()).or_default() += i128::from(payout.amount);
+        }
+        let credit = compare_credit(&scan.seller, &credit_paid, &ledger.credit_paid, ledger.is_paying_credit);
+        report.findings.extend(credit);
+        report.ledgers += 1;
+        self.sellers.pop();
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use commerce::{
     Commerce, accounts,
     orders::{
         Caller, OrderRef, OrderView, actions,
-        model::{Action, LineState, Order, Role},
+        model::{Action, LineIndex, LineState, Order, Role},
         offers::{self, OfferConsent},
     },
 };
@@ -98,7 +98,7 @@ pub(crate) fn ship(tracking_number: u64, lots: Option<Vec<Id>>) -> Action {
 }
 
 /// The latest offer of a lot, as its order and the index of its line.
-fn latest_offer(world: &World, lot: &Id) -> Option<(Order, usize)> {
+pub(crate) fn latest_offer(world: &World, lot: &Id) -> Option<(Order, LineIndex)> {
     let state = world.state();
     let needle = format!(r#""auction":"{lot}""#);
     let records = state.of_kind("order");
@@ -106,7 +106,7 @@ fn latest_offer(world: &World, lot: &Id) -> Option<(Order, usize)> {
     let offers = matching.map(|record| {
         let order: Order = serde_json::from_slice(&record.value).unwrap();
         let line = order.lines.iter().rposition(|line| line.auction == *lot).unwrap();
-        (order, line)
+        (order, LineIndex(line))
     });
     offers.max_by_key(|(order, line)| order.lines[*line].offer)
 }
@@ -120,16 +120,16 @@ fn partial_refund(world: &World) -> (Role, Action) {
 }
 
 /// What someone might do to a line in `state`.
-fn plausible_action(world: &World, order: &Order, at: usize, state: LineState) -> (Role, Action) {
+fn plausible_action(world: &World, order: &Order, at: LineIndex, state: LineState) -> (Role, Action) {
     use Role::{Buyer, Operator, Seller};
     let buyer = &order.lines[at].buyer;
     let others = order
         .lines
         .iter()
-        .filter(|line| line.state.is_unshipped() && !world.one_in(4));
+        .filter(|line| line.state().is_unshipped() && !world.one_in(4));
     let others: Vec<Id> = others.map(|line| line.auction.clone()).collect();
     let check_out = (Buyer, checkout(buyer, if world.one_in(6) { 2 } else { 1 }, others));
-    let amount = Some(order.amount_due(at));
+    let amount = Some(order.amount_due(at).get());
     let pay = match world.config.has_provider {
         true if world.config.has_cards => (Buyer, pay(world.pick(&["page", "page", "saved_card"]))),
         true => (Buyer, pay(world.pick(&["card", "card", "card", "declined"]))),
@@ -196,14 +196,14 @@ pub(crate) fn choose_call(world: &World, lot: &Id) -> Option<Call> {
         return Some(Call::new(&account_of(&buyer), lot, Intent::Act(action)));
     };
     let line = &order.lines[at];
-    if line.state.is_ended() && world.one_in(2) {
+    if line.state().is_ended() && world.one_in(2) {
         return Some(Call::new(&order.seller, lot, Intent::Offer(line.offer + 1)));
     }
     let outdated = [LineState::AwaitingCheckout, LineState::AwaitingPayment, LineState::Paid];
     let seen = if world.one_in(10) {
         world.pick(&outdated)
     } else {
-        line.state
+        line.state()
     };
     let (role, action) = plausible_action(world, &order, at, seen);
     let user = match role {
@@ -262,7 +262,7 @@ pub(crate) async fn close_disputes(world: &Arc<World>) {
     for line in orders
         .iter()
         .flat_map(|order| &order.lines)
-        .filter(|line| line.state == LineState::Disputed)
+        .filter(|line| line.state() == LineState::Disputed)
     {
         let mut call = Call::new(
             &id(OPERATOR),

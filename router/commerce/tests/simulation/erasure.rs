@@ -34,7 +34,7 @@ fn kinds_with(world: &World, text: &str) -> Vec<String> {
 fn line_states(world: &World) -> Vec<(String, LineState)> {
     let orders: Vec<Order> = world.state().of_kind("order").map(decode).collect();
     let lines = orders.iter().flat_map(|order| &order.lines);
-    let mut states: Vec<_> = lines.map(|line| (line.auction.to_string(), line.state)).collect();
+    let mut states: Vec<_> = lines.map(|line| (line.auction.to_string(), line.state())).collect();
     states.sort_unstable();
     states
 }

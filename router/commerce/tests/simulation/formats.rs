@@ -2,10 +2,12 @@
 
 use crate::{
     clients::{CLAIM, Intent, OPERATOR, checkout, erase, pay, report_payment, ship},
-    market::{Progress, shipping_settings},
+    market::{KRW, Progress, shipping_settings},
+    money::change_balance,
+    restores::{act, deliver},
     scripts::{BUYER, SELLER, sell, send},
     shows::{ShowRequest, set_up_seller},
-    world::{Config, NODES, SHARDS, World, id, simulate, sleep_ms},
+    world::{Config, NODES, SHARDS, State, World, id, simulate, sleep_ms},
 };
 use auction::Currency;
 use commerce::{
@@ -14,15 +16,18 @@ use commerce::{
     orders::{
         Caller, OrderRef,
         aftersale::{messages, ratings, thread::ProblemReason},
+        balances::{PayoutStanding, SellerBook},
         guests,
         migration::Fulfillment,
         model::{Action, Event, Order, SaleTerms, ledger::Balances},
         records::{LedgerEntry, Purchase, Sale},
+        staff::BalanceChange,
         terms::{CapFees, SellerSettings},
     },
     ports::cards::Chargeback,
     records::{RecordKind, kind::encode},
 };
+use commerce_types::BALANCES_VERSION;
 use marketplace::{
     outbox::{JOB_KIND, OUTBOX_VERSION, due_and_body, queue_and_type},
     record::Change,
@@ -156,9 +161,41 @@ async fn write_card_formats(world: &World) {
     act(BUYER, "accept", Action::ConfirmDelivery).await;
     act(SELLER, "refund", Action::RefundPart { amount: 1_000 }).await;
     sleep_ms(10_000).await;
-    world.set_chargeback(&hold, Chargeback::Lost);
+    world.with_processor(|processor| {
+        processor.open_dispute(&hold, u64::MAX);
+        processor.decide_dispute(&hold, Chargeback::Lost);
+    });
     world.send_payment_event(&hold).await;
     sleep_ms(10_000).await;
+}
+
+/// Gives the seller a debt, a hold and a credit.
+async fn write_balance_formats(world: &World) {
+    let lot = id("owed");
+    world.open_lot(&lot, &id(SELLER), &[id(BUYER)], 5_000);
+    world.close_lots().await;
+    sleep_ms(10_000).await;
+    deliver(world, &lot).await;
+    let hold = world.with_processor(|processor| {
+        processor.withdraw(&id(SELLER));
+        let hold = processor.charges().last().unwrap().0.clone();
+        processor.refund_in_dashboard(&hold, 1_000);
+        processor.warn_of_fraud(&hold);
+        hold
+    });
+    world.send_payment_event(&hold).await;
+    for action in [Action::RefundPart { amount: 2_000 }, Action::AdvanceRefund] {
+        sleep_ms(10_000).await;
+        act(world, OPERATOR, &lot, action).await.unwrap();
+    }
+    for change in [
+        BalanceChange::Hold,
+        BalanceChange::Adjust(KRW, 20_000),
+        BalanceChange::Release,
+    ] {
+        change_balance(world, SELLER, change).await.unwrap();
+    }
+    sleep_ms(2 * 3_600_000).await;
 }
 
 /// Takes a show live for its followers, and claims a draft for a direct start.
@@ -193,15 +230,15 @@ fn add_paths(path: &str, value: &Value, paths: &mut BTreeSet<String>) -> bool {
 }
 
 /// Migrates a paid sale of cluster version 5.
-async fn migrate(world: &World) {
+async fn migrate(world: &World, version: u32) {
     world.store_old_order(&sell(world, 1).await, Progress::Paid);
-    (0..NODES).for_each(|node| world.state().nodes[node].version = OUTBOX_VERSION);
+    (0..NODES).for_each(|node| world.state().nodes[node].version = version);
     (0..SHARDS).for_each(|shard| world.write_marker(shard));
     sleep_ms(60_000).await;
 }
 
 /// The record kind or job type, and the JSON, of every value that the scripts write.
-fn written_values() -> Vec<(String, String)> {
+fn written_values(version: u32) -> Vec<(String, String)> {
     let mut values = Vec::new();
     let modes = [
         (false, true, false),
@@ -214,32 +251,42 @@ fn written_values() -> Vec<(String, String)> {
             has_provider,
             has_cards,
             upgrades,
+            version,
             payout_delay_ms: if has_cards { 60_000 } else { 0 },
             ..Config::scripted(0)
         };
         let world = simulate(config, async |world| match (upgrades, has_cards) {
-            (true, _) => migrate(world).await,
+            (true, _) => migrate(world, version).await,
             (_, true) => {
                 write_card_formats(world).await;
                 crate::restores::write_formats(world).await;
+                if version >= BALANCES_VERSION {
+                    write_balance_formats(world).await;
+                }
             }
             _ => {
                 write_every_format(world).await;
                 write_show_formats(world).await;
             }
         });
-        for write in world.state().log.iter().flat_map(|applied| &applied.commit.writes) {
-            let Change::Put(value) = &write.change else { continue };
-            let (label, json) = match write.kind.as_str() {
-                // The simulation writes these itself.
-                kind if kind != JOB_KIND && write.if_version.is_none() => continue,
-                // A unit test pins a show with all of its optional fields.
-                "show" => continue,
-                JOB_KIND => (format!("job:{}", queue_and_type(&write.name).1), due_and_body(value).1),
-                kind => (kind.to_owned(), &value[..]),
-            };
-            values.extend((!json.is_empty()).then(|| (label, str::from_utf8(json).unwrap().to_owned())));
-        }
+        values.extend(logged_values(&world.state()));
+    }
+    values
+}
+
+fn logged_values(state: &State) -> Vec<(String, String)> {
+    let mut values = Vec::new();
+    for write in state.log.iter().flat_map(|applied| &applied.commit.writes) {
+        let Change::Put(value) = &write.change else { continue };
+        let (label, json) = match write.kind.as_str() {
+            // The simulation writes these itself.
+            kind if kind != JOB_KIND && write.if_version.is_none() => continue,
+            // A unit test pins a show with all of its optional fields.
+            "show" => continue,
+            JOB_KIND => (format!("job:{}", queue_and_type(&write.name).1), due_and_body(value).1),
+            kind => (kind.to_owned(), &value[..]),
+        };
+        values.extend((!json.is_empty()).then(|| (label, str::from_utf8(json).unwrap().to_owned())));
     }
     values
 }
@@ -259,25 +306,65 @@ fn rewrite(kind: &str, json: &str) -> Option<Arc<[u8]>> {
         as_kind::<SaleTerms>,
         as_kind::<SellerSettings>,
         as_kind::<Fulfillment>,
+        as_kind::<SellerBook>,
+        as_kind::<PayoutStanding>,
     ];
     kinds.into_iter().find_map(|rewrite| rewrite(kind, json))
 }
 
-/// Each line of the fixture is a record kind or a job type, and a stored value. Later releases must read these values,
-/// so add lines for a new format and never change one.
-#[test]
-fn records_and_jobs_keep_their_stored_formats() {
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/formats.golden");
-    let (mut pinned, mut written) = (BTreeSet::new(), BTreeSet::new());
-    for line in std::fs::read_to_string(fixture).unwrap().lines() {
+/// Each line is a record kind or a job type, and a stored value. Later releases must read these values, so add lines
+/// for a new format and never change one.
+const SAMPLES_OF_0_3_0: &str = include_str!("formats.golden");
+/// The samples with the fields that cluster version 7 adds.
+const SAMPLES_OF_VERSION_7: &str = include_str!("formats-7.golden");
+
+/// What release 0.3.0 also stores, though its samples lack it.
+const RARE_PATHS_OF_0_3_0: [&str; 0] = [];
+/// The values that version 7 adds to the enums of orders and their events.
+const VARIANTS_OF_VERSION_7: [&str; 8] = [
+    "not_shipped",
+    "repayment",
+    "dispute_escalated",
+    "debt_repaid",
+    "reversal_failed",
+    "refund_funded",
+    "refund_failed",
+    "transfers_retried",
+];
+
+/// The paths of all fields of the samples, each of which must be rewritten unchanged.
+fn pinned_paths(samples: &str) -> BTreeSet<String> {
+    let mut pinned = BTreeSet::new();
+    for line in samples.lines() {
         let (label, json) = line.split_once(' ').unwrap();
         add_paths(label, &serde_json::from_str(json).unwrap(), &mut pinned);
         if let Some(rewritten) = rewrite(label, json) {
             assert_eq!(str::from_utf8(&rewritten).unwrap(), json);
         }
     }
-    let mut unpinned = BTreeSet::new();
-    for (label, json) in written_values().into_iter().rev() {
+    pinned
+}
+
+/// Fails if the cluster has written a record kind, a job type, a field or a variant that release 0.3.0 does not know.
+pub(crate) fn assert_release_0_3_0_reads(state: &State) {
+    let mut written = BTreeSet::new();
+    for (label, json) in logged_values(state) {
+        add_paths(&label, &serde_json::from_str(&json).unwrap(), &mut written);
+        let is_new = |name: &&str| json.contains(&format!(r#":"{name}""#));
+        assert_eq!(VARIANTS_OF_VERSION_7.into_iter().find(is_new), None, "{label} {json}");
+    }
+    let mut known = BTreeSet::from(RARE_PATHS_OF_0_3_0.map(String::from));
+    for (label, json) in SAMPLES_OF_0_3_0.lines().filter_map(|line| line.split_once(' ')) {
+        add_paths(label, &serde_json::from_str(json).unwrap(), &mut known);
+    }
+    assert_eq!(Vec::from_iter(written.difference(&known)), [""; 0]);
+}
+
+/// Checks that a cluster writes every field of `own`, and no field that is in neither set of samples.
+fn assert_formats(version: u32, earlier: &str, own: &str) {
+    let (earlier, own) = (pinned_paths(earlier), pinned_paths(own));
+    let (mut pinned, mut written, mut unpinned) = (&earlier | &own, BTreeSet::new(), BTreeSet::new());
+    for (label, json) in written_values(version).into_iter().rev() {
         let value = serde_json::from_str(&json).unwrap();
         add_paths(&label, &value, &mut written);
         unpinned.extend(add_paths(&label, &value, &mut pinned).then(|| format!("{label} {json}\n")));
@@ -287,6 +374,16 @@ fn records_and_jobs_keep_their_stored_formats() {
         "these values have new fields:\n{}",
         String::from_iter(unpinned)
     );
-    let missing = Vec::from_iter(pinned.difference(&written));
+    let missing = Vec::from_iter(own.difference(&written));
     assert!(missing.is_empty(), "these fields are no longer written: {missing:?}");
+}
+
+#[test]
+fn a_cluster_at_version_6_writes_the_stored_formats_of_release_0_3_0() {
+    assert_formats(OUTBOX_VERSION, "", SAMPLES_OF_0_3_0);
+}
+
+#[test]
+fn records_and_jobs_keep_their_stored_formats() {
+    assert_formats(BALANCES_VERSION, SAMPLES_OF_0_3_0, SAMPLES_OF_VERSION_7);
 }

@@ -14,6 +14,7 @@ mod consistency;
 mod erasure;
 mod formats;
 mod market;
+mod money;
 mod mutants;
 mod node;
 mod restores;
@@ -25,7 +26,7 @@ mod world;
 
 use checkers::{CHECKERS, Checker, decode, violations};
 use commerce::{orders::model::Event, shows::Show};
-use mutants::MUTANTS;
+use mutants::{MUTANTS, Mutant};
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 use world::{Config, World};
 
@@ -64,7 +65,7 @@ fn orders_keep_their_guarantees_under_faults() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     if seeds().count() >= DEFAULT_SEEDS.count() {
         assert_eq!(faults.len(), 13, "only these faults struck: {faults:?}");
-        // Of the 28 kinds of events, a few are too rare for every range of seeds.
+        // Of the 34 kinds of events, a few are too rare for every range of seeds.
         assert!(events.len() >= 25, "only these events happened: {events:?}");
     }
 }
@@ -99,11 +100,12 @@ fn a_seed_gives_the_same_history_twice() {
         (
             state.log.clone(),
             state.deliveries.clone(),
-            state.provider.clone(),
+            (state.provider.clone(), state.processor.clone()),
             responses,
         )
     };
-    for run in [workload::run, shows::run] {
+    let dishonest = |config: Config| money::run(money::config(config.seed));
+    for run in [workload::run, shows::run, dishonest] {
         let first = history(run, 3);
         assert!(first == history(run, 3), "the histories differ");
         assert!(first != history(run, 7), "the seed has no effect");
@@ -119,21 +121,18 @@ fn each_mutant_fails_exactly_its_checker() {
         );
     }
     for (mutant, checker, evidence, first_seed) in MUTANTS {
-        let run = if checker == Checker::Shows {
-            shows::run
-        } else {
-            workload::run
-        };
         // Every fourth seed has the same payment mode and starting version.
         let is_caught = (first_seed..).step_by(4).take(MUTANT_SEEDS).any(|seed| {
-            let found = violations(&run(Config {
-                mutant: Some(mutant),
-                ..if mutant.needs_cards() {
-                    Config::with_cards(seed)
-                } else {
-                    Config::of_seed(seed)
+            let (run, config): (fn(Config) -> Arc<World>, _) = match checker {
+                _ if mutant == Mutant::PageLeftOpen => (workload::run, Config::with_cards(seed)),
+                Checker::Solvency | Checker::Balance | Checker::Closure | Checker::Fairness => {
+                    (money::run, money::config(seed))
                 }
-            }));
+                Checker::Shows => (shows::run, Config::of_seed(seed)),
+                _ => (workload::run, Config::of_seed(seed)),
+            };
+            let mutant = Some(mutant);
+            let found = violations(&run(Config { mutant, ..config }));
             let other = found.iter().find(|(by, _)| *by != checker);
             assert_eq!(other, None, "another checker caught {mutant:?} with seed {seed}");
             found.iter().any(|(_, message)| message.contains(evidence))

@@ -1,8 +1,17 @@
 //! Bugs that the simulated cluster injects, so that production code needs no hooks.
 
 use crate::checkers::Checker;
-use commerce::orders::model::{Event, Order, Role, TransferKind};
-use marketplace::record::{Change, RecordCommit, RecordWrite};
+use commerce::{
+    orders::{
+        balances::PayoutStanding,
+        model::{Event, Order, Role},
+    },
+    records::kind::encode,
+};
+use marketplace::{
+    outbox::queue_and_type,
+    record::{Change, RecordCommit, RecordWrite},
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mutant {
@@ -38,10 +47,22 @@ pub(crate) enum Mutant {
     ClaimVersionIgnored,
     /// An announcement commits without the job that sends its push messages.
     PushJobDropped,
+    /// A refund whose reversal was refused is made with the operator's money.
+    RefundAdvancedUnasked,
+    /// A hold by the staff is acknowledged, but not stored.
+    HoldForgotten,
+    /// The processor's fee for a chargeback is not read.
+    DisputeFeeUnread,
+    /// A paid or shipped lot has no job for its deadline.
+    DeadlineJobDropped,
+    /// A fault of the operator's account is reported as a declined card.
+    PlatformFaultDeclines,
+    /// A payout account counts as ready as soon as it is created.
+    AccountAssumedReady,
 }
 
 /// Each mutant, the only checker that may catch it, a part of that checker's message, and the first seed to try.
-pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 16] = [
+pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 22] = [
     (Mutant::HandoverRepeats, Checker::Sales, "has the offers", 0),
     (Mutant::MigrationSkipped, Checker::Sales, "has no order", 2),
     (Mutant::CommitSplit, Checker::Actions, "without an event", 0),
@@ -49,8 +70,8 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 16] = [
     (Mutant::ConflictHidden, Checker::Actions, "never committed", 0),
     (Mutant::PostingDropped, Checker::Ledger, "the orders imply", 0),
     (Mutant::ProviderIgnoresKeys, Checker::Ledger, "the provider has", 1),
-    (Mutant::PageLeftOpen, Checker::Ledger, "and its order None", 0),
-    (Mutant::ReversalDropped, Checker::Ledger, "the provider has", 0),
+    (Mutant::PageLeftOpen, Checker::Balance, "no order has the charge", 0),
+    (Mutant::ReversalDropped, Checker::Ledger, "the provider has", 1),
     (Mutant::WebhookJobsDropped, Checker::Webhooks, "never received", 0),
     (Mutant::WebhookNotRetried, Checker::Webhooks, "never received", 0),
     (Mutant::DeferredErasureForgotten, Checker::Erasure, "still holds", 0),
@@ -63,6 +84,17 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 16] = [
         0,
     ),
     (Mutant::PushJobDropped, Checker::Shows, "never announced", 0),
+    (
+        Mutant::RefundAdvancedUnasked,
+        Checker::Solvency,
+        "of the operator's money",
+        0,
+    ),
+    (Mutant::HoldForgotten, Checker::Solvency, "while banned or on hold", 0),
+    (Mutant::DisputeFeeUnread, Checker::Balance, "the processor's balance", 0),
+    (Mutant::DeadlineJobDropped, Checker::Closure, "never ended", 0),
+    (Mutant::PlatformFaultDeclines, Checker::Fairness, "has a strike", 0),
+    (Mutant::AccountAssumedReady, Checker::Fairness, "could not be paid", 0),
 ];
 
 fn events(commit: &RecordCommit) -> impl Iterator<Item = Event> {
@@ -74,7 +106,38 @@ fn edit_orders(writes: &mut [RecordWrite], edit: fn(&mut Order)) {
     for write in writes.iter_mut().filter(|write| write.kind == "order") {
         let mut order: Order = crate::checkers::decode_put(write).unwrap();
         edit(&mut order);
-        write.change = Change::Put(serde_json::to_vec(&order).unwrap().into());
+        write.change = Change::Put(encode(&order).unwrap());
+    }
+}
+
+fn advance_debts(order: &mut Order) {
+    for flow in order.line_indexes().flat_map(|at| order.flows(at)).collect::<Vec<_>>() {
+        let funding = order.lines[flow.line].funding.iter_mut();
+        funding
+            .filter(|part| part.payment == flow.payment)
+            .for_each(|part| part.advance = flow.debt());
+    }
+}
+
+/// Leaves the deadlines of unpaid lots alone, which another checker watches.
+fn drop_deadline(writes: &mut [RecordWrite]) {
+    let orders = writes.iter().filter(|write| write.kind == "order");
+    let mut lines = orders
+        .filter_map(crate::checkers::decode_put)
+        .flat_map(|order: Order| order.lines);
+    if !lines.any(|line| line.state().is_unpaid()) {
+        let jobs = writes
+            .iter_mut()
+            .filter(|write| queue_and_type(&write.name).1 == "order.expire");
+        jobs.for_each(|job| job.change = Change::Delete);
+    }
+}
+
+fn drop_hold(writes: &mut [RecordWrite]) {
+    for write in writes.iter_mut().filter(|write| write.kind == "payout_standing") {
+        let mut standing: PayoutStanding = crate::checkers::decode_put(write).unwrap();
+        standing.hold = None;
+        write.change = Change::Put(encode(&standing).unwrap());
     }
 }
 
@@ -86,17 +149,13 @@ fn drop_conditions(writes: &mut [RecordWrite], kind: &str) {
 }
 
 impl Mutant {
-    pub(crate) fn needs_cards(self) -> bool {
-        matches!(self, Mutant::PageLeftOpen | Mutant::ReversalDropped)
-    }
-
     pub(crate) fn hides_conflict(self, commit: &RecordCommit) -> bool {
         self == Mutant::ConflictHidden && events(commit).any(|event| event.actor.role != Role::System)
     }
 
     /// The commits that the shard applies instead of `commit`.
     pub(crate) fn rewrite(self, mut commit: RecordCommit) -> Vec<RecordCommit> {
-        use commerce::orders::model::EventKind::{Canceled, Shipped};
+        use commerce::orders::model::EventKind::{Canceled, Paid, ReversalFailed, Shipped};
         let kinds: Vec<_> = events(&commit).map(|event| event.kind).collect();
         let writes = &mut commit.writes;
         match self {
@@ -113,13 +172,9 @@ impl Mutant {
             Mutant::PushJobDropped => writes.retain(|write| !write.name.starts_with("announcements/")),
             Mutant::RequestIdsForgotten => edit_orders(writes, |order| order.requests.clear()),
             Mutant::DeferredErasureForgotten => edit_orders(writes, |order| order.is_erasure_pending = false),
-            Mutant::ReversalDropped => edit_orders(writes, |order| {
-                let reversals = order
-                    .transfers
-                    .iter_mut()
-                    .filter(|made| made.kind == TransferKind::Reversal);
-                reversals.for_each(|reversal| (reversal.is_done, reversal.is_skipped) = (true, true));
-            }),
+            Mutant::RefundAdvancedUnasked if kinds.contains(&ReversalFailed) => edit_orders(writes, advance_debts),
+            Mutant::HoldForgotten => drop_hold(writes),
+            Mutant::DeadlineJobDropped if kinds.contains(&Paid) || kinds.contains(&Shipped) => drop_deadline(writes),
             Mutant::CommitSplit if !kinds.is_empty() => {
                 let history = RecordCommit {
                     writes: writes.extract_if(.., |write| write.kind == "order_event").collect(),

@@ -113,10 +113,13 @@ impl Node {
 
     /// Delivers a message whose sender no longer waits for it.
     fn deliver_late(&self, deliver: impl FnOnce(&Arc<World>) + Send + 'static) {
-        let world = self.world.clone();
+        let (world, restores) = (self.world.clone(), self.world.state().restores.len());
         tokio::spawn(async move {
             sleep_ms(world.random(1..=MAX_LATENESS_MS)).await;
-            deliver(&world);
+            // A restored cluster gets no message that was sent to the lost one.
+            if world.state().restores.len() == restores {
+                deliver(&world);
+            }
         });
     }
 }

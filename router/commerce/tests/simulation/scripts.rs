@@ -66,7 +66,7 @@ fn round_trips(count: usize, has_provider: bool) -> Vec<u64> {
             let started_ms = world.elapsed_ms();
             let view = send(world, user, &lots[0], Intent::Act(action), "key").await.unwrap();
             counts.push((world.elapsed_ms() - started_ms).div_ceil(2 * HOP_MS));
-            let states: Vec<_> = view.order.lines.iter().map(|line| line.state).collect();
+            let states: Vec<_> = view.order.lines.iter().map(|line| line.state()).collect();
             assert_eq!(states, vec![state; count]);
             sleep_ms(10_000).await;
         }
@@ -222,7 +222,7 @@ fn after_a_restore_each_lot_has_one_live_order_for_its_current_winner() {
             let lines = orders.iter().flat_map(|order| &order.lines);
             let lines = lines.filter(|line| line.auction == lot);
             let mut offers: Vec<_> = lines
-                .map(|line| (line.offer, line.buyer.as_str(), line.state))
+                .map(|line| (line.offer, line.buyer.as_str(), line.state()))
                 .collect();
             offers.sort_unstable();
             let expected = match (shard_of(&lot) == shard, shard_of(&id(SELLER)) == shard) {

@@ -1,12 +1,11 @@
 //! Unreliable outside services: a payment provider with its own books, two webhook endpoints, and Web Push.
 
-use crate::{cards::Intent, checkers::decode, mutants::Mutant, node::Node, world::sleep_ms};
+use crate::{checkers::decode, mutants::Mutant, node::Node, world::sleep_ms};
 use async_trait::async_trait;
 use auction::{Id, Money};
 use commerce::{
     ports::{
         CardProcessor, DeliveryResult, Endpoint, Notification, Notifier, Payments, WebhookSender,
-        cards::Chargeback,
         payments::{AuthorizeRequest, PaymentError, TransferRequest},
     },
     shows::Show,
@@ -29,16 +28,10 @@ pub(crate) struct Hold {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProviderBooks {
     pub(crate) holds: BTreeMap<String, Hold>,
-    /// The card processor's prepared charges. One that has succeeded has a hold of the same name.
-    pub(crate) intents: BTreeMap<String, Intent>,
     /// The arguments that each idempotency key came with.
     keys: BTreeMap<String, String>,
     /// The keys that came again with other arguments.
     pub(crate) reused_keys: Vec<String>,
-    /// How many pages of its intents the card processor has listed.
-    pub(crate) list_calls: u64,
-    /// The card processor fails every call.
-    pub(crate) is_down: bool,
 }
 
 pub(crate) fn hold_id(key: &str) -> String {
@@ -79,27 +72,28 @@ impl Node {
         (!self.world.fault("lost service response", 8)).then_some(response)
     }
 
-    /// Makes a transfer once per key. The card processor refuses a new refund of a charge that a bank holds.
-    async fn transfer(
-        &self,
-        request: &TransferRequest<'_>,
-        is_refund: bool,
-        book: impl FnOnce(&mut Hold),
-    ) -> ProviderResult {
+    /// Makes a transfer once per key, at the provider that is no card processor.
+    async fn transfer(&self, request: &TransferRequest<'_>, book: impl FnOnce(&mut Hold)) -> ProviderResult<String> {
         let forgets_keys = self.world.config.mutant == Some(Mutant::ProviderIgnoresKeys);
         let transfer = || {
             let books = &mut self.world.state().provider;
-            let chargeback = books.intents.get(request.hold).and_then(|intent| intent.chargeback);
-            let is_with_bank = matches!(chargeback, Some(Chargeback::Open | Chargeback::Lost));
-            if is_refund && is_with_bank && !books.keys.contains_key(request.key) {
-                return Err(PaymentError::Declined);
-            }
             if books.is_new(request.key, format!("{request:?}")) || forgets_keys {
                 book(books.holds.entry(request.hold.into()).or_default());
             }
-            Ok(())
+            String::new()
         };
-        self.call_service(transfer).await.ok_or(PaymentError::Unavailable)?
+        self.call_service(transfer).await.ok_or(PaymentError::Unavailable)
+    }
+
+    /// A card processor compares only the amount of a refund or a reversal that it finds under its key.
+    fn note_key(&self, request: &TransferRequest<'_>) {
+        let arguments = format!(
+            "{} {} {}",
+            request.hold,
+            request.line,
+            request.amount - request.commission
+        );
+        self.world.state().provider.is_new(request.key, arguments);
     }
 }
 
@@ -130,31 +124,39 @@ impl Payments for Node {
         self.call_service(authorize).await.ok_or(PaymentError::Unavailable)?
     }
 
-    async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult {
-        assert_eq!(
-            request.destination.is_empty(),
-            !self.world.config.has_cards,
-            "{request:?}"
-        );
+    async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        if self.world.config.has_cards {
+            return self.call_processor(|processor| processor.pay_out(request)).await?;
+        }
+        assert_eq!(request.destination, "");
         let book = |hold: &mut Hold| {
             hold.paid_out += request.amount;
             hold.commission += request.commission;
         };
-        self.transfer(request, false, book).await
+        self.transfer(request, book).await
     }
 
-    async fn reverse_payout(&self, request: &TransferRequest<'_>) -> ProviderResult {
+    async fn reverse_payout(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        if self.world.config.has_cards {
+            self.note_key(request);
+            return self.call_processor(|processor| processor.reverse(request)).await?;
+        } else if self.world.config.mutant == Some(Mutant::ReversalDropped) {
+            return Ok(String::new());
+        }
         // Only a mutant can take back more than was paid out.
         let book = |hold: &mut Hold| {
             hold.paid_out = hold.paid_out.wrapping_sub(request.amount);
             hold.commission = hold.commission.wrapping_sub(request.commission);
         };
-        self.transfer(request, false, book).await
+        self.transfer(request, book).await
     }
 
-    async fn refund(&self, request: &TransferRequest<'_>) -> ProviderResult {
-        self.transfer(request, true, |hold| hold.refunded += request.amount)
-            .await
+    async fn refund(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        if self.world.config.has_cards {
+            self.note_key(request);
+            return self.call_processor(|processor| processor.refund(request)).await?;
+        }
+        self.transfer(request, |hold| hold.refunded += request.amount).await
     }
 
     async fn capture(&self, _: &str) -> ProviderResult {

@@ -3,6 +3,7 @@
 use crate::{
     clients::{self, CLAIM},
     market::{Progress, shipping_settings},
+    money::operator,
     world::{Config, NODES, SHARDS, World, id, simulate, sleep_ms},
 };
 use auction::Id;
@@ -41,6 +42,7 @@ pub(crate) fn run(config: Config) -> Arc<World> {
             clients::close_disputes(world).await;
         }
         sleep_ms(SETTLE_MS).await;
+        operator::wind_down(world).await;
     })
 }
 

@@ -3,6 +3,9 @@
 //! A shard is one copy of the real state machines, so it is linearizable by construction. That stands in for Raft.
 
 use crate::{
+    cards::processor::Processor,
+    checkers::Checker,
+    money::Decisions,
     mutants::Mutant,
     node::Node,
     services::{Delivery, ProviderBooks},
@@ -68,10 +71,15 @@ pub(crate) struct Config {
     pub(crate) has_cards: bool,
     /// The cluster starts at version 5.
     pub(crate) upgrades: bool,
+    /// The version of a cluster that does not start at 5.
+    pub(crate) version: u32,
     /// The one-way latency between two nodes.
     pub(crate) hop_ms: RangeInclusive<u64>,
     pub(crate) payment_period_ms: u64,
     pub(crate) payout_delay_ms: u64,
+    pub(crate) new_seller_delay_ms: u64,
+    pub(crate) ship_within_ms: u64,
+    pub(crate) complete_after_ms: u64,
     pub(crate) mutant: Option<Mutant>,
 }
 
@@ -83,9 +91,14 @@ impl Config {
             has_provider: seed & 1 == 1,
             has_cards: false,
             upgrades: seed & 2 == 2,
+            version: commerce_types::BALANCES_VERSION,
             hop_ms: 2..=40,
             payment_period_ms: 45_000,
             payout_delay_ms: 15_000,
+            new_seller_delay_ms: 3_000,
+            ship_within_ms: 30_000,
+            // Some lots are still paid or shipped when the workload first checks the ledger.
+            complete_after_ms: 5 * 3_600_000,
             mutant: None,
         }
     }
@@ -106,6 +119,9 @@ impl Config {
             hop_ms: hop_ms..=hop_ms,
             payment_period_ms: 3_600_000,
             payout_delay_ms: 0,
+            new_seller_delay_ms: 0,
+            ship_within_ms: Options::default().ship_within_ms,
+            complete_after_ms: Options::default().complete_after_ms,
             ..Config::of_seed(0)
         }
     }
@@ -184,6 +200,15 @@ pub(crate) struct State {
     pub(crate) shards: Vec<Shard>,
     pub(crate) nodes: Vec<NodeSlot>,
     pub(crate) provider: ProviderBooks,
+    pub(crate) processor: Processor,
+    pub(crate) has_cards: bool,
+    pub(crate) decisions: Decisions,
+    /// The length of `log` and the time at each restore.
+    pub(crate) restores: Vec<(usize, u64)>,
+    /// The operator has had every chance to close the orders.
+    pub(crate) is_wound_down: bool,
+    /// What checkers and reconciliation have found during the run.
+    pub(crate) findings: Vec<(Checker, String)>,
     pub(crate) deliveries: Vec<Delivery>,
     pub(crate) log: Vec<Applied>,
     pub(crate) requests: Vec<Request>,
@@ -216,6 +241,10 @@ impl State {
     pub(crate) fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Record> {
         let shards = self.shards.iter();
         shards.flat_map(move |shard| shard.replica.records.of_kind(kind))
+    }
+
+    pub(crate) fn orders(&self) -> Vec<model::Order> {
+        self.of_kind("order").map(crate::checkers::decode).collect()
     }
 
     pub(crate) fn wake_runner(&self, node: usize) {
@@ -274,7 +303,7 @@ impl World {
             version: if config.upgrades {
                 OUTBOX_VERSION - 1
             } else {
-                commerce_types::BALANCES_VERSION
+                config.version
             },
             incarnation: 0,
             job_changes: watch::Sender::new(0),
@@ -288,6 +317,12 @@ impl World {
             shards: (0..SHARDS).map(shard).collect(),
             nodes: (0..NODES).map(node).collect(),
             provider: ProviderBooks::default(),
+            processor: Processor::default(),
+            has_cards: config.has_cards,
+            decisions: Decisions::default(),
+            restores: Vec::new(),
+            is_wound_down: false,
+            findings: Vec::new(),
             deliveries: Vec::new(),
             log: Vec::new(),
             requests: Vec::new(),
@@ -368,6 +403,9 @@ impl World {
         let options = Options {
             payment_period_ms: self.config.payment_period_ms,
             payout_delay_ms: self.config.payout_delay_ms,
+            new_seller_delay_ms: self.config.new_seller_delay_ms,
+            ship_within_ms: self.config.ship_within_ms,
+            complete_after_ms: self.config.complete_after_ms,
             commission_bps: COMMISSION_BPS,
             webhook_retry_ms: 50,
             ..Options::default()
@@ -401,6 +439,22 @@ impl World {
         })
     }
 
+    /// Repeats a request on any node until it succeeds or is refused.
+    pub(crate) async fn until_answered<T: Send + 'static, F>(
+        &self,
+        task: impl Fn(Arc<Commerce>) -> F,
+    ) -> commerce::Result<T>
+    where
+        F: Future<Output = commerce::Result<T>> + Send + 'static,
+    {
+        loop {
+            match self.join(self.spawn_on(self.any_node(), None, &task)).await.flatten() {
+                Err(error) if error.is_transient() => sleep_ms(1_000).await,
+                result => return result,
+            }
+        }
+    }
+
     /// Elects another leader. The old one keeps serving reads and running jobs from its replica for `stale_ms`.
     pub(crate) async fn depose(&self, shard: usize, stale_ms: u64) {
         let step = self.random(1..=NODES as u64 - 1) as usize;
@@ -422,7 +476,9 @@ impl World {
         outbox::after_recovery(&mut backup.records, shard as u32 + 1);
         outbox::record_restore(&mut backup.records, &backup.auctions, shard as u32 + 1, self.now_ms());
         let mut state = self.state();
-        state.shards[shard].replica = backup;
+        (state.shards[shard].replica, state.shards[shard].deposed) = (backup, None);
+        let position = state.log.len();
+        state.restores.push((position, self.now_ms()));
         state.wake_runner(state.shards[shard].leader);
     }
 

@@ -58,6 +58,9 @@ pub enum Error {
     /// A stored record of this kind cannot be decoded.
     #[error("a {0} record cannot be decoded")]
     Corrupt(String),
+    /// The change would not conserve money, which is a bug. Nothing was committed.
+    #[error("the change was refused, because it would not conserve money ({0}); report this as a bug")]
+    Unbalanced(String),
     /// A write got no response in time. It may still take effect.
     #[error("the request timed out")]
     Timeout,

@@ -66,10 +66,11 @@ pub(crate) enum FulfillmentAction {
         #[schema(max_items = 100)]
         lots: Option<Vec<String>>,
     },
-    /// The order has arrived. A held payment is paid out: at once if the buyer or an operator confirms, and otherwise
-    /// after a waiting period.
+    /// The order has arrived. A held payment is paid out: at once if an operator confirms, or the buyer of an
+    /// established seller, and otherwise after a waiting period.
     ConfirmDelivery {},
-    /// Cancels this lot. If it is paid, a refund is due, which the payment provider makes by itself.
+    /// Cancels this lot. If it is paid, a refund is due, which the payment provider makes by itself. A buyer can
+    /// cancel a paid lot only after its `ship_by_ms`.
     Cancel {},
     /// The buyer or an operator corrects the address of a paid parcel that has not shipped.
     CorrectAddress { address: Box<ShippingAddress> },
@@ -81,8 +82,14 @@ pub(crate) enum FulfillmentAction {
         /// In minor units. It must be below what earlier refunds have left.
         amount: u64,
     },
-    /// The seller has returned a direct payment.
+    /// The seller has returned a direct payment, or an operator has made a refund that the provider cannot.
     ConfirmRefund {},
+    /// An operator pays for a refund that could not be recovered from the seller, who then owes that money.
+    AdvanceRefund {},
+    /// An operator has paid the seller in another way, because the provider cannot.
+    ConfirmPayout {},
+    /// An operator has the provider called again for this lot's refused and failed transfers.
+    RetryTransfers {},
     /// Asks an operator to decide.
     OpenDispute {},
     /// An operator decides a dispute, or the buyer withdraws it.
@@ -122,6 +129,9 @@ impl FulfillmentAction {
             Self::Refund {} => Action::RefundInFull,
             Self::RefundPart { amount } => Action::RefundPart { amount },
             Self::ConfirmRefund {} => Action::ConfirmRefund,
+            Self::AdvanceRefund {} => Action::AdvanceRefund,
+            Self::ConfirmPayout {} => Action::ConfirmPayout,
+            Self::RetryTransfers {} => Action::RetryTransfers,
             Self::OpenDispute {} => Action::OpenDispute,
             Self::ResolveDispute { refund } => Action::ResolveDispute { refund },
         })

@@ -62,9 +62,9 @@ pub(crate) async fn quote(
     Ok(axum::Json(Quote {
         currency: view.order.currency.as_str().into(),
         lots: quote.lines.into_iter().map(quoted_lot).collect(),
-        subtotal: quote.subtotal,
-        shipping_fee: quote.shipping_fee,
-        total: quote.subtotal + quote.shipping_fee,
+        subtotal: quote.subtotal.get(),
+        shipping_fee: quote.shipping_fee.get(),
+        total: (quote.subtotal + quote.shipping_fee).get(),
         address: quote.address.map(Into::into),
         address_locked: quote.is_address_locked,
         payment_mode: state.payment_mode(),

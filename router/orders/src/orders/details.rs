@@ -90,7 +90,7 @@ pub(crate) async fn history(
         event: event.kind,
         by: event.actor.role,
         lots: lots(&event.lines),
-        amount: event.amount,
+        amount: event.amount.get(),
         at_ms: event.at_ms,
     });
     Ok(axum::Json(OrderHistory { items: items.collect() }))

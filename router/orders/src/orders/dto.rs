@@ -4,7 +4,7 @@ use auction::{AuctionId, Id};
 use commerce::{
     orders::{
         OrderRef,
-        model::{ActionName, CancelReason, LineState, Role},
+        model::{ActionName, CancelReason, LineState, Role, TransferKind},
     },
     ports::cards::{Chargeback, DeclineReason},
 };
@@ -66,7 +66,7 @@ mirror_enum! {
 
 mirror_enum! {
     /// Who or what ended a sale. `superseded`: the auction closed differently after a restore.
-    OrderCancelReason from CancelReason { Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded, Chargeback }
+    OrderCancelReason from CancelReason { Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded, Chargeback, NotShipped }
 }
 
 mirror_enum! {
@@ -100,7 +100,7 @@ pub(crate) struct OrderCharge {
     pub(super) reason: Option<ChargeFailure>,
 }
 
-/// The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: the order is disputed.
+/// The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: see `hold`.
 #[derive(Clone, Copy, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum PayoutStatus {
@@ -116,11 +116,86 @@ pub(crate) enum PayoutStatus {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OrderPayout {
     pub(super) status: PayoutStatus,
-    /// The total, less partial refunds and the commission.
+    /// The total, less partial refunds, the commission and the processing fee.
     pub(super) amount: u64,
+    /// The part of `amount` that has repaid the seller's debt instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) debt_repaid: Option<u64>,
+    /// Why it is held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) hold: Option<PayoutHold>,
     /// When a scheduled payout is made.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) due_ms: Option<u64>,
+}
+
+/// Why a payout is held. `unconfirmed`: the seller has settled a lot without shipping it, and the buyer or an operator
+/// must confirm the delivery. `refused`: the provider has refused it. Later releases may add values.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PayoutHold {
+    Dispute,
+    Banned,
+    Staff,
+    Unconfirmed,
+    Refused,
+}
+
+/// Why an unpaid order should not be paid now. `seller_account`: the seller cannot receive payouts yet, and the buyer
+/// is not charged until they can. `earlier_charge`: the buyer paid for this lot before a restore.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PaymentHold {
+    SellerAccount,
+    EarlierCharge,
+}
+
+/// One movement of the money that the payment provider holds for a lot.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderTransfer {
+    /// `payout`, `refund`, `reversal` (of a payout), `repayment` (of the seller's debt) or `void`.
+    #[schema(value_type = String)]
+    pub(super) kind: TransferKind,
+    /// `pending`, `needs_funds` (a refund that waits for the seller's money), `refused` (it is retried), `failed` (only
+    /// an operator retries it), `done`, `by_hand`, `skipped` or `replaced`. Later releases may add values.
+    pub(super) status: &'static str,
+    /// What the seller or the buyer gains or loses.
+    pub(super) amount: u64,
+    /// The provider's id of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reference: Option<String>,
+    /// The provider's reason for its last refusal. Only for operators.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reason: Option<String>,
+}
+
+/// The details of an order's deadlines and money that need cluster version 7.
+#[derive(Default, Serialize, ToSchema)]
+pub(crate) struct OrderProgress {
+    /// For a paid lot: when the buyer may cancel it, unless it has shipped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ship_by_ms: Option<u64>,
+    /// For a shipped lot: when it counts as delivered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) completes_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payment_hold: Option<PaymentHold>,
+    /// Who received the payment: `seller`, `provider` or `operator`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) held_by: Option<&'static str>,
+    /// The seller's fee for the payment. For the seller and operators.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) processing_fee: Option<u64>,
+    /// The part of the parcel's base fee that nobody has paid, because the lot that carried it was cancelled unpaid.
+    /// For the seller and operators.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) unpaid_shipping: Option<u64>,
+    /// `true` if the open `chargeback` is only an inquiry, which a refund settles.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) is_inquiry: Option<bool>,
+    /// Oldest first. A buyer sees only the refunds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) transfers: Option<Vec<OrderTransfer>>,
 }
 
 /// The caller's relation to an order.
@@ -183,6 +258,9 @@ pub(crate) enum AvailableAction {
     OpenDispute,
     ResolveDispute,
     Offer,
+    AdvanceRefund,
+    ConfirmPayout,
+    RetryTransfers,
 }
 
 /// The actions of release 0.2.0, under their names in the model and in both lists.
@@ -200,14 +278,17 @@ pub(super) const FIRST_ACTIONS: [(ActionName, OrderActionName, AvailableAction);
     ]
 };
 
-/// The actions that need cluster version 6.
-pub(super) const LATER_ACTIONS: [(ActionName, AvailableAction); 6] = [
+/// The actions that need cluster version 6 or 7.
+pub(super) const LATER_ACTIONS: [(ActionName, AvailableAction); 9] = [
     (ActionName::RefundInFull, AvailableAction::Refund),
     (ActionName::RefundPart, AvailableAction::RefundPart),
     (ActionName::CorrectAddress, AvailableAction::CorrectAddress),
     (ActionName::ConfirmRefund, AvailableAction::ConfirmRefund),
     (ActionName::OpenDispute, AvailableAction::OpenDispute),
     (ActionName::ResolveDispute, AvailableAction::ResolveDispute),
+    (ActionName::AdvanceRefund, AvailableAction::AdvanceRefund),
+    (ActionName::ConfirmPayout, AvailableAction::ConfirmPayout),
+    (ActionName::RetryTransfers, AvailableAction::RetryTransfers),
 ];
 
 /// Selects one offer of a lot.
@@ -296,6 +377,8 @@ pub struct OrderDetails {
     pub(super) shipped_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) delivered_ms: Option<u64>,
+    #[serde(flatten)]
+    pub(super) progress: OrderProgress,
 }
 
 impl OrderDetails {

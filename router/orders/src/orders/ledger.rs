@@ -9,6 +9,7 @@ use commerce::orders::{
         EventKind,
         ledger::{Account, Balances},
     },
+    records::SellerEntryKind,
 };
 use router_auth::AuthUser;
 use router_core::http::{
@@ -37,17 +38,20 @@ pub(crate) struct LedgerQuery {
 /// An amount in one account, in minor units. Debits are positive and credits negative.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LedgerPosting {
-    /// `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds` or
-    /// `refunds_owed`. Later releases may add values.
+    /// `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds`,
+    /// `refunds_owed`, `debt`, `chargebacks`, `fees` or `adjustments`. Operators and auditors also see
+    /// `provider_balance`, `provider_fees` and `provider_funds`. Later releases may add values.
     #[schema(value_type = String)]
     account: Account,
     #[schema(value_type = i64)]
     amount: i128,
 }
 
-fn postings(balances: &Balances) -> Vec<LedgerPosting> {
+/// The operator's accounts sum to zero, so the others still do without them.
+fn postings(balances: &Balances, is_staff: bool) -> Vec<LedgerPosting> {
     let posting = |(account, amount)| LedgerPosting { account, amount };
-    balances.iter().map(posting).collect()
+    let visible = balances.iter().filter(|(account, _)| is_staff || !account.is_operators());
+    visible.map(posting).collect()
 }
 
 /// A seller's balances in one currency.
@@ -71,13 +75,24 @@ pub(crate) struct LedgerEntry {
     at_ms: u64,
     /// They sum to zero.
     postings: Vec<LedgerPosting>,
+    /// The provider's ids of the charge, and of its refunds, payouts, reversals and disputes that changed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    references: Vec<String>,
+    /// For an entry without an order: `adjustment`, `commission_paid`, `debt_paid` or `credit_payout`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    kind: Option<SellerEntryKind>,
+    /// The reason that the staff gave.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
 }
 
 /// The current balances and a page of entries, as of one moment.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LedgerPage {
     balances: Vec<LedgerBalance>,
-    /// Newest first.
+    /// Newest first. A page may have fewer than `limit` although more follow.
     items: Vec<LedgerEntry>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
@@ -105,18 +120,21 @@ pub(crate) async fn get(
     let next = page.entries.get(limit - 1).map(|(cursor, _)| cursor.clone());
     let balances = page.balances.into_iter().map(|(currency, balances)| LedgerBalance {
         currency,
-        accounts: postings(&balances),
+        accounts: postings(&balances, user.can_audit()),
     });
     let items = page.entries.into_iter().map(|(_, entry)| LedgerEntry {
         event: entry.cause,
         lots: entry.lots.iter().map(String::from).collect(),
         currency: entry.currency.as_str().into(),
         at_ms: entry.at_ms,
-        postings: postings(&entry.postings),
+        postings: postings(&entry.postings, user.can_audit()),
+        references: entry.references,
+        kind: entry.seller_entry.as_ref().map(|own| own.kind),
+        reason: entry.seller_entry.map(|own| own.reason).filter(|text| !text.is_empty()),
     });
     Ok(axum::Json(LedgerPage {
         balances: balances.collect(),
-        items: items.collect(),
+        items: items.filter(|item| !item.postings.is_empty()).collect(),
         next,
     }))
 }

@@ -20,12 +20,13 @@ pub(crate) mod handlers;
 pub(crate) mod ledger;
 pub mod legacy;
 pub(crate) mod lists;
-pub(crate) mod offers;
+pub(crate) mod money;
+mod offers;
 pub(crate) mod parcels;
 pub mod privacy;
 mod render;
 pub mod settings;
-mod spreadsheet;
+pub mod spreadsheet;
 pub(crate) mod staff;
 
 use auction::{AuctionId, Rights};

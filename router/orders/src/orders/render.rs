@@ -4,13 +4,14 @@ use super::{
     OrdersState,
     dto::{
         AvailableAction, ChargeStatus, FIRST_ACTIONS, LATER_ACTIONS, OrderActionName, OrderCharge, OrderDetails,
-        OrderLot, OrderPage, OrderParty, OrderPayout, OrderRole, PaymentMode, PayoutStatus,
+        OrderLot, OrderPage, OrderParty, OrderRole, PaymentMode,
     },
+    money,
 };
 use auction::Id;
 use commerce::orders::{
     OrderView, first_api_status,
-    model::{self, ActionName, Line, LineState, Order, Payment, PaymentMethod, PaymentStatus, Role},
+    model::{self, ActionName, Line, LineIndex, LineState, Order, Payment, PaymentStatus, Role},
     order_number,
 };
 use marketplace::order::OrderStatus as Stage;
@@ -27,29 +28,29 @@ pub(super) fn lot(line: &Line) -> OrderLot {
     OrderLot {
         auction: String::from(&line.auction),
         title: line.title.clone(),
-        amount: line.price,
-        shipping_fee: line.shipping_fee,
+        amount: line.price.get(),
+        shipping_fee: line.shipping_fee.get(),
         status: first_api_status(line).into(),
     }
 }
 
 /// A line's own payment, or else the buyer's last failed attempt, whose note the seller may still be looking for.
-pub(super) fn last_payment(order: &Order, at: usize) -> Option<&Payment> {
+pub(super) fn last_payment(order: &Order, at: LineIndex) -> Option<&Payment> {
     let failed = order
         .payments
         .last()
-        .filter(|payment| payment.status == PaymentStatus::Failed);
+        .filter(|payment| payment.status() == PaymentStatus::Failed);
     order
         .payment_of(at)
         .or(failed.filter(|_| order.lines[at].parcel.is_some()))
 }
 
 fn charge(view: &OrderView) -> Option<OrderCharge> {
-    let line = Some(&view.order.lines[view.line]).filter(|line| line.state.is_unpaid())?;
+    let line = Some(&view.order.lines[view.line]).filter(|line| line.state().is_unpaid())?;
     let pending = view
         .order
         .payment_of(view.line)
-        .and_then(|payment| payment.charge.as_ref());
+        .and_then(|payment| payment.charge());
     let url = pending.and_then(|charge| charge.prepared.as_ref()?.url.clone());
     let status = match (pending, &url) {
         (Some(_), Some(_)) => ChargeStatus::PageOpen,
@@ -63,38 +64,13 @@ fn charge(view: &OrderView) -> Option<OrderCharge> {
     })
 }
 
-fn payout(order: &Order, at: usize, now_ms: u64) -> Option<OrderPayout> {
-    let line = Some(&order.lines[at]).filter(|line| line.undisputed_state().is_paid())?;
-    order
-        .payment_of(at)
-        .filter(|payment| payment.method == PaymentMethod::Provider)?;
-    let status = match line.payout_due_ms {
-        _ if line.is_paid_out => PayoutStatus::Paid,
-        _ if order.is_payout_held(at) => PayoutStatus::Held,
-        _ if line.state != LineState::Delivered => PayoutStatus::AwaitingDelivery,
-        Some(due_ms) if due_ms > now_ms => PayoutStatus::Scheduled,
-        // Only a missing account leaves a due payout unrequested, except in the moment before its job runs.
-        Some(_) => PayoutStatus::NeedsAccount,
-        None => PayoutStatus::Processing,
-    };
-    let held = line
-        .funding
-        .iter()
-        .filter(|part| order.payments[part.payment].method == PaymentMethod::Provider);
-    Some(OrderPayout {
-        status,
-        amount: held.map(model::Funding::remainder).sum::<u64>() - line.commission(),
-        due_ms: line.payout_due_ms.filter(|due_ms| *due_ms > now_ms),
-    })
-}
-
 /// Whether the buyer reported the line's pending payment through the first order API.
-fn is_pay_step(order: &Order, at: usize) -> bool {
-    order.lines[at].state == LineState::PaymentReported
+fn is_pay_step(order: &Order, at: LineIndex) -> bool {
+    order.lines[at].state() == LineState::PaymentReported
         && order.payment_of(at).is_some_and(|payment| payment.is_pay_step)
 }
 
-fn stage(order: &Order, at: usize) -> Stage {
+fn stage(order: &Order, at: LineIndex) -> Stage {
     match first_api_status(&order.lines[at]) {
         LineState::Delivered => Stage::Settled,
         LineState::Canceled => Stage::Lapsed,
@@ -115,24 +91,24 @@ pub(super) fn first_api_order(view: &OrderView) -> api::Order {
         auction: (&line.auction).into(),
         seller: (&order.seller).into(),
         to: (&line.buyer).into(),
-        amount: line.price,
+        amount: line.price.get(),
         currency: order.currency.as_str().into(),
         stage: stage.as_str().into(),
         offer: line.offer,
-        due_ms: line.due_ms.filter(|_| stage == Stage::AwaitingPayment),
+        due_ms: line.deadline.due_ms().filter(|_| stage == Stage::AwaitingPayment),
         next: (view.actor.role != Role::Buyer).then_some(runners_up as u64),
     }
 }
 
 /// An order in the first API's list.
-pub(super) fn sale_record(order: &Order, at: usize) -> SaleRecord {
+pub(super) fn sale_record(order: &Order, at: LineIndex) -> SaleRecord {
     let line = &order.lines[at];
     SaleRecord {
         auction: (&line.auction).into(),
         title: line.title.clone(),
         seller: (&order.seller).into(),
         to: (&line.buyer).into(),
-        amount: line.price,
+        amount: line.price.get(),
         currency: order.currency.as_str().into(),
         stage: stage(order, at).as_str().into(),
         offer: line.offer,
@@ -163,7 +139,7 @@ impl OrdersState {
         }
     }
 
-    pub(super) async fn details(&self, order: &Order, at: usize, role: OrderRole) -> OrderDetails {
+    pub(super) async fn details(&self, order: &Order, at: LineIndex, role: OrderRole) -> OrderDetails {
         let (line, parcel, payment) = (&order.lines[at], order.parcel_of(at), order.payment_of(at));
         let status = first_api_status(line);
         let (seller, buyer) = tokio::join!(
@@ -178,21 +154,22 @@ impl OrdersState {
             title: line.title.clone(),
             created_ms: line.created_ms,
             status: status.into(),
-            state: line.state.into(),
-            cancel_reason: line.cancel_reason.map(Into::into),
+            state: line.state().into(),
+            cancel_reason: line.cancel_reason().map(Into::into),
             role,
             seller,
             buyer,
             currency: order.currency.as_str().into(),
-            amount: line.price,
-            shipping_fee: line.shipping_fee,
-            total: line.total(),
-            commission: line.commission(),
-            refunded: line.refunded(),
+            amount: line.price.get(),
+            shipping_fee: line.shipping_fee.get(),
+            total: line.total().get(),
+            commission: line.commission().get(),
+            refunded: line.refunded().get(),
             chargeback: payment.and_then(|payment| payment.chargeback).map(Into::into),
-            payout: payout(order, at, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
+            progress: money::progress(order, at, role),
+            payout: money::payout(order, at, None, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
             offer: line.offer,
-            due_ms: line.due_ms.filter(|_| is_due),
+            due_ms: line.deadline.due_ms().filter(|_| is_due),
             combined: order.combined_with(at).into_iter().map(String::from).collect(),
             address: address.filter(|_| status != LineState::Canceled).map(Into::into),
             payment_note: last_payment(order, at).and_then(|payment| non_empty(&payment.note)),
@@ -207,21 +184,23 @@ impl OrdersState {
 
     pub(super) async fn page(&self, view: &OrderView) -> OrderPage {
         let (order, at, line) = (&view.order, view.line, &view.order.lines[view.line]);
-        let is_due = matches!(line.state, LineState::AwaitingPayment | LineState::PaymentReported);
+        let is_due = matches!(line.state(), LineState::AwaitingPayment | LineState::PaymentReported);
         let payment_mode = self.payment_mode();
         let mut others = order.parcel_lines(at, |other| !other.undisputed_state().is_ended());
         others.retain(|other| *other != at);
         others.sort_by_key(|other| &order.lines[*other].auction);
         let (actions, available_actions) = actions(view, self.commerce.now_ms());
+        let mut details = self.details(order, at, view.actor.role.into()).await;
+        details.payout = details.payout.and(money::payout(order, at, view.payout_block, self.commerce.now_ms()));
         OrderPage {
-            details: self.details(order, at, view.actor.role.into()).await,
+            details,
             payment_mode,
             payment_instructions: non_empty(&view.payment_instructions)
                 .filter(|_| is_due && payment_mode == PaymentMode::Direct),
             charge: charge(view),
             seller_active: view.is_seller_active,
             lots: [at].into_iter().chain(others).map(|at| lot(&order.lines[at])).collect(),
-            amount_due: order.amount_due(at),
+            amount_due: order.amount_due(at).get(),
             actions,
             available_actions,
         }
@@ -235,12 +214,13 @@ fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<Availabl
         names.retain(|name| !matches!(name, ActionName::Checkout | ActionName::Pay | ActionName::ReportPayment));
     }
     // Before the delivery, `cancel` does the same.
-    names.retain(|name| *name != ActionName::RefundInFull || line.state == LineState::Delivered);
+    names.retain(|name| *name != ActionName::RefundInFull || line.state() == LineState::Delivered);
     let is_overdue = line.is_overdue(now_ms);
     // A program may take every listed action, so the old list must not gain one that ends a sale early.
     let is_new_here = |name: ActionName| match name {
-        ActionName::Cancel => !is_buyer && line.state.is_unpaid() && !is_overdue,
-        ActionName::ConfirmDelivery => line.state == LineState::Delivered,
+        ActionName::Cancel if is_buyer => line.state().is_paid(),
+        ActionName::Cancel => line.state().is_unpaid() && !is_overdue,
+        ActionName::ConfirmDelivery => line.state() == LineState::Delivered,
         ActionName::RejectPayment => is_pay_step(&view.order, view.line),
         _ => false,
     };
@@ -249,7 +229,7 @@ fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<Availabl
     let mut available: Vec<_> = first.clone().map(|row| row.2).chain(later.map(|row| row.1)).collect();
     let is_latest = view.sale.offers.last().is_some_and(|offer| offer.number == line.offer);
     let can_offer = is_latest && view.is_seller_active && !view.sale.runners_up.is_empty();
-    if !is_buyer && can_offer && (line.state.is_ended() || is_overdue) {
+    if !is_buyer && can_offer && (line.state().is_ended() || is_overdue) {
         available.push(AvailableAction::Offer);
     }
     (

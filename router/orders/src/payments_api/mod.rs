@@ -20,6 +20,7 @@ use router_core::{
     http::{problem::Problem, text::invalid},
     util::ids::is_registered,
 };
+use router_services::audit::AuditLog;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -27,6 +28,7 @@ use utoipa::ToSchema;
 /// State of the payment endpoints.
 pub struct PaymentsState {
     pub limits: Arc<RateLimits>,
+    pub audit: AuditLog,
     pub commerce: Arc<Commerce>,
 }
 

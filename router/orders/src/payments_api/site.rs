@@ -2,6 +2,7 @@
 
 use super::PaymentsState;
 use axum::extract::State;
+use commerce::ports::CardProcessor;
 use router_core::http::problem::Problem;
 use serde::Serialize;
 use std::sync::Arc;
@@ -26,6 +27,12 @@ pub(crate) struct PaymentSettings {
     simulated: bool,
     /// The operator's share of each price, in hundredths of a percent.
     commission_bps: u32,
+    /// The currencies that lots may use, if the card processor limits them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    currencies: Option<Vec<String>>,
+    /// The countries in which sellers can have a payout account, as ISO 3166-1 alpha-2 codes, if they are known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payout_countries: Option<Vec<String>>,
 }
 
 /// Get how this site takes payments.
@@ -38,10 +45,15 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> Result<axum:
         None => (PaymentProviderName::Fake, true),
     };
     let commission_bps = commerce::site::commission_bps(cx, u64::MAX).await?;
+    let limits = payments.cards().map(CardProcessor::limits).unwrap_or_default();
+    let currencies = limits.currencies.iter().map(|currency| currency.as_str().to_owned());
+    let unless_empty = |list: Vec<String>| Some(list).filter(|list| !list.is_empty());
     Ok(axum::Json(PaymentSettings {
         provider,
         takes_cards: payments.cards().is_some() && cx.has_outbox(),
         simulated,
         commission_bps,
+        currencies: unless_empty(currencies.collect()),
+        payout_countries: unless_empty(limits.payout_countries),
     }))
 }

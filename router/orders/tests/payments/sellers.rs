@@ -1,9 +1,43 @@
 //! Payout accounts.
 
-use super::site::{CardSite, MINUTE_MS, SITE_URL};
-use fake_stripe::Card;
+use super::site::{CardSite, DAY_MS, MINUTE_MS, SITE_URL, with_rights};
+use auction::Rights;
+use fake_stripe::{AccountSettings, AccountsApi, Action, Card};
 use reqwest::Method;
-use serde_json::json;
+use router_testkit::{
+    harness::{TestUser, item},
+    staff::audit_log,
+};
+use serde_json::{Value, json};
+
+const ONBOARDING: &str = "me/payout-account/onboarding";
+const DASHBOARD: &str = "me/payout-account/dashboard";
+
+fn account_id(site: &CardSite) -> String {
+    site.stored("payout_account")[0]["id"].as_str().unwrap().into()
+}
+
+/// Stripe withdraws the capabilities of the seller's account, and its webhook stays queued.
+fn restrict(site: &CardSite) {
+    let account = account_id(site);
+    site.stripe.perform(Action::Restrict { account }).unwrap();
+}
+
+/// A site with a paid order, whose seller is ready.
+async fn with_sale() -> (CardSite, TestUser) {
+    let site = CardSite::new().await;
+    site.onboard_seller().await;
+    let ann = site.buyer("ann", Card::Success).await;
+    site.sell("jar", &ann).await;
+    (site, ann)
+}
+
+/// Delivers the order, and lets the delay for new sellers pass.
+async fn make_payout_due(site: &CardSite, buyer: &TestUser) {
+    site.ship_and_confirm("jar", buyer).await;
+    site.skip(8 * DAY_MS).await;
+    site.settle().await;
+}
 
 #[tokio::test]
 async fn concurrent_onboardings_complete_the_same_account() {
@@ -37,10 +71,10 @@ async fn concurrent_onboardings_complete_the_same_account() {
 #[tokio::test]
 async fn a_waiting_payout_is_made_once_the_account_is_ready() {
     for trigger in ["read", "webhook", "job"] {
-        let site = CardSite::new().await;
-        let ann = site.buyer("ann", Card::Success).await;
-        site.sell("jar", &ann).await;
-        site.ship_and_confirm("jar", &ann).await;
+        let (site, ann) = with_sale().await;
+        restrict(&site);
+        site.deliver_webhooks().await;
+        make_payout_due(&site, &ann).await;
         let page = site.onboarding_page().await;
         site.settle().await;
         assert_eq!(site.order("jar").await["payout"]["status"], "needs_account");
@@ -60,18 +94,98 @@ async fn an_account_can_stop_being_ready() {
     let site = CardSite::new().await;
     site.onboard_seller().await;
     site.settle().await;
-    let webhooks = site.stripe.take_webhooks();
-    // The stand-in cannot restrict an account, so the record is pointed at one that was never completed.
-    let form = "country=US&capabilities[transfers][requested]=true";
-    let restricted = site.call_stripe(Method::POST, "accounts", form).await;
-    let record = json!({"id": restricted["id"], "is_ready": true});
-    site.edge
-        .fake
-        .put_record("payout_account", &site.seller.id, "", &record);
-    assert_eq!(site.deliver(webhooks.last().unwrap()).await, 204);
+    restrict(&site);
+    site.deliver_webhooks().await;
     site.settle().await;
     assert_eq!(
         site.get("me/payout-account", &site.seller).await["status"],
         "incomplete"
     );
+}
+
+#[tokio::test]
+async fn a_newly_opened_stripe_account_takes_a_card_and_a_seller_within_its_limits() {
+    let site = CardSite::new().await;
+    site.stripe.change_account(|it| *it = AccountSettings::newly_opened());
+    site.buyer("ann", Card::Success).await;
+    let onboard = async |country: &str, email: Value| {
+        let request = json!({"country": country, "email": email, "return_path": "/"});
+        site.send(Method::POST, ONBOARDING, &site.seller, request).await
+    };
+    for (country, email, field) in [
+        ("KR", json!("sue@example.com"), "country: "),
+        ("US", Value::Null, "email: the payment provider needs it"),
+        ("US", json!("sue@example"), "email: must be"),
+    ] {
+        let (status, problem) = onboard(country, email).await;
+        assert!(
+            status == 422 && problem["detail"].as_str().unwrap().starts_with(field),
+            "{problem}"
+        );
+    }
+    let (_, page) = onboard("DE", json!("sue@example.com")).await;
+    assert_eq!(site.send(Method::POST, DASHBOARD, &site.seller, json!({})).await.0, 409);
+    site.stripe.complete_onboarding(page["url"].as_str().unwrap()).unwrap();
+    assert_eq!(site.get("me/payout-account", &site.seller).await["status"], "ready");
+    let link = site.post(DASHBOARD, &site.seller, json!({})).await;
+    assert!(link["url"].as_str().unwrap().ends_with(&account_id(&site)));
+
+    let settings = site.get("payments", &site.seller).await;
+    let countries = settings["payout_countries"].as_array().unwrap();
+    assert!(countries.contains(&json!("DE")) && !countries.contains(&json!("KR")));
+    assert_eq!(settings["currencies"], json!(["USD"]));
+    let (status, problem) = site.send(Method::POST, "auctions", &site.seller, item("jar")).await;
+    assert_eq!(
+        (status, &problem["detail"]),
+        (422, &json!("currency: this site takes card payments only in USD"))
+    );
+}
+
+#[tokio::test]
+async fn the_platforms_refusal_is_not_blamed_on_the_sellers_country() {
+    let site = CardSite::new().await;
+    site.stripe.change_account(|it| it.accounts_api = AccountsApi::None);
+    let request = json!({"country": "US", "email": "sue@example.com", "return_path": "/"});
+    let (status, problem) = site.send(Method::POST, ONBOARDING, &site.seller, request).await;
+    assert!(status == 503 && !problem.to_string().contains("country"), "{problem}");
+}
+
+#[tokio::test]
+async fn after_a_reset_a_refused_payout_goes_to_the_new_account_which_a_retry_does_not_remove() {
+    let (site, ann) = with_sale().await;
+    site.deliver_webhooks().await;
+    let old = account_id(&site);
+    restrict(&site);
+    make_payout_due(&site, &ann).await;
+    assert!(
+        site.stripe
+            .books()
+            .errors
+            .contains_key("insufficient_capabilities_for_transfer")
+    );
+
+    let operator = with_rights(&site.edge, "olga", Rights::OPERATOR);
+    let path = format!("admin/users/{}/payout-account", site.seller.id);
+    assert_eq!(
+        site.get(&path, &operator).await,
+        json!({"status": "incomplete", "account": old})
+    );
+    let reset = async || {
+        let request = json!({"account": old, "reason": "Closed by Stripe"});
+        site.send(Method::POST, &format!("{path}/reset"), &operator, request)
+            .await
+            .0
+    };
+    assert_eq!([reset().await, reset().await], [204; 2]);
+    assert_eq!(site.get(&path, &operator).await, json!({"status": "none"}));
+    let entry = format!("olga: payout account of {}: reset {old}", site.seller.id);
+    assert!(audit_log(&site.edge, "").await.contains(&entry));
+
+    site.onboard_seller().await;
+    assert_eq!(reset().await, 409);
+    site.deliver_webhooks().await;
+    site.settle().await;
+    let destinations = site.charges().remove(0).transfers.into_iter().map(|it| it.destination);
+    assert_eq!(destinations.collect::<Vec<_>>(), [account_id(&site)]);
+    assert_ne!(account_id(&site), old);
 }

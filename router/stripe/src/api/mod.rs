@@ -10,6 +10,7 @@ pub(crate) use error::{Error, ErrorDetails, Result};
 use crate::settings::Secrets;
 use arc_swap::ArcSwap;
 use commerce_types::platform::ListingPage;
+use egress::{Effect, Egress};
 use error::ErrorResponse;
 use objects::{List, Listed};
 use reqwest::{Method, Url, header::CONTENT_TYPE, redirect::Policy};
@@ -31,6 +32,7 @@ pub(crate) struct Api {
     http: reqwest::Client,
     url: Url,
     pub(crate) secrets: ArcSwap<Secrets>,
+    pub(crate) egress: Egress,
 }
 
 impl Api {
@@ -52,7 +54,12 @@ impl Api {
             format!("cannot create an HTTPS client for Stripe; install ca-certificates: {cause}")
         })?;
         let secrets = ArcSwap::from_pointee(secrets);
-        Ok(Api { http, url, secrets })
+        Ok(Api {
+            http,
+            url,
+            secrets,
+            egress: Egress::unrestricted(),
+        })
     }
 
     pub(crate) fn request(&self, endpoint: Endpoint) -> Request<'_> {
@@ -124,6 +131,12 @@ impl Request<'_> {
     pub(crate) async fn send<T: DeserializeOwned>(&self) -> Result<T> {
         let (method, path) = self.endpoint.route();
         let request = format!("{method} {}", path.replace("{id}", self.id));
+        let effect = match method {
+            Method::GET => Effect::PaymentRead,
+            _ => Effect::PaymentWrite,
+        };
+        let admitted = self.api.egress.admit(effect).await;
+        admitted.map_err(|why| Error::Transport(format!("{request} was {why}")))?;
         let failed = |error| Error::Transport(format!("{request} failed: {}", describe(error)));
         let mut response = self.build()?.send().await.map_err(failed)?;
         let mut body = Vec::new();

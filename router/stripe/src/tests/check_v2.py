@@ -6,10 +6,10 @@ The argument is a JSON list of [type name, body]. Prints a JSON list of the prob
 import json
 import sys
 from collections.abc import Iterator
-from typing import Any, Literal, get_args, get_origin
+from typing import Any, Literal, NotRequired, get_args, get_origin
 
 from stripe.params.v2 import core
-from typing_extensions import NotRequired, get_type_hints, is_typeddict
+from typing_extensions import get_type_hints, is_typeddict
 
 # The SDK describes a later major version, which has dropped this parameter. Our version requires it.
 DROPPED = {".use_case.account_onboarding.configurations"}
@@ -24,7 +24,9 @@ def problems(kind: Any, value: Any, path: str) -> Iterator[str]:
                 yield from problems(get_args(field)[0] if is_optional else field, value[name], f"{path}.{name}")
             elif not is_optional:
                 yield f"{path}.{name} is missing"
-        yield from (f"{path}.{name} is unknown" for name in value if name not in fields and f"{path}.{name}" not in DROPPED)
+        yield from (
+            f"{path}.{name} is unknown" for name in value if name not in fields and f"{path}.{name}" not in DROPPED
+        )
     elif kind in (str, bool) and not isinstance(value, kind):
         yield f"{path} has the wrong type"
     else:

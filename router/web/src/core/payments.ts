@@ -11,6 +11,7 @@ type Body<P extends keyof paths> = paths[P] extends {
 export type PaymentSetup = Body<'/api/v1/payments'>;
 export type Wallet = Body<'/api/v1/me/wallet'>;
 export type PayoutStatus = Body<'/api/v1/me/payout-account'>['status'];
+export type StaffPayoutAccount = Body<'/api/v1/admin/users/{id}/payout-account'>;
 export type SavedCard = NonNullable<Wallet['card']>;
 export type WalletItem = 'address' | 'card';
 
@@ -76,6 +77,17 @@ export function partialRefund(
   if (parsed.minor === 0) return 'invalid';
   return parsed.minor < refundable(order) ? parsed.minor : 'too_large';
 }
+
+/** The currencies that lots may use: those that both the site and the card processor allow. An empty list allows any. */
+export function allowedCurrencies(bySite: readonly string[], byProcessor: readonly string[]): string[] {
+  if (byProcessor.length === 0) return [...bySite];
+  const both = bySite.filter((code) => byProcessor.includes(code));
+  return both.length > 0 ? both : [...byProcessor];
+}
+
+/** The country that the payout form starts with. An empty `payable` allows any. */
+export const initialCountry = (guess: string, payable: readonly string[]): string =>
+  payable.length === 0 || payable.includes(guess) ? guess : payable.length === 1 ? (payable[0] ?? '') : '';
 
 /** The currencies of a seller's lots that would ship free only because they have no rate. */
 export const unratedCurrencies = ({ shipping }: SellerSettings, inUse: readonly string[]): string[] =>

@@ -1,6 +1,6 @@
 /** API calls for a buyer's wallet and a seller's payout account. */
 import type { ShippingAddress } from '../core/order';
-import type { PaymentSetup, PayoutStatus, Wallet } from '../core/payments';
+import type { PaymentSetup, PayoutStatus, StaffPayoutAccount, Wallet } from '../core/payments';
 import { ask } from './api';
 
 export const getPaymentSetup = (): Promise<PaymentSetup> => ask('get', '/api/v1/payments', {});
@@ -19,10 +19,26 @@ export const startCardSetup = async (returnPath: string): Promise<string> =>
 export const getPayoutStatus = async (signal: AbortSignal): Promise<PayoutStatus> =>
   (await ask('get', '/api/v1/me/payout-account', { hat: 'seller', signal })).status;
 /** Returns the URL of the processor's page. */
-export const startOnboarding = async (country: string, returnPath: string): Promise<string> =>
+export const startOnboarding = async (
+  country: string,
+  email: string | undefined,
+  returnPath: string,
+): Promise<string> =>
   (
     await ask('post', '/api/v1/me/payout-account/onboarding', {
-      body: { country, return_path: returnPath },
+      body: { country, email, return_path: returnPath },
       hat: 'seller',
     })
   ).url;
+/** Returns a single-use URL that signs the seller in at the processor. */
+export const createDashboardLink = async (): Promise<string> =>
+  (await ask('post', '/api/v1/me/payout-account/dashboard', { hat: 'seller' })).url;
+
+export const getSellerPayoutAccount = (id: string, signal: AbortSignal): Promise<StaffPayoutAccount> =>
+  ask('get', '/api/v1/admin/users/{id}/payout-account', { at: { id }, hat: 'bidder', signal });
+export const resetPayoutAccount = (id: string, account: string, reason: string): Promise<unknown> =>
+  ask('post', '/api/v1/admin/users/{id}/payout-account/reset', {
+    at: { id },
+    body: { account, reason },
+    hat: 'bidder',
+  });

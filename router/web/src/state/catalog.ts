@@ -1,6 +1,8 @@
 /** The categories and currencies that the site offers. */
+import { allowedCurrencies } from '../core/payments';
 import { lang } from '../i18n';
 import type { Site } from './branding';
+import { usePaymentSetup } from './payments';
 import { useSite } from './site';
 
 export type Category = Site['categories'][number];
@@ -13,6 +15,6 @@ export const categoryName = (category: Category): string => (lang.value === 'ko'
 export const useCategories = (): Category[] => useSite().categories;
 
 export function useCurrencies(): string[] {
-  const { currencies } = useSite();
+  const currencies = allowedCurrencies(useSite().currencies, usePaymentSetup()?.currencies ?? []);
   return currencies.length > 0 ? currencies : COMMON_CURRENCIES;
 }

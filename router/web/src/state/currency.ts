@@ -1,8 +1,10 @@
 /** The currency that a seller's forms start with. */
+import { allowedCurrencies } from '../core/payments';
 import type { Show } from '../core/show';
 import { lang } from '../i18n';
 import { users } from '../net/session';
 import { localStore } from '../storage';
+import { processorCurrencies } from './payments';
 import { site } from './site';
 
 const storeKey = (): string => `rushroom.currency.${users.seller.peek()?.id}`;
@@ -17,10 +19,11 @@ export function adoptCurrency(shows: readonly Show[]): void {
   if (latest && !localStore.get(storeKey())) rememberCurrency(latest.currency);
 }
 
-/** The show's currency, or else the one that the seller used last, the site's first, or the language's. */
+/** The first that is allowed of: the show's currency, the one that the seller used last, the site's, the language's. */
 export function defaultCurrency(show?: Show): string {
   const { currencies } = site.peek();
-  const used = [show?.lots.at(-1)?.currency, localStore.get(storeKey())];
-  const allowed = used.find((code) => code && (currencies.length === 0 || currencies.includes(code)));
-  return allowed ?? currencies[0] ?? (lang.peek() === 'ko' ? 'KRW' : 'USD');
+  const allowed = allowedCurrencies(currencies, processorCurrencies());
+  const usual = lang.peek() === 'ko' ? 'KRW' : 'USD';
+  const preferred = [show?.lots.at(-1)?.currency, localStore.get(storeKey()), ...currencies, usual];
+  return preferred.find((code) => code && (allowed.length === 0 || allowed.includes(code))) ?? allowed[0] ?? usual;
 }

@@ -1,10 +1,11 @@
 /** An unsent listing form. Its text survives navigation and reloads, and its picked files survive navigation. */
-import { useState } from 'preact/hooks';
-import { blankForm, type Form } from '../core/draft';
+import { useEffect, useState } from 'preact/hooks';
+import { blankForm, defaultAmounts, type Form } from '../core/draft';
 import type { Show } from '../core/show';
 import { users } from '../net/session';
 import { tabStore } from '../storage';
 import { defaultCurrency } from './currency';
+import { usePaymentSetup } from './payments';
 
 export interface ListingDraft {
   form: Form;
@@ -30,6 +31,12 @@ export function useListingDraft(scope: string, durationMs: number, initial?: For
     store(key, next);
     showForm(next ?? blank());
   };
+  // The form can open before the card processor's currencies are known.
+  const payable = usePaymentSetup()?.currencies;
+  useEffect(() => {
+    if (!initial && payable && !payable.includes(form.currency))
+      showForm((shown) => ({ ...shown, ...defaultAmounts(defaultCurrency(show)) }));
+  }, [payable]);
   const setFiles = (next: readonly File[]) => {
     pickedFiles.set(key, next);
     showFiles(next);

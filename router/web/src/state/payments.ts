@@ -17,6 +17,9 @@ function load(): void {
   );
 }
 
+/** The currencies that the card processor allows. Empty if there is none, and until the setup has loaded. */
+export const processorCurrencies = (): readonly string[] => setup.value?.currencies ?? [];
+
 /** `undefined` until it has loaded. */
 export function usePaymentSetup(): PaymentSetup | undefined {
   useEffect(() => {

@@ -49,7 +49,7 @@ pub struct JobAttempt<'a> {
 }
 
 /// What happens to a job after it has run. If it was scheduled again meanwhile, that wins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobOutcome {
     /// It is deleted.
     Done,
@@ -57,6 +57,8 @@ pub enum JobOutcome {
     RunAt(u64),
     /// It failed, and runs again at this Unix time instead of after the default backoff.
     RetryAt(u64),
+    /// Like `RetryAt`, but it will probably keep failing for this reason until an operator acts, so it is reported.
+    Blocked(u64, String),
 }
 
 /// The stored form of a job, after its due time. An empty body stands for the default.

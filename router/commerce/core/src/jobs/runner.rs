@@ -122,6 +122,7 @@ impl JobRunner {
         let permit = admission.admit_job(class_of(queue_and_type(&job.name).0)).await;
         let body: JobBody = serde_json::from_slice(due_and_body(&job.value).1).unwrap_or_default();
         let outcome = match self.attempt(&job, &body).await {
+            Ok(JobOutcome::Blocked(due_ms, why)) => self.report(&job, due_ms, &why),
             Ok(outcome) => {
                 self.failing.lock().remove(&(job.partition.clone(), job.name.clone()));
                 outcome
@@ -148,9 +149,9 @@ impl JobRunner {
         let data = body.data.as_ref().map_or("{}", |data| data.get());
         let result = AssertUnwindSafe(handler(&self.cx, data, attempt)).catch_unwind().await;
         let result = result.unwrap_or_else(|_| Err(Error::Unavailable("the job panicked".into())));
-        let outcome = match result {
+        let outcome = match &result {
             Ok(JobOutcome::Done | JobOutcome::RunAt(_)) => "done",
-            Ok(JobOutcome::RetryAt(_)) | Err(_) => "failed",
+            Ok(JobOutcome::RetryAt(_) | JobOutcome::Blocked(..)) | Err(_) => "failed",
         };
         crate::metrics::job(job_type, outcome);
         result
@@ -159,15 +160,21 @@ impl JobRunner {
     fn after_error(&self, job: &Record, failures: u32, error: &Error) -> JobOutcome {
         let delay_ms = (FIRST_RETRY_MS << failures.min(16)).min(MAX_RETRY_MS);
         let due_ms = self.cx.now_ms() + delay_ms + self.cx.ports.cluster.random_up_to(delay_ms / 4);
+        if failures + 1 >= FAILURES_TO_REPORT {
+            return self.report(job, due_ms, &error.to_string());
+        }
+        tracing::debug!(partition = %job.partition, job = job.name, %error, "a job failed; will retry");
+        JobOutcome::RetryAt(due_ms)
+    }
+
+    /// Counts a job as failing until its next attempt, at `due_ms`, is overdue.
+    fn report(&self, job: &Record, due_ms: u64, error: &str) -> JobOutcome {
         let (partition, name) = (&job.partition, &job.name);
-        let is_first_report = failures + 1 >= FAILURES_TO_REPORT && {
-            let id = (partition.clone(), name.clone());
-            self.failing.lock().insert(id, due_ms + MAX_RETRY_MS).is_none()
-        };
-        if is_first_report {
-            tracing::warn!(%partition, job = name, %error, "a job keeps failing; will retry");
+        let id = (partition.clone(), name.clone());
+        if self.failing.lock().insert(id, due_ms + MAX_RETRY_MS).is_none() {
+            tracing::warn!(%partition, job = name, error, "a job keeps failing; will retry");
         } else {
-            tracing::debug!(%partition, job = name, %error, "a job failed; will retry");
+            tracing::debug!(%partition, job = name, error, "a job failed; will retry");
         }
         JobOutcome::RetryAt(due_ms)
     }
@@ -177,7 +184,9 @@ impl JobRunner {
         let change = match outcome {
             JobOutcome::Done => Change::Delete,
             JobOutcome::RunAt(due_ms) => JobBody { failures: 0, ..body }.to_change(due_ms)?,
-            JobOutcome::RetryAt(due_ms) => JobBody { failures, ..body }.to_change(due_ms)?,
+            JobOutcome::RetryAt(due_ms) | JobOutcome::Blocked(due_ms, _) => {
+                JobBody { failures, ..body }.to_change(due_ms)?
+            }
         };
         // A conflict means that the job was scheduled again while it ran.
         let write = write(JOB_KIND, &job.name, Some(job.version), change);

@@ -19,7 +19,7 @@ pub fn register(registry: &mut Registry) {
 /// In the seller's partition, with an empty name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PayoutAccount {
-    /// The processor's id of the account. It never changes, so a repeated payout has the same destination.
+    /// The processor's id of the account. An operator's reset deletes the record, and the next one has another id.
     pub id: String,
     /// Whether it can receive payouts. The processor can withdraw that.
     pub is_ready: bool,

@@ -42,13 +42,19 @@ impl Order {
         flows.any(|flow| !flow.refunding.is_zero() && !flow.is_funded())
     }
 
+    /// Whether a payout is in flight that was requested before one of the line's refunds.
+    pub(crate) fn has_outdated_payout(&self, line: LineIndex) -> bool {
+        let mut flows = self.flows(line).into_iter();
+        flows.any(|flow| !flow.paying.is_zero() && flow.paying + flow.credited() > flow.entitlement())
+    }
+
     fn is_ready(&self, transfer: &Transfer) -> bool {
         let line = transfer.line;
         match transfer.kind {
             _ if !transfer.status.is_active() => false,
             TransferKind::Void | TransferKind::Repayment => true,
             TransferKind::Payout => !self.is_payout_held(line),
-            _ if self.has_active(line, TransferKind::Payout) => false,
+            _ if self.has_outdated_payout(line) => false,
             TransferKind::Reversal => true,
             TransferKind::Refund => {
                 let is_blocked = self.payments_for(line).any(|payment| payment.has_blocking_chargeback());

@@ -79,6 +79,9 @@ pub(crate) fn confirm(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
                 .order
                 .parcel_lines(line, |other| other.state() == LineState::Shipped);
             deliver(draft, &lines);
+            if draft.actor.role != Role::Seller {
+                accept(draft, line);
+            }
         }
         _ => return Err(wrong_state(&draft.order.lines[line])),
     }

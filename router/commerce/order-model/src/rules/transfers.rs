@@ -99,7 +99,7 @@ pub(crate) fn record_refusal(draft: &mut Draft<'_>, transfer: TransferIndex, att
     if refused.status == TransferStatus::Failed {
         draft.record_amount(EventKind::ReversalFailed, line, amount);
     }
-    if draft.order.has_active(line, TransferKind::Refund) {
+    if draft.order.has_outdated_payout(line) || draft.order.lines[line].undisputed_state().is_ended() {
         withdraw_payout(draft, transfer)?;
     }
     Ok(())
@@ -149,7 +149,8 @@ pub(crate) fn retry(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     let is_stuck = |made: &Transfer| matches!(made.status, TransferStatus::Refused | TransferStatus::Failed);
     let stuck = draft.order.transfers_where(|made| made.line == line && is_stuck(made));
     for at in &stuck {
-        draft.order.transfers[*at].status = TransferStatus::Pending;
+        let transfer = &mut draft.order.transfers[*at];
+        (transfer.status, transfer.requested_ms) = (TransferStatus::Pending, None);
     }
     if !stuck.is_empty() {
         draft.record(EventKind::TransfersRetried, &[line]);

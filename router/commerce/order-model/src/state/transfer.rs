@@ -131,6 +131,9 @@ pub struct Transfer {
     /// The provider's id of it, once it is made.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reference: String,
+    /// When it was requested or retried. `None` below cluster version 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub requested_ms: Option<u64>,
     /// How often the provider has refused it. Each retry has a new idempotency key.
     #[serde(default, skip_serializing_if = "is_default")]
     pub refusals: u32,
@@ -154,6 +157,7 @@ impl Transfer {
             status: TransferStatus::Pending,
             destination: String::new(),
             reference: String::new(),
+            requested_ms: None,
             refusals: 0,
             refusal_reason: String::new(),
         }

@@ -1,84 +1,11 @@
 //! Card payments, payouts, partial refunds and chargebacks.
 
 use super::*;
-use Role::{Buyer, Operator, Seller, System};
-use TransferKind::{Payout, Refund, Reversal};
-use commerce_types::cards::{ChargeOutcome, ChargeRecord, Chargeback, PaymentRef, PreparedCharge};
-
-fn win() -> Action {
-    let (customer, card) = ("customer".into(), "card".into());
-    Action::CheckOutWin {
-        address: address("Main Street 1"),
-        source: Some(ChargeSource::SavedCard { customer, card }),
-    }
-}
-
-fn prepared(id: &str) -> PreparedCharge {
-    PreparedCharge {
-        id: id.into(),
-        url: None,
-    }
-}
-
-fn chargeback(status: Chargeback) -> Action {
-    Action::RecordChargeback { payment: 0, status }
-}
 
 impl Shop {
-    fn finish_charge(&mut self, payment: usize, outcome: ChargeOutcome) {
-        let prepared = prepared("intent");
-        let store = Action::StorePreparedCharge {
-            payment,
-            prepared: prepared.clone(),
-        };
-        self.ok(System, 0, store);
-        let prepared = Some(prepared);
-        self.ok(
-            System,
-            0,
-            Action::FinishCharge {
-                payment,
-                prepared,
-                outcome,
-            },
-        );
-    }
-
-    /// One lot, charged and shipped.
-    fn shipped() -> Shop {
-        let mut shop = Shop::new(1, PaymentMode::Provider);
-        shop.ok(System, 0, win());
-        shop.finish_charge(0, ChargeOutcome::Paid("hold".into()));
-        shop.ok(Seller, 0, ship("1", None));
-        shop
-    }
-
-    /// Requests the due payouts, makes every ready transfer, and returns the kind, amount and commission of each.
-    fn transfer(&mut self) -> Vec<(TransferKind, Money, Money)> {
-        self.ok(System, 0, release());
-        let mut made = Vec::new();
-        while let Some(&transfer) = self.order.ready_transfers().first() {
-            let Transfer {
-                kind,
-                amount,
-                commission,
-                ..
-            } = self.order.transfers[transfer];
-            made.push((kind, amount, commission));
-            self.ok(System, 0, Action::FinishTransfer { transfer });
-        }
-        made
-    }
-
     fn win_another(&mut self) {
-        let at = self.order.lines.len();
-        let line = Line {
-            due_ms: Some(48 * HOUR_MS),
-            expires: true,
-            ..Line::new(lot(at), 1, fixed_id("ann"), 10_000, TERMS)
-        };
-        self.commit(add_line(&self.order, line, &Actor::system(), 0).unwrap());
-        self.ok(System, at, win());
+        self.add_lot();
+        self.ok(System, self.order.lines.len() - 1, win());
     }
 }
 
@@ -108,13 +35,13 @@ fn only_the_committed_object_decides_a_charge() {
             System,
             0,
             Action::StorePreparedCharge {
-                payment: 0,
+                payment: FIRST,
                 prepared: prepared(id),
             },
         );
     }
     let fail = |prepared| Action::FinishCharge {
-        payment: 0,
+        payment: FIRST,
         prepared,
         outcome: ChargeOutcome::Failed(DeclineReason::Declined),
     };
@@ -144,8 +71,7 @@ fn an_open_page_must_be_closed_before_the_sale_ends() {
         matches!(early, Err(Error::WrongState(_))),
         "a refused action leaves the page open"
     );
-    let seller = shop.request(Seller, 0, Action::Cancel).actor;
-    assert!(available_actions(&shop.order, 0, &seller, shop.mode, 0).contains(&ActionName::Cancel));
+    assert!(shop.actions(Seller).contains(&ActionName::Cancel));
 }
 
 #[test]
@@ -185,8 +111,8 @@ fn a_refund_does_not_overtake_a_requested_payout() {
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop.ok(System, 0, release());
     shop.ok(Seller, 0, Action::RefundPart { amount: 3_000 });
-    assert_eq!(shop.order.ready_transfers(), [0]);
-    let made = [(Payout, 13_000, 1_000), (Refund, 3_000, 0), (Reversal, 3_000, 300)];
+    assert_eq!(shop.order.ready_transfers(), [TransferIndex(0)]);
+    let made = [(Payout, 13_000, 1_000), (Reversal, 3_000, 300), (Refund, 3_000, 0)];
     assert_eq!(shop.transfer(), made);
 }
 
@@ -198,21 +124,16 @@ fn partial_refunds_lower_the_payout_or_reverse_part_of_it() {
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     assert_eq!(shop.transfer(), [(Refund, 2_000, 0), (Payout, 11_000, 800)]);
     shop.ok(Seller, 0, Action::RefundPart { amount: 3_000 });
-    assert_eq!(shop.transfer(), [(Refund, 3_000, 0), (Reversal, 3_000, 300)]);
-    let expected = shop.order.expected_at_provider(0);
-    assert_eq!((expected.refunded, expected.paid_out), (5_000, 7_500));
-    assert_eq!(
-        (shop.ledger.of(Account::SellerCash), shop.ledger.of(Account::Escrow)),
-        (7_500, 0)
-    );
-    for amount in [0, 8_000, Money::MAX] {
+    assert_eq!(shop.transfer(), [(Reversal, 3_000, 300), (Refund, 3_000, 0)]);
+    assert_eq!(shop.money(), [0, 7_500, 0, 500]);
+    for amount in [0, 8_000, u64::MAX] {
         assert!(matches!(
             shop.act(Seller, 0, Action::RefundPart { amount }),
             Err(Error::Invalid { .. })
         ));
     }
     shop.ok(Seller, 0, Action::RefundInFull);
-    assert_eq!(shop.transfer(), [(Refund, 8_000, 0), (Reversal, 8_000, 500)]);
+    assert_eq!(shop.transfer(), [(Reversal, 8_000, 500), (Refund, 8_000, 0)]);
     let nothing_left = [
         (Account::Sales, -10_000),
         (Account::Shipping, -3_000),
@@ -225,7 +146,7 @@ fn partial_refunds_lower_the_payout_or_reverse_part_of_it() {
 fn only_the_bank_ends_a_chargeback() {
     let mut shop = Shop::shipped();
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
-    shop.ok(System, 0, chargeback(Chargeback::Open));
+    shop.observe(&disputed(Chargeback::Open, 13_000));
     assert_eq!((shop.states(), shop.transfer()), (vec![LineState::Disputed], vec![]));
     for action in [
         Action::ResolveDispute { refund: false },
@@ -233,19 +154,14 @@ fn only_the_bank_ends_a_chargeback() {
     ] {
         assert!(matches!(shop.act(Operator, 0, action), Err(Error::WrongState(_))));
     }
-    shop.ok(System, 0, chargeback(Chargeback::Won));
-    shop.ok(System, 0, chargeback(Chargeback::Open));
+    shop.observe(&disputed(Chargeback::Won, 13_000));
+    shop.observe(&disputed(Chargeback::Open, 13_000));
     assert_eq!(shop.transfer(), [], "a charge can be disputed twice");
-    shop.ok(System, 0, chargeback(Chargeback::Won));
+    shop.observe(&disputed(Chargeback::Won, 13_000));
     assert_eq!(shop.transfer(), [(Payout, 13_000, 1_000)]);
-    shop.ok(System, 0, chargeback(Chargeback::Lost));
-    shop.ok(System, 0, Action::CoverByChargeback { transfer: 1 });
+    shop.observe(&disputed(Chargeback::Lost, 13_000));
     assert_eq!(shop.transfer(), [(Reversal, 13_000, 1_000)]);
-    let expected = shop.order.expected_at_provider(0);
-    assert_eq!(
-        (shop.states(), expected.refunded, expected.paid_out),
-        (vec![LineState::Refunded], 0, 0)
-    );
+    assert_eq!((shop.states(), shop.money()), (vec![LineState::Refunded], [0; 4]));
 }
 
 #[test]
@@ -254,7 +170,7 @@ fn the_bank_does_not_decide_the_buyers_own_dispute() {
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop.ok(Buyer, 0, Action::OpenDispute);
     for status in [Chargeback::Open, Chargeback::Won] {
-        shop.ok(System, 0, chargeback(status));
+        shop.observe(&disputed(status, 13_000));
     }
     assert_eq!((shop.states(), shop.transfer()), (vec![LineState::Disputed], vec![]));
 }
@@ -262,62 +178,84 @@ fn the_bank_does_not_decide_the_buyers_own_dispute() {
 #[test]
 fn a_win_does_not_charge_for_a_lot_that_a_restore_has_recreated() {
     let mut shop = Shop::new(1, PaymentMode::Provider);
-    shop.order.lines[0].expires = false;
+    shop.order.lines[0].deadline = Deadline::None;
     shop.win_another();
     assert_eq!(shop.order.payments[0].amount, 13_000);
     assert_eq!(shop.states()[0], LineState::AwaitingCheckout);
 }
 
 #[test]
-fn a_refused_payout_does_not_block_the_refund_of_its_lot() {
-    let mut shop = Shop::shipped();
-    shop.ok(Buyer, 0, Action::ConfirmDelivery);
-    shop.ok(System, 0, release());
-    shop.ok(System, 0, Action::RecordRefusal { transfer: 0 });
-    assert_eq!(shop.order.ready_transfers(), [0], "the seller is still owed it");
-    shop.ok(Operator, 0, Action::RefundInFull);
-    shop.ok(System, 0, Action::RecordRefusal { transfer: 0 });
-    assert_eq!(shop.transfer(), [(Refund, 13_000, 0)]);
-    let expected = shop.order.expected_at_provider(0);
-    assert_eq!((expected.refunded, expected.paid_out), (13_000, 0));
-    assert!(!shop.order.is_open());
+fn a_refused_payout_does_not_block_a_refund_of_its_lot() {
+    let after_part = vec![(Refund, 2_000, 0), (Payout, 11_000, 800)];
+    for (refund, made) in [
+        (Action::RefundInFull, vec![(Refund, 13_000, 0)]),
+        (Action::RefundPart { amount: 2_000 }, after_part),
+    ] {
+        let mut shop = Shop::shipped();
+        shop.ok(Buyer, 0, Action::ConfirmDelivery);
+        shop.ok(System, 0, release());
+        let first_key = shop.order.transfer_key(TransferIndex(0));
+        shop.refuse(Payout);
+        assert_ne!(shop.order.transfer_key(TransferIndex(0)), first_key, "a refusal would be replayed");
+        shop.ok(Operator, 0, refund);
+        shop.refuse(Payout);
+        shop.ok(System, 0, finish(shop.order.ready_transfers()[0]));
+        assert_eq!([&made[..1], &shop.transfer()].concat(), made);
+        assert_eq!((shop.order.is_open(), shop.ledger.of(Account::Escrow)), (false, 0));
+    }
 }
 
 #[test]
 fn only_an_operator_closes_a_refund_and_only_once_the_provider_has_refused_it() {
     let mut shop = Shop::shipped();
-    shop.ok(Buyer, 0, Action::ConfirmDelivery);
-    shop.transfer();
     shop.ok(Seller, 0, Action::RefundInFull);
-    assert_eq!(shop.order.ready_transfers(), [1, 2], "the reversal does not wait");
     assert!(shop.act(Operator, 0, Action::ConfirmRefund).is_err());
-    shop.ok(System, 0, Action::RecordRefusal { transfer: 1 });
+    shop.refuse(Refund);
     assert!(shop.act(Seller, 0, Action::ConfirmRefund).is_err());
     assert_eq!(shop.ok(Operator, 0, Action::ConfirmRefund), [EventKind::Refunded]);
-    assert_eq!(shop.transfer(), [(Reversal, 13_000, 1_000)]);
-    assert_eq!(shop.order.expected_at_provider(0).refunded, 0);
+    assert_eq!((shop.transfer(), shop.money()), (vec![], [0, 0, 0, 13_000]));
 }
 
 #[test]
-fn an_order_explains_only_its_own_transfers() {
+fn an_operator_records_a_payout_that_the_provider_refuses() {
     let mut shop = Shop::shipped();
-    shop.ok(Seller, 0, Action::RefundPart { amount: 2_000 });
-    let (seller, order, payment) = (shop.order.seller.clone(), 1, 0);
-    let untouched = ChargeRecord {
-        hold: "hold".into(),
-        payment: PaymentRef::new(seller, order, payment),
-        currency: shop.order.currency,
-        amount: 13_000,
-        refunded: 0,
-        paid_out: 0,
-        chargeback: None,
-    };
-    for (refunded, paid_out, is_explained) in [(0, 0, true), (2_000, 0, true), (2_001, 0, false), (0, 12_000, false)] {
-        let record = ChargeRecord {
-            refunded,
-            paid_out,
-            ..untouched.clone()
-        };
-        assert_eq!(shop.order.explains(0, &record), is_explained, "{record:?}");
+    shop.ok(Buyer, 0, Action::ConfirmDelivery);
+    shop.ok(System, 0, release());
+    assert!(!shop.actions(Operator).contains(&ActionName::ConfirmPayout), "its call may be in flight");
+    shop.refuse(Payout);
+    assert!(shop.actions(Operator).contains(&ActionName::RetryTransfers));
+    assert_eq!(shop.ok(Operator, 0, Action::ConfirmPayout), [EventKind::PaidOut]);
+    assert_eq!((shop.order.is_open(), shop.money()), (false, [0, 12_000, 0, 13_000]));
+}
+
+#[test]
+fn a_charge_that_the_platform_has_stalled_costs_the_buyer_no_time_and_no_strike() {
+    for (waited_ms, is_excused, due_ms) in [(5_000, false, 48 * HOUR_MS), (50 * HOUR_MS, true, 98 * HOUR_MS)] {
+        let mut shop = Shop::new(1, PaymentMode::Provider);
+        shop.ok(System, 0, win());
+        shop.now_ms = waited_ms;
+        assert_eq!(shop.act(Operator, 0, Action::Cancel), Err(Error::PaymentPageOpen));
+        shop.finish_charge(0, ChargeOutcome::Failed(DeclineReason::Declined));
+        assert_eq!(shop.order.lines[0].is_excused, is_excused);
+        assert_eq!(shop.order.next_deadline_ms(), Some(due_ms));
     }
+}
+
+#[test]
+fn a_buyer_is_not_charged_until_the_seller_can_be_paid() {
+    let mut shop = Shop::new(1, PaymentMode::Provider);
+    shop.order.lines[0].awaits_payout_account = true;
+    shop.ok(System, 0, win());
+    assert_eq!(shop.order.payments, []);
+    let mut never = shop.clone();
+    never.now_ms = 48 * HOUR_MS;
+    never.ok(System, 0, Action::Expire);
+    assert_eq!(never.order.lines[0].cancel_reason(), Some(CancelReason::SellerUnavailable));
+
+    let Action::CheckOutWin { source, .. } = win() else { unreachable!() };
+    let period_ms = 48 * HOUR_MS;
+    shop.now_ms = 47 * HOUR_MS;
+    shop.ok(System, 0, Action::ResumePayment { period_ms, source });
+    assert_eq!(shop.order.pending_authorizations(), [FIRST]);
+    assert_eq!(shop.order.lines[0].deadline, Deadline::Expires(95 * HOUR_MS));
 }

@@ -1,20 +1,49 @@
 //! Tests of the order model. Prices are 10,000 a lot, and shipping is 3,000 and 500 for each further lot.
 
 mod cards;
+mod deadlines;
+mod formats;
+mod outside;
 mod properties;
 mod rules;
+mod sellers;
 
-use super::{ledger::Account, *};
-use auction::{Currency, Id, Money};
-use commerce_types::ids::fixed_id;
+use super::{
+    ledger::{Account, Balances},
+    *,
+};
+use Role::{Buyer, Operator, Seller, System};
+use TransferKind::{Payout, Refund, Reversal};
+use auction::{Currency, Id};
+use commerce_types::{
+    activity::{ChargeActivity, Chargeback, DisputeRecord, PayoutRecord, RefundRecord, RefundStatus, ReversalRecord},
+    cards::{ChargeOutcome, ChargeSource, DeclineReason, PreparedCharge},
+    error::{Error, Result},
+    ids::fixed_id,
+};
 
 const HOUR_MS: u64 = 3_600_000;
 const TERMS: SaleTerms = SaleTerms {
-    base_fee: 3_000,
-    additional_fee: 500,
+    base_fee: Money::new(3_000),
+    additional_fee: Money::new(500),
     commission_bps: 1_000,
     payout_delay_ms: 24 * HOUR_MS,
+    min_commission: Money::ZERO,
+    processing_bps: 0,
+    processing_fixed: Money::ZERO,
+    deadlines: None,
 };
+const DEADLINES: Deadlines = Deadlines {
+    ship_ms: 100 * HOUR_MS,
+    complete_ms: 200 * HOUR_MS,
+    min_payout_delay_ms: 0,
+};
+/// The terms of a lot that opened at cluster version 7.
+const NEW_TERMS: SaleTerms = SaleTerms {
+    deadlines: Some(DEADLINES),
+    ..TERMS
+};
+const FIRST: PaymentIndex = PaymentIndex(0);
 
 fn lot(line: usize) -> Id {
     Id::parse(&format!("lot{line}")).unwrap()
@@ -43,7 +72,7 @@ fn report() -> Action {
     }
 }
 
-fn confirm(amount: impl Into<Option<Money>>) -> Action {
+fn confirm(amount: impl Into<Option<u64>>) -> Action {
     Action::ConfirmPayment { amount: amount.into() }
 }
 
@@ -56,8 +85,47 @@ fn ship(tracking_number: &str, others: Option<&[usize]>) -> Action {
 }
 
 fn release() -> Action {
-    let destination = "account".into();
-    Action::ReleasePayouts { destination }
+    release_with_debt(0)
+}
+
+fn release_with_debt(debt: u64) -> Action {
+    let (destination, debt) = ("account".into(), debt.into());
+    Action::ReleasePayouts { destination, debt }
+}
+
+fn finish(transfer: TransferIndex) -> Action {
+    let reference = format!("made-{transfer}");
+    Action::FinishTransfer { transfer, reference }
+}
+
+fn win() -> Action {
+    let (customer, card) = ("customer".into(), "card".into());
+    Action::CheckOutWin {
+        address: address("Main Street 1"),
+        source: Some(ChargeSource::SavedCard { customer, card }),
+    }
+}
+
+fn prepared(id: &str) -> PreparedCharge {
+    PreparedCharge {
+        id: id.into(),
+        url: None,
+    }
+}
+
+/// A chargeback without a fee, which has taken `amount` unless it is won.
+fn disputed(status: Chargeback, amount: u64) -> ChargeActivity {
+    let dispute = DisputeRecord {
+        id: "dispute".into(),
+        status,
+        withdrawn: if status == Chargeback::Won { 0 } else { amount },
+        fee: 0,
+        is_refundable: false,
+    };
+    ChargeActivity {
+        disputes: vec![dispute],
+        ..ChargeActivity::default()
+    }
 }
 
 /// An order, and the ledger that its transitions add up to.
@@ -66,26 +134,121 @@ struct Shop {
     order: Order,
     ledger: Balances,
     mode: PaymentMode,
+    format: OrderFormat,
+    terms: SaleTerms,
     now_ms: u64,
 }
 
 impl Shop {
     fn new(lots: usize, mode: PaymentMode) -> Shop {
+        Shop::with(lots, mode, OrderFormat::V2, TERMS)
+    }
+
+    fn with(lots: usize, mode: PaymentMode, format: OrderFormat, terms: SaleTerms) -> Shop {
         let mut shop = Shop {
             order: Order::new(1, fixed_id("seller"), Currency::parse("KRW").unwrap(), None),
             ledger: Balances::default(),
             mode,
+            format,
+            terms,
             now_ms: 0,
         };
-        for at in 0..lots {
-            let line = Line {
-                due_ms: Some(48 * HOUR_MS),
-                expires: true,
-                ..Line::new(lot(at), 1, fixed_id("ann"), 10_000, TERMS)
-            };
-            shop.commit(add_line(&shop.order, line, &Actor::system(), 0).unwrap());
-        }
+        (0..lots).for_each(|_| shop.add_lot());
         shop
+    }
+
+    fn add_lot(&mut self) {
+        let line = Line {
+            deadline: Deadline::Expires(48 * HOUR_MS),
+            ..Line::new(lot(self.order.lines.len()), 1, fixed_id("ann"), 10_000.into(), self.terms)
+        };
+        self.commit(add_line(&self.order, line, &Actor::system(), self.format, 0).unwrap());
+    }
+
+    /// Lots in one parcel, and one charge for them.
+    fn charged(lots: usize, format: OrderFormat, terms: SaleTerms) -> Shop {
+        let mut shop = Shop::with(lots, PaymentMode::Provider, format, terms);
+        shop.ok(System, 0, win());
+        shop.finish_charge(0, ChargeOutcome::Paid("hold".into()));
+        shop
+    }
+
+    /// One lot, charged and shipped.
+    fn shipped() -> Shop {
+        let mut shop = Shop::charged(1, OrderFormat::V2, TERMS);
+        shop.ok(Seller, 0, ship("1", None));
+        shop
+    }
+
+    /// The seller has 12,000 of its 13,000.
+    fn paid_out() -> Shop {
+        let mut shop = Shop::shipped();
+        shop.ok(Buyer, 0, Action::ConfirmDelivery);
+        assert_eq!(shop.transfer(), [(Payout, 13_000, 1_000)]);
+        shop
+    }
+
+    fn finish_charge(&mut self, payment: usize, outcome: ChargeOutcome) {
+        let (payment, prepared) = (PaymentIndex(payment), prepared("intent"));
+        let store = Action::StorePreparedCharge {
+            payment,
+            prepared: prepared.clone(),
+        };
+        self.ok(System, 0, store);
+        let finish = Action::FinishCharge {
+            payment,
+            prepared: Some(prepared),
+            outcome,
+        };
+        self.ok(System, 0, finish);
+    }
+
+    /// Requests the due payouts, makes every ready transfer, and returns the kind, amount and commission of each.
+    fn transfer(&mut self) -> Vec<(TransferKind, u64, u64)> {
+        self.ok(System, 0, release());
+        let mut made = Vec::new();
+        while let Some(&at) = self.order.ready_transfers().first() {
+            let transfer = &self.order.transfers[at];
+            made.push((transfer.kind, transfer.amount.get(), transfer.commission.get()));
+            self.ok(System, 0, finish(at));
+        }
+        made
+    }
+
+    /// The provider refuses the first ready transfer, which must be of this kind.
+    #[track_caller]
+    fn refuse(&mut self, kind: TransferKind) -> Vec<EventKind> {
+        let transfer = self.order.ready_transfers()[0];
+        assert_eq!(self.order.transfers[transfer].kind, kind);
+        let refusal = Action::RecordRefusal {
+            transfer,
+            attempt: self.order.transfers[transfer].refusals,
+            reason: "no".into(),
+        };
+        self.ok(System, 0, refusal)
+    }
+
+    /// Records what the processor has for the first payment.
+    #[track_caller]
+    fn observe(&mut self, activity: &ChargeActivity) -> Vec<EventKind> {
+        let action = Action::RecordActivity {
+            payment: FIRST,
+            revision: self.order.payments[0].facts.revision,
+            activity: activity.clone(),
+        };
+        let events = self.ok(System, 0, action);
+        assert!(self.order.has_recorded(FIRST, activity), "a second read would change the order");
+        events
+    }
+
+    /// Escrow, the seller's cash and debt, and the balance at the provider.
+    fn money(&self) -> [i128; 4] {
+        [Account::Escrow, Account::SellerCash, Account::Debt, Account::ProviderBalance].map(|at| self.ledger.of(at))
+    }
+
+    fn actions(&self, role: Role) -> Vec<ActionName> {
+        let actor = self.request(role, 0, Action::Cancel).actor;
+        available_actions(&self.order, LineIndex(0), &actor, self.mode, self.now_ms)
     }
 
     /// All lots are in one parcel, and paid directly.
@@ -102,7 +265,8 @@ impl Shop {
                 id: fixed_id("someone"),
                 role,
             },
-            line,
+            line: LineIndex(line),
+            format: self.format,
             action,
             id: None,
             mode: self.mode,
@@ -127,10 +291,10 @@ impl Shop {
     }
 
     fn states(&self) -> Vec<LineState> {
-        self.order.lines.iter().map(|line| line.state).collect()
+        self.order.lines.iter().map(|line| line.state()).collect()
     }
 
     fn balances(&self) -> Vec<(Account, i128)> {
-        self.ledger.iter().collect()
+        self.ledger.iter().filter(|(account, _)| !account.is_operators()).collect()
     }
 }

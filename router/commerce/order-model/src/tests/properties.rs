@@ -1,146 +1,274 @@
-//! Invariants that hold after any sequence of actions by any roles.
+//! Invariants that hold after any sequence of actions, provider calls, bank decisions and restores.
+//!
+//! A small processor keeps its own books, so the ledger is compared with sums that the model has not made.
 
 use super::*;
-use commerce_types::cards::Chargeback;
 use proptest::prelude::*;
+use std::collections::BTreeMap;
 
 const LOTS: usize = 3;
 
-fn action() -> impl Strategy<Value = (Role, Action)> {
-    use Role::{Buyer, Operator, Seller, System};
+#[derive(Clone, Debug)]
+enum Step {
+    Act(Role, Action),
+    /// The pending payments succeed or are declined.
+    Collect(bool),
+    /// The next transfer is made, made with its response lost, or refused.
+    Call(Option<bool>),
+    /// A webhook arrives for every charge.
+    Read,
+    DashboardRefund(u64),
+    Dispute(Chargeback, u64),
+    FailRefund,
+    Backup,
+    Restore,
+}
+
+fn party_action(choice: usize, others: &[usize], index: usize, flag: bool) -> (Role, Action) {
+    let (method, reference, amount) = ("card".to_owned(), "tx".to_owned(), None);
+    match choice {
+        0 | 1 => (Buyer, checkout(others)),
+        2 => (Buyer, Action::Pay { method, amount }),
+        3 => (Buyer, Action::PayWithoutCheckout { method }),
+        4 => (Buyer, report()),
+        5 | 6 => (Seller, confirm(None)),
+        7 => (Operator, Action::MarkPaid { reference, amount }),
+        8 => (Seller, Action::RejectPayment),
+        9..=11 => (Seller, ship("1", flag.then_some(others))),
+        12..=14 => (Buyer, Action::ConfirmDelivery),
+        15 => (Seller, Action::Settle),
+        16 => (if flag { Buyer } else { Seller }, Action::Cancel),
+        17 => (Operator, Action::ConfirmRefund),
+        18 => (if flag { Buyer } else { Operator }, Action::OpenDispute),
+        19 => (Operator, Action::ResolveDispute { refund: flag }),
+        20 => (System, if flag { Action::Expire } else { Action::Supersede }),
+        21..=24 => (System, release_with_debt([0, 0, 4_000][index])),
+        25 | 26 => {
+            let amount = [700, 6_000, 10_200][index];
+            (Seller, Action::RefundPart { amount })
+        }
+        27 => (Seller, Action::RefundInFull),
+        28 => (Operator, [Action::AdvanceRefund, Action::ConfirmPayout, Action::RetryTransfers][index].clone()),
+        29 => (System, Action::ErasePersonalData { is_deferrable: flag }),
+        _ => (System, win()),
+    }
+}
+
+fn step() -> impl Strategy<Value = Step> {
     let others = proptest::sample::subsequence(Vec::from_iter(0..LOTS), 0..=LOTS);
-    (others, 0..3_usize, any::<bool>(), 0..32_usize).prop_map(|(others, index, flag, choice)| {
-        let (method, reference, amount) = ("card".to_owned(), "tx".to_owned(), None);
-        let result = if flag {
-            Authorization::Held(format!("hold{index}"))
-        } else {
-            Authorization::Declined
-        };
-        match choice {
-            0..=3 => (Buyer, checkout(&others)),
-            4 => (Buyer, Action::Pay { method, amount }),
-            5 => (Buyer, Action::PayWithoutCheckout { method }),
-            6 => (Buyer, report()),
-            7 | 8 => (Seller, confirm(None)),
-            9 => (Operator, Action::MarkPaid { reference, amount }),
-            10 => (Seller, Action::RejectPayment),
-            11 => (Seller, ship("1", flag.then_some(&others[..]))),
-            12 => (Buyer, Action::ConfirmDelivery),
-            13 => (Seller, Action::Settle),
-            14 => (if flag { Buyer } else { Seller }, Action::Cancel),
-            15 => (Operator, Action::ConfirmRefund),
-            16 => (Buyer, Action::OpenDispute),
-            17 => (Operator, Action::ResolveDispute { refund: flag }),
-            18..=20 => (System, Action::FinishAuthorization { payment: index, result }),
-            21 | 22 => (System, Action::FinishTransfer { transfer: index }),
-            23 => (System, if flag { Action::Expire } else { Action::Supersede }),
-            24 | 25 => (System, release()),
-            26 => (System, Action::FinishTransfer { transfer: index + 3 }),
-            27 | 28 => (
-                Operator,
-                Action::RefundPart {
-                    amount: [700, 6_000, 10_200][index],
-                },
-            ),
-            29 => (Seller, Action::RefundInFull),
-            30 => {
-                let status = [Chargeback::Open, Chargeback::Won, Chargeback::Lost][index];
-                (
-                    System,
-                    Action::RecordChargeback {
-                        payment: usize::from(flag),
-                        status,
-                    },
-                )
-            }
-            _ => (System, Action::ErasePersonalData { is_deferrable: flag }),
+    (others, 0..3_usize, any::<bool>(), 0..56_usize).prop_map(|(others, index, flag, choice)| match choice {
+        34..=38 => Step::Collect(flag || index > 0),
+        39..=47 => Step::Call([Some(true), Some(flag), None][index]),
+        48 | 49 => Step::Read,
+        50 => Step::DashboardRefund([700, 10_500, 13_000][index]),
+        51 | 52 => Step::Dispute(
+            [Chargeback::Open, Chargeback::Won, Chargeback::Lost][index],
+            if flag { 700 } else { u64::MAX },
+        ),
+        53 => Step::FailRefund,
+        54 => Step::Backup,
+        55 => Step::Restore,
+        _ => {
+            let (role, action) = party_action(choice, &others, index, flag);
+            Step::Act(role, action)
         }
     })
 }
 
-fn check_invariants(shop: &Shop) {
-    let (order, ledger) = (&shop.order, &shop.ledger);
-    assert_eq!(ledger.iter().map(|(_, amount)| amount).sum::<i128>(), 0);
-    let owed = order
-        .lines
-        .iter()
-        .filter(|line| line.state.is_unshipped() && line.state != LineState::Paid);
-    assert_eq!(
-        ledger.of(Account::Receivable),
-        owed.map(|line| i128::from(line.total())).sum::<i128>()
-    );
-    assert!(ledger.of(Account::Escrow) >= 0 && ledger.of(Account::SellerCash) >= 0);
-    for (at, payment) in order.payments.iter().enumerate() {
-        let parts = order
-            .lines
-            .iter()
-            .flat_map(|line| &line.funding)
-            .filter(|part| part.payment == at);
-        let expected = if payment.status == PaymentStatus::Failed {
-            0
-        } else {
-            payment.amount
-        };
-        assert_eq!(parts.map(|part| part.amount).sum::<Money>(), expected, "payment {at}");
+/// An order, and the processor's books of its charges.
+struct World {
+    shop: Shop,
+    backup: Option<Shop>,
+    /// The amount and the activity of each hold.
+    charges: BTreeMap<String, (u64, ChargeActivity)>,
+    objects: usize,
+    /// Whether anyone but the buyer and the seller has moved money.
+    has_outside_help: bool,
+}
+
+impl World {
+    fn new_id(&mut self) -> String {
+        self.objects += 1;
+        format!("object-{}", self.objects)
     }
-    for (at, line) in order.lines.iter().enumerate() {
-        let funded: Money = line.funding.iter().map(|part| part.amount).sum();
-        assert!(line.funding.is_empty() || funded == line.total(), "line {at}");
-        for kind in [TransferKind::Payout, TransferKind::Refund] {
-            let transfers = order
-                .transfers
-                .iter()
-                .filter(|made| (made.line, made.kind) == (at, kind));
-            assert!(
-                transfers.map(|made| made.amount).sum::<Money>() <= funded,
-                "line {at}: {kind:?}"
-            );
+
+    fn act(&mut self, role: Role, line: usize, action: &Action) {
+        match self.shop.act(role, line, action.clone()) {
+            Err(error) => return assert!(!matches!(error, Error::Unbalanced(_)), "{error}"),
+            Ok(_) => self.has_outside_help |= *action == Action::AdvanceRefund,
         }
-        let sum = |kind| {
-            let own = order
-                .transfers
-                .iter()
-                .filter(|made| (made.line, made.kind) == (at, kind));
-            own.map(|made| made.amount - made.commission).sum::<Money>()
-        };
-        assert!(sum(TransferKind::Reversal) <= sum(TransferKind::Payout), "line {at}");
-        if line.is_payable() && line.state == LineState::AwaitingPayment {
+        // A tracking number that a pending erasure removed at once is entered again by the repeat. A partial refund is
+        // recognized only by its request id.
+        if !matches!(action, Action::Ship { .. } | Action::RefundPart { .. }) {
+            let mut repeated = self.shop.clone();
+            let events = repeated.act(role, line, action.clone()).unwrap_or_default();
+            assert_eq!((events, &repeated.order), (vec![], &self.shop.order), "{action:?}");
+        }
+    }
+
+    fn collect(&mut self, is_paid: bool) {
+        for payment in self.shop.order.pending_authorizations() {
+            let (hold, own) = (self.new_id(), self.shop.order.payments[payment].clone());
+            if is_paid {
+                let mut activity = ChargeActivity::default();
+                activity.fee = Some(300);
+                self.charges.insert(hold.clone(), (own.amount.get(), activity));
+            }
+            match (own.charge(), is_paid) {
+                (Some(_), true) => self.shop.finish_charge(payment.0, ChargeOutcome::Paid(hold)),
+                (Some(_), false) => (self.shop).finish_charge(payment.0, ChargeOutcome::Failed(DeclineReason::Declined)),
+                (None, _) => {
+                    let result = if is_paid { Authorization::Held(hold) } else { Authorization::Declined };
+                    self.act(System, 0, &Action::FinishAuthorization { payment, result });
+                }
+            }
+        }
+    }
+
+    fn read(&mut self) {
+        for (hold, (_, activity)) in self.charges.clone() {
+            if let Some(payment) = self.shop.order.payment_with_hold(&hold) {
+                let action = Action::RecordActivity {
+                    payment,
+                    revision: self.shop.order.payments[payment].facts.revision,
+                    activity: activity.clone(),
+                };
+                self.shop.ok(System, 0, action);
+                assert!(self.shop.order.has_recorded(payment, &activity));
+            }
+        }
+    }
+
+    /// Like the job, it reads the charge first.
+    fn call(&mut self, is_answered: Option<bool>) {
+        self.read();
+        let (id, order) = (self.new_id(), &self.shop.order);
+        let Some(at) = order.ready_transfers().first().copied() else { return };
+        let (made, key) = (&order.transfers[at], order.transfer_key(at));
+        let (line, amount) = (order.lines[made.line].transfer_name(), made.net().get());
+        let (total, activity) = self.charges.get_mut(&made.hold).unwrap();
+        let is_too_much = made.kind == Refund && activity.refunded() + amount > *total;
+        if is_answered.is_none() || is_too_much {
+            let kind = made.kind;
+            return drop(self.shop.refuse(kind));
+        }
+        let (reference, status, reversals) = (id.clone(), RefundStatus::Succeeded, Vec::new());
+        match made.kind {
+            _ if amount == 0 => {}
+            Refund => activity.refunds.push(RefundRecord { id, key, line, amount, status }),
+            Payout => {
+                assert!(activity.payouts.iter().all(|payout| payout.line != line), "paid twice");
+                activity.payouts.push(PayoutRecord { id, line, amount, reversals });
+            }
+            _ => {
+                let payout = activity.payouts.iter_mut().find(|payout| payout.line == line).unwrap();
+                payout.reversals.push(ReversalRecord { id, key, amount });
+                assert!(payout.reversals.iter().map(|one| one.amount).sum::<u64>() <= payout.amount);
+            }
+        }
+        if is_answered == Some(true) {
+            self.act(System, 0, &Action::FinishTransfer { transfer: at, reference });
+        }
+    }
+
+    fn interfere(&mut self, step: &Step) {
+        let id = self.new_id();
+        let Some((total, activity)) = self.charges.values_mut().next() else { return };
+        self.has_outside_help |= !matches!(step, Step::FailRefund);
+        match *step {
+            Step::DashboardRefund(amount) if activity.refunded() + amount <= *total => {
+                let (key, line, status) = (String::new(), String::new(), RefundStatus::Succeeded);
+                activity.refunds.push(RefundRecord { id, key, line, amount, status });
+            }
+            Step::Dispute(status, amount) => activity.disputes = disputed(status, amount.min(*total)).disputes,
+            Step::FailRefund => (activity.refunds.last_mut().into_iter()).for_each(|own| own.status = RefundStatus::Failed),
+            _ => {}
+        }
+    }
+
+    fn run(&mut self, line: usize, step: &Step) {
+        self.shop.now_ms += 2 * HOUR_MS;
+        match step {
+            Step::Act(role, action) => self.act(*role, line, action),
+            Step::Collect(is_paid) => self.collect(*is_paid),
+            Step::Call(is_answered) => self.call(*is_answered),
+            Step::Read => self.read(),
+            Step::Backup => self.backup = Some(self.shop.clone()),
+            Step::Restore => {
+                if let Some(backup) = self.backup.clone() {
+                    let now_ms = self.shop.now_ms;
+                    self.shop = Shop { now_ms, ..backup };
+                    // Charges that the order has lost are adopted outside the model.
+                    self.charges.retain(|hold, _| self.shop.order.payment_with_hold(hold).is_some());
+                }
+            }
+            _ => self.interfere(step),
+        }
+    }
+
+    fn check(&self) {
+        let (order, ledger) = (&self.shop.order, &self.shop.ledger);
+        assert_eq!(*ledger, ledger::position(order));
+        assert_eq!(*order, serde_json::from_slice(&serde_json::to_vec(order).unwrap()).unwrap());
+        let is_owed = |line: &&Line| line.state().is_unshipped() && line.state() != LineState::Paid;
+        let owed: Money = order.lines.iter().filter(is_owed).map(Line::total).sum();
+        assert_eq!(ledger.of(Account::Receivable), owed.into());
+        for (total, activity) in self.charges.values().filter(|_| !self.has_outside_help) {
+            assert!(activity.refunded() + activity.paid_out() <= *total, "the operator has paid");
+        }
+        for at in order.lines_where(|line| line.is_payable() && line.state() == LineState::AwaitingPayment) {
             let has_base_fee = !order.parcel_lines(at, |other| other.has_base_fee).is_empty();
             assert!(has_base_fee, "line {at} would ship for the additional fee");
         }
+        let has_data = |parcel: &Parcel| parcel.address.is_some() || !parcel.tracking_number.is_empty();
+        let is_retained = order.personal_data_ms.is_some();
+        assert!(is_retained || !order.parcels.iter().any(has_data), "personal data would never expire");
     }
-    let holds_data = order
-        .parcels
-        .iter()
-        .any(|parcel| parcel.address.is_some() || !parcel.tracking_number.is_empty());
-    assert!(
-        !holds_data || order.personal_data_ms.is_some(),
-        "personal data would never expire"
-    );
+
+    fn check_against_processor(&mut self) {
+        self.read();
+        let net = |(total, activity): &(u64, ChargeActivity)| {
+            let out = activity.fees() + activity.refunded() + activity.paid_out() + activity.withdrawn();
+            i128::from(*total) - i128::from(out)
+        };
+        let balance: i128 = self.charges.values().map(net).sum();
+        assert_eq!(self.shop.ledger.of(Account::ProviderBalance), balance);
+        // Whatever the provider lacks, beyond its own fees, is the seller's debt.
+        let [debt, fees] = [Account::Debt, Account::ProviderFees].map(|account| self.shop.ledger.of(account));
+        assert!(balance + fees >= debt.min(0), "a loss is hidden");
+    }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
     fn money_is_conserved_and_every_action_is_idempotent(
-        is_direct in any::<bool>(),
-        steps in proptest::collection::vec((0..LOTS, action()), 1..40),
+        start in 0..4_usize,
+        steps in proptest::collection::vec((0..LOTS, step()), 1..60),
     ) {
-        let mut shop = Shop::new(LOTS, if is_direct { PaymentMode::Direct } else { PaymentMode::Provider });
-        for (line, (role, action)) in steps {
-            shop.now_ms += 2 * HOUR_MS;
-            if shop.act(role, line, action.clone()).is_err() {
-                continue;
-            }
-            check_invariants(&shop);
-            // A tracking number that a pending erasure removed at once is entered again by the repeat. A partial
-            // refund is recognized only by its request id.
-            if !matches!(action, Action::Ship { .. } | Action::RefundPart { .. }) {
-                let mut repeated = shop.clone();
-                let events = repeated.act(role, line, action.clone()).unwrap_or_default();
-                prop_assert_eq!((events, &repeated.order), (vec![], &shop.order), "{:?}", action);
-            }
+        let mode = if start == 0 { PaymentMode::Direct } else { PaymentMode::Provider };
+        let terms = SaleTerms { processing_bps: 300, min_commission: 200.into(), ..NEW_TERMS };
+        let mut world = World {
+            shop: Shop::with(LOTS, mode, OrderFormat::V2, if start == 1 { TERMS } else { terms }),
+            backup: None,
+            charges: BTreeMap::new(),
+            objects: 0,
+            has_outside_help: false,
+        };
+        // Half of the runs start with delivered lots, which random steps would rarely reach.
+        if start >= 2 {
+            world.act(System, 0, &win());
+            world.collect(true);
+            world.backup = Some(world.shop.clone());
+            world.act(Seller, 0, &ship("1", Some(&[1])));
+            world.act(Buyer, 0, &Action::ConfirmDelivery);
+            world.act(System, 0, &release());
         }
+        for (line, step) in &steps {
+            world.run(*line, step);
+            world.check();
+        }
+        world.check_against_processor();
     }
 }

@@ -2,9 +2,8 @@
 
 use super::*;
 use LineState::{AwaitingCheckout, Canceled, Delivered, Paid, PaymentReported, RefundDue, Refunded, Shipped};
-use Role::{Buyer, Operator, Seller, System};
 
-fn mark_paid(reference: &str, amount: Money) -> Action {
+fn mark_paid(reference: &str, amount: u64) -> Action {
     Action::MarkPaid {
         reference: reference.into(),
         amount: Some(amount),
@@ -48,7 +47,7 @@ fn an_external_payment_includes_shipping_and_is_accepted_once() {
         assert!(matches!(shop.act(Operator, 0, second), Err(Error::WrongState(_))));
     }
     shop.ok(Buyer, 0, checkout(&[]));
-    assert_eq!((shop.states(), shop.order.lines[0].total()), (vec![Paid], 13_000));
+    assert_eq!((shop.states(), shop.order.lines[0].total().get()), (vec![Paid], 13_000));
 }
 
 #[test]
@@ -88,7 +87,7 @@ fn each_parcel_has_its_own_tracking_and_delivery() {
     shop.ok(Seller, 0, ship("first", Some(&[])));
     shop.ok(Seller, 1, ship("second", None));
     shop.ok(Seller, 0, ship("corrected", None));
-    let tracking = [0, 1].map(|line| shop.order.parcel_of(line).unwrap().tracking_number.clone());
+    let tracking = [0, 1].map(|line| shop.order.parcel_of(LineIndex(line)).unwrap().tracking_number.clone());
     assert_eq!(tracking, ["corrected", "second"]);
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     assert_eq!(shop.states(), [Delivered, Shipped]);
@@ -100,7 +99,7 @@ fn the_base_fee_moves_when_its_lot_is_cancelled() {
     unpaid.ok(Buyer, 0, checkout(&[1]));
     unpaid.ok(Buyer, 0, Action::Cancel);
     assert_eq!(unpaid.states(), [Canceled, AwaitingCheckout]);
-    assert_eq!(unpaid.order.amount_due(1), 13_000);
+    assert_eq!(unpaid.order.amount_due(LineIndex(1)), 13_000);
 
     let mut paid = Shop::paid(2);
     paid.ok(Seller, 0, Action::Cancel);
@@ -135,7 +134,7 @@ fn the_provider_pays_out_and_refunds_each_lot_from_one_hold() {
     );
     assert!(shop.act(Seller, 1, Action::Cancel).is_err());
     let result = Authorization::Held("hold".into());
-    shop.ok(System, 0, Action::FinishAuthorization { payment: 0, result });
+    shop.ok(System, 0, Action::FinishAuthorization { payment: FIRST, result });
     shop.ok(Seller, 1, Action::Cancel);
     shop.ok(Seller, 0, Action::Settle);
     shop.now_ms += shop.order.lines[0].terms.payout_delay_ms;
@@ -144,11 +143,11 @@ fn the_provider_pays_out_and_refunds_each_lot_from_one_hold() {
         .order
         .transfers
         .iter()
-        .map(|made| (made.kind, made.amount, made.commission));
+        .map(|made| (made.kind, made.amount.get(), made.commission.get()));
     let expected = [(TransferKind::Refund, 10_500, 0), (TransferKind::Payout, 13_000, 1_000)];
     assert_eq!(transfers.collect::<Vec<_>>(), expected);
     for transfer in 0..2 {
-        shop.ok(System, 0, Action::FinishTransfer { transfer });
+        shop.ok(System, 0, finish(TransferIndex(transfer)));
     }
     assert_eq!(shop.states(), [Delivered, Refunded]);
     let expected = [
@@ -189,4 +188,35 @@ fn erasure_waits_until_a_paid_lot_has_shipped() {
     shop.now_ms = HOUR_MS;
     shop.ok(Seller, 0, ship("entered later", None));
     assert_eq!(shop.order.personal_data_ms, Some(HOUR_MS), "it expires too");
+}
+
+#[test]
+fn the_seller_sees_a_base_fee_that_nobody_has_paid() {
+    let mut shop = Shop::new(2, PaymentMode::Direct);
+    shop.ok(Buyer, 0, checkout(&[]));
+    shop.ok(Buyer, 0, report());
+    shop.ok(Buyer, 1, checkout(&[0]));
+    shop.ok(Seller, 1, confirm(None));
+    assert_eq!(shop.order.unpaid_base_fee(LineIndex(1)), 0);
+    shop.ok(Seller, 0, Action::RejectPayment);
+    shop.ok(Buyer, 0, Action::Cancel);
+    assert_eq!(shop.order.unpaid_base_fee(LineIndex(1)), 2_500);
+}
+
+#[test]
+fn a_change_that_would_not_conserve_money_is_refused() {
+    let shop = Shop::paid(1);
+    let actor = Actor::system();
+    let refusal = |change: fn(&mut Line)| {
+        let draft = crate::draft::Draft::new(shop.order.clone(), &actor, shop.mode, 0);
+        let result = crate::transition::run(&shop.order, draft, shop.format, |draft| {
+            change(&mut draft.order.lines[0]);
+            Ok(())
+        });
+        matches!(result, Err(Error::Unbalanced(_)))
+    };
+    assert!(!refusal(|line| line.title.clear()));
+    assert!(refusal(|line| line.price += 1.into()));
+    assert!(refusal(|line| line.funding.clear()));
+    assert!(refusal(|line| line.price -= 10_001.into()), "an amount does not wrap");
 }

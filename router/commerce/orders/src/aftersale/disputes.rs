@@ -20,7 +20,7 @@ use commerce_core::{
 use commerce_types::{error::Result, ids::fixed_id};
 use futures_util::future::join_all;
 use order_model as model;
-use order_model::{Action, Event, EventKind, Line, LineState, Order, Request, Role};
+use order_model::{Action, Event, EventKind, Line, LineIndex, LineState, Order, Role};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
@@ -85,7 +85,7 @@ pub(super) fn record_name(LineRef { order, line }: LineRef) -> String {
 }
 
 fn is_disputed(line: &Line) -> bool {
-    line.state == LineState::Disputed
+    line.state() == LineState::Disputed
 }
 
 pub(super) fn is_any_open(lines: &[Line]) -> bool {
@@ -95,13 +95,13 @@ pub(super) fn is_any_open(lines: &[Line]) -> bool {
 /// Records the disputes that a change of an order opens or ends.
 pub(super) async fn track(tx: &mut Transaction<'_>, before: &[Line], order: &Order, events: &[Event]) -> Result<()> {
     for (line, own) in order.lines.iter().enumerate() {
-        let at = LineRef { order: order.id, line };
+        let at = LineRef { order: order.id, line: LineIndex(line) };
         match (before.get(line).is_some_and(is_disputed), is_disputed(own)) {
             (false, true) => {
                 let opening = events.iter().find(|event| event.kind == EventKind::Disputed);
                 let dispute = OpenDispute {
                     lot: own.into(),
-                    amount: own.total(),
+                    amount: own.total().get(),
                     currency: order.currency,
                     opened_by: opening.map_or(Role::System, |event| event.actor.role),
                     opened_ms: tx.now_ms(),
@@ -128,14 +128,7 @@ async fn write(tx: &mut Transaction<'_>, at: LineRef, dispute: &OpenDispute) -> 
 
 /// Opens a dispute with a reason. If another party has already opened one, it stays as it is.
 pub(super) async fn open(tx: &mut Transaction<'_>, view: &OrderView, reason: ProblemReason) -> Result<()> {
-    let request = Request {
-        actor: view.actor.clone(),
-        line: view.line,
-        action: Action::OpenDispute,
-        id: None,
-        mode: view.mode,
-        now_ms: tx.now_ms(),
-    };
+    let request = store::request(tx, view.actor.clone(), view.line, Action::OpenDispute);
     let order = store::save(tx, model::apply(&view.order, &request)?).await?.id;
     let at = LineRef { order, line: view.line };
     match tx.get::<OpenDispute>(&record_name(at)).await? {

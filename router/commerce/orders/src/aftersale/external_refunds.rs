@@ -19,7 +19,7 @@ use commerce_types::{
     BALANCES_VERSION,
     error::{Error, Result},
 };
-use order_model::{Action, LineIndex, LineState, Money, PaymentMethod, Request, Role};
+use order_model::{Action, LineIndex, LineState, Money, PaymentMethod, Role};
 use serde::{Deserialize, Serialize};
 
 /// Partial refunds of one lot. It bounds the record.
@@ -85,7 +85,7 @@ fn actions_for(view: &OrderView, amount: Money) -> Result<Vec<Action>> {
         return Err(Error::Stale(format!("amount: {left} is left to refund")));
     }
     Ok(match state {
-        _ if amount < left => vec![Action::RefundPart { amount }],
+        _ if amount < left => vec![Action::RefundPart { amount: amount.get() }],
         LineState::RefundDue => vec![Action::ConfirmRefund],
         LineState::Disputed => vec![Action::ResolveDispute { refund: true }, Action::ConfirmRefund],
         _ => vec![Action::RefundInFull, Action::ConfirmRefund],
@@ -130,10 +130,7 @@ impl Operation for RecordRefund {
                 let why = format!("a lot has at most {MAX_PARTIAL_REFUNDS} partial refunds");
                 return Err(Error::Limit(why));
             }
-            let request = Request {
-                actor: view.actor.clone(),
-                ..store::system_request(tx, view.line, action)
-            };
+            let request = store::request(tx, view.actor.clone(), view.line, action);
             view.order = store::save(tx, order_model::apply(&view.order, &request)?).await?;
         }
         known.refunds.push(self.refund.clone());

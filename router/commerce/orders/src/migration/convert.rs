@@ -3,7 +3,8 @@
 use super::Fulfillment;
 use marketplace::order::{Order as StoredOrder, OrderStatus as Stage};
 use order_model::{
-    Funding, Line, LineState, Order, Parcel, Payment, PaymentMethod, PaymentStatus, Transfer, TransferKind,
+    Deadline, Funding, Line, LineIndex, LineState, Money, Order, Parcel, Payment, PaymentMethod, PaymentState,
+    PaymentStatus, PayoutState, Progress, Stage as LineStage, Transfer, TransferKind,
 };
 use std::sync::Arc;
 
@@ -70,14 +71,18 @@ impl StoredSale {
             false => PaymentMethod::Provider,
         };
         let last_change_ms = (state == LineState::Paid).then_some(self.order.changed_ms);
+        let pending = Payment::pending(method, Money::ZERO);
         Some(Payment {
-            status,
-            reference: self.order.hold.clone(),
+            state: match status {
+                PaymentStatus::Pending => pending.state.clone(),
+                PaymentStatus::Received => PaymentState::Received(self.order.hold.clone()),
+                PaymentStatus::Failed => PaymentState::Failed,
+            },
             note: stored.payment_note.clone(),
             reported_ms: stored.reported_ms,
             received_ms: stored.paid_ms.or(last_change_ms),
             is_pay_step: status == PaymentStatus::Pending && self.order.status == Stage::Paid,
-            ..Payment::pending(method, 0)
+            ..pending
         })
     }
 
@@ -97,27 +102,28 @@ pub(super) fn append(order: &mut Order, sales: &[StoredSale]) {
         let (stored, state) = (&sale.fulfillment, sale.state());
         let companion = sales[..position].iter().position(|earlier| earlier.ships_with(sale));
         let shared_parcel = companion.and_then(|earlier| order.lines[first + earlier].parcel);
-        let parcel = shared_parcel.or_else(|| {
-            order.parcels.push(sale.parcel()?);
-            Some(order.parcels.len() - 1)
-        });
+        let parcel = shared_parcel.or_else(|| Some(order.add_parcel(sale.parcel()?)));
+        let (at, is_paid_out) = (LineIndex(first + position), state == LineState::Delivered && !sale.order.hold.is_empty());
         order.lines.push(Line {
-            state,
+            progress: Progress {
+                stage: LineStage::of(state, None).unwrap_or(LineStage::AwaitingCheckout),
+                dispute: None,
+            },
             parcel,
-            shipping_fee: stored.shipping_fee,
+            shipping_fee: Money::new(stored.shipping_fee),
             has_base_fee: stored.has_base_fee,
-            due_ms: sale.order.due_ms,
+            deadline: sale.order.due_ms.map_or(Deadline::None, Deadline::Advisory),
             changed_ms: sale.order.changed_ms,
             delivered_ms: (state == LineState::Delivered).then_some(sale.order.changed_ms),
-            is_paid_out: state == LineState::Delivered && !sale.order.hold.is_empty(),
+            payout: if is_paid_out { PayoutState::Made } else { PayoutState::Idle },
             ..sale.line.clone()
         });
-        add_payment(order, first + position, sale);
+        add_payment(order, at, sale);
         if state.is_unpaid() && stored.is_fee_final {
             let key = Fulfillment::name(&sale.line.auction, sale.line.offer);
             order
                 .transfers
-                .push(Transfer::new(TransferKind::Void, first + position, &key, 0));
+                .push(Transfer::new(TransferKind::Void, at, &key, Money::ZERO));
         }
         if !stored.guest_name.is_empty() {
             order.guest_name.clone_from(&stored.guest_name);
@@ -126,16 +132,13 @@ pub(super) fn append(order: &mut Order, sales: &[StoredSale]) {
     }
 }
 
-fn add_payment(order: &mut Order, line: usize, sale: &StoredSale) {
+fn add_payment(order: &mut Order, line: LineIndex, sale: &StoredSale) {
     let Some(payment) = sale.payment() else { return };
     // One confirmation covered all reported lots of a shipment.
-    let reported = order.parcel_lines(line, |other| other.state == LineState::PaymentReported);
+    let reported = order.parcel_lines(line, |other| other.state() == LineState::PaymentReported);
     let shared = reported.iter().find_map(|other| order.lines[*other].payment());
-    let (status, amount) = (payment.status, order.lines[line].total());
-    let at = shared.filter(|_| status == PaymentStatus::Pending).unwrap_or_else(|| {
-        order.payments.push(payment);
-        order.payments.len() - 1
-    });
+    let (status, amount) = (payment.status(), order.lines[line].total());
+    let at = shared.filter(|_| status == PaymentStatus::Pending).unwrap_or_else(|| order.add_payment(payment));
     order.payments[at].amount += amount;
     if status != PaymentStatus::Failed {
         order.lines[line].funding = vec![Funding::new(at, amount)];
@@ -162,7 +165,7 @@ mod tests {
         });
         let hold = hold.to_owned();
         StoredSale {
-            line: Line::new(fixed_id(auction), 1, fixed_id("ann"), 1_000, SaleTerms::default()),
+            line: Line::new(fixed_id(auction), 1, fixed_id("ann"), Money::new(1_000), SaleTerms::default()),
             order: Arc::new(StoredOrder { status, hold, ..order }),
             fulfillment,
         }
@@ -210,7 +213,7 @@ mod tests {
             let order = migrated(&[sale("a", status, hold, record)]);
             let balances = ledger::position(&order);
             let cash = balances.of(Account::SellerCash) + balances.of(Account::Escrow);
-            assert_eq!((order.lines[0].state, cash), (state, held), "{status:?} {hold:?}");
+            assert_eq!((order.lines[0].state(), cash), (state, held), "{status:?} {hold:?}");
             assert!(!order.has_provider_call() && order.next_deadline_ms().is_none());
         }
     }
@@ -225,7 +228,7 @@ mod tests {
             sale(auction, Stage::AwaitingPayment, "", record)
         };
         let order = migrated(&[reported("a", 300), reported("b", 50)]);
-        assert_eq!((order.parcels.len(), order.amount_due(1)), (1, 2_350));
+        assert_eq!((order.parcels.len(), order.amount_due(LineIndex(1)).get()), (1, 2_350));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::{
     convert::{self, StoredSale},
 };
 use crate::{
+    balances,
     close::{self, Close},
     records::{LineRef, Offer, Sale},
     store,
@@ -109,7 +110,7 @@ async fn import_order(tx: &mut Transaction<'_>, closes: &[&Close]) -> Result<()>
             buyer: sale.line.buyer.clone(),
             at: LineRef {
                 order: before.id,
-                line: before.lines.len() + position,
+                line: model::LineIndex(before.lines.len() + position),
             },
         };
         let record = Sale {
@@ -123,7 +124,7 @@ async fn import_order(tx: &mut Transaction<'_>, closes: &[&Close]) -> Result<()>
     }
     let mut order = before.clone();
     convert::append(&mut order, &sales);
-    store::save(tx, model::import(&before, order, tx.now_ms()))
+    store::save(tx, model::import(&before, order, balances::order_format(tx.context()), tx.now_ms())?)
         .await
         .map(drop)
 }

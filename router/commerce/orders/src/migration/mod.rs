@@ -13,6 +13,7 @@
 mod convert;
 mod formats;
 pub(super) mod import;
+pub mod ledgers;
 pub mod privacy;
 pub mod scan;
 
@@ -24,5 +25,6 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kind::<Fulfillment>().kind::<AddressPointer>();
     import::register(registry);
     privacy::register(registry);
+    ledgers::register(registry);
     scan::register(registry);
 }

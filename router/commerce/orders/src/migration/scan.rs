@@ -4,6 +4,7 @@
 //! the events have stopped, because a sale's records are spread over several shards that are restored one by one.
 
 use crate::{
+    balances, provider,
     effects::IndexPurchase,
     handover::hand_over,
     lists::offers_of,
@@ -76,6 +77,11 @@ impl Job for ShardUpgraded {
         if !is_new_shard(cx, attempt.partition).await? {
             let partition = fixed_id(CLUSTER_PARTITION);
             cx.call(&ScheduleScan { partition, shard: None }).await?;
+        }
+        // A restore may have gone back to before the upgrade.
+        if balances::is_enabled(cx) {
+            super::ledgers::start(cx, attempt.partition).await?;
+            provider::start_sweep(cx).await?;
         }
         Ok(JobOutcome::Done)
     }

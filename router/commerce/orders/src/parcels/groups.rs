@@ -23,9 +23,9 @@ impl Amounts {
     pub(super) fn add_line(&mut self, line: &Line) {
         let state = line.undisputed_state();
         if state.is_paid() {
-            self.paid = self.paid.saturating_add(line.total().saturating_sub(line.refunded()));
+            self.paid = self.paid.saturating_add((line.total() - line.refunded()).get());
         } else if !state.is_ended() {
-            self.unpaid = self.unpaid.saturating_add(line.total());
+            self.unpaid = self.unpaid.saturating_add(line.total().get());
         }
     }
 }
@@ -43,7 +43,7 @@ impl GroupKey {
     fn of(at: usize, line: &Line) -> GroupKey {
         match (line.undisputed_state(), line.parcel) {
             (state, _) if state.is_ended() => GroupKey::Ended,
-            (_, Some(parcel)) => GroupKey::Parcel(parcel),
+            (_, Some(parcel)) => GroupKey::Parcel(parcel.0),
             (LineState::AwaitingCheckout, None) => GroupKey::AwaitingCheckout,
             (_, None) => GroupKey::Single(at),
         }
@@ -103,7 +103,7 @@ impl<'a> LotGroup<'a> {
     #[must_use]
     pub fn lines_to_ship(&self) -> Vec<&'a Line> {
         let lines = self.lines.iter().copied();
-        lines.filter(|line| line.state == LineState::Paid).collect()
+        lines.filter(|line| line.state() == LineState::Paid).collect()
     }
 
     /// The sums of its lines.

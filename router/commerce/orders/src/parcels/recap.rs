@@ -52,7 +52,7 @@ impl Recap {
             auction: line.auction.clone(),
             offer: line.offer,
             buyer: line.buyer.clone(),
-            price: line.price,
+            price: line.price.get(),
             status: first_api_status(line),
         }));
         for group in LotGroup::all_of(order).iter().filter(|group| !group.is_ended()) {

@@ -1,6 +1,6 @@
 //! Collects an order's pending payments: by one authorization, or by a card charge that is prepared and then collected.
 
-use super::{load, lost_charges, processor, refresh_chargeback, scan, store_result, with_timeout};
+use super::{activity, load, lost_charges, processor, scan, store_result, with_timeout};
 use crate::{order_number, records::LineRef, store};
 use async_trait::async_trait;
 use auction::Id;
@@ -15,7 +15,10 @@ use commerce_types::{
     ids::short_hash,
     payments::{AuthorizeRequest, PaymentError},
 };
-use order_model::{Action, Authorization, Charge, Line, Order, PaymentMethod, PaymentStatus};
+use order_model::{
+    Action, Attempt, Authorization, Charge, Line, LineIndex, Order, PaymentIndex, PaymentMethod, PaymentState,
+    PaymentStatus,
+};
 use serde::{Deserialize, Serialize};
 
 const QUEUE: &str = "charges";
@@ -60,43 +63,54 @@ impl Job for CollectPayments {
     }
 }
 
-fn lines_of(order: &Order, payment: usize) -> impl Iterator<Item = &Line> {
+fn lines_of(order: &Order, payment: PaymentIndex) -> impl Iterator<Item = &Line> {
     order.lines.iter().filter(move |line| line.payment() == Some(payment))
+}
+
+/// The provider's id of the card or other method with which a pending payment is made, or empty.
+fn method_of(order: &Order, payment: PaymentIndex) -> &str {
+    match &order.payments[payment].state {
+        PaymentState::Pending(Attempt::Confirmation(method)) => method,
+        PaymentState::Pending(Attempt::Charge(Charge {
+            source: ChargeSource::SavedCard { card, .. },
+            ..
+        })) => card,
+        _ => "",
+    }
 }
 
 /// The idempotency key of a pending payment, and its first line. A restore can reuse the payment's index for another
 /// attempt, so the key covers the attempt's details.
-fn key_of(order: &Order, payment: usize) -> Result<(String, &Line)> {
+fn key_of(order: &Order, payment: PaymentIndex) -> Result<(String, &Line)> {
     let line = lines_of(order, payment)
         .next()
         .ok_or_else(|| Error::Corrupt("order".into()))?;
     let attempt = &order.payments[payment];
-    let method = match attempt.charge.as_ref().map(|charge| &charge.source) {
-        Some(ChargeSource::SavedCard { card, .. }) => card,
-        Some(ChargeSource::PaymentPage) | None => &attempt.reference,
-    };
+    let method = method_of(order, payment);
     let details = short_hash(&format!("{} {method}", attempt.amount), 4);
     Ok((format!("{}.payment-{payment}-{details}", line.key()), line))
 }
 
 /// Takes a payment as far as it can go without the buyer. A payment page is closed once its lots are overdue.
-pub(crate) async fn collect(cx: &Context, order: &mut Order, payment: usize) -> Result<()> {
+pub(crate) async fn collect(cx: &Context, order: &mut Order, payment: PaymentIndex) -> Result<()> {
     if !order.pending_authorizations().contains(&payment) {
         return Ok(());
     }
-    let is_overdue = |line: &Line| line.expires && line.due_ms.is_some_and(|due_ms| due_ms <= cx.now_ms());
+    let is_overdue = |line: &Line| line.deadline.expires_ms().is_some_and(|due_ms| due_ms <= cx.now_ms());
     if order.payments[payment].is_on_page() && lines_of(order, payment).any(is_overdue) {
         return close_page(cx, order, payment).await;
     }
-    match order.payments[payment].charge.clone() {
+    match order.payments[payment].charge().cloned() {
         None => return authorize(cx, order, payment).await,
-        Some(Charge { source, prepared: None }) => prepare(cx, order, payment, &source).await?,
+        Some(Charge {
+            source, prepared: None, ..
+        }) => prepare(cx, order, payment, &source).await?,
         Some(_) => {}
     }
     // Only the object that the order has committed is collected. It may be another node's.
     let Some(prepared) = order.payments[payment]
-        .charge
-        .clone()
+        .charge()
+        .cloned()
         .and_then(|charge| charge.prepared)
     else {
         return Ok(());
@@ -119,15 +133,15 @@ pub(crate) async fn collect(cx: &Context, order: &mut Order, payment: usize) -> 
     }
 }
 
-async fn authorize(cx: &Context, order: &mut Order, payment: usize) -> Result<()> {
+async fn authorize(cx: &Context, order: &mut Order, payment: PaymentIndex) -> Result<()> {
     let (key, line) = key_of(order, payment)?;
     let request = AuthorizeRequest {
         auction: &line.auction,
         buyer: &line.buyer,
-        amount: order.payments[payment].amount,
+        amount: order.payments[payment].amount.get(),
         currency: order.currency,
         key: &key,
-        method: &order.payments[payment].reference,
+        method: method_of(order, payment),
     };
     let result = match with_timeout(cx.ports.payments.authorize(&request)).await {
         Err(PaymentError::Declined) => Authorization::Declined,
@@ -136,7 +150,7 @@ async fn authorize(cx: &Context, order: &mut Order, payment: usize) -> Result<()
     store_result(cx, order, Action::FinishAuthorization { payment, result }).await
 }
 
-async fn prepare(cx: &Context, order: &mut Order, payment: usize, source: &ChargeSource) -> Result<()> {
+async fn prepare(cx: &Context, order: &mut Order, payment: PaymentIndex, source: &ChargeSource) -> Result<()> {
     let restore_epoch = scan::scanned_epoch(cx, &order.seller).await?;
     let (key, line) = key_of(order, payment)?;
     let request = ChargeRequest {
@@ -145,12 +159,13 @@ async fn prepare(cx: &Context, order: &mut Order, payment: usize, source: &Charg
         key: &format!("{key}.{restore_epoch}.{}", cx.now_ms() / scan::KEY_PERIOD_MS),
         payment: PaymentRef {
             restore_epoch,
-            ..PaymentRef::new(order.seller.clone(), order.id, payment)
+            ..PaymentRef::new(order.seller.clone(), order.id, payment.0)
         },
         lots: &order.charged_lots(payment),
-        amount: order.payments[payment].amount,
+        amount: order.payments[payment].amount.get(),
         currency: order.currency,
         order_number: &order_number(&line.auction, line.offer),
+        shipping: line.parcel.and_then(|parcel| order.parcels[parcel].address.as_ref()),
         source,
         return_path: &format!("/orders/{}", line.auction),
     };
@@ -184,7 +199,7 @@ impl Operation for StorePrepared {
         if tx.last_restore().await?.map_or(0, |restore| restore.epoch) != self.payment.restore_epoch {
             return Err(scan::scan_pending());
         }
-        let (order, payment) = (self.payment.order, self.payment.payment);
+        let (order, payment) = (self.payment.order, PaymentIndex(self.payment.payment));
         let action = match self.prepared.clone() {
             Some(prepared) => Action::StorePreparedCharge { payment, prepared },
             None => Action::FinishCharge {
@@ -193,13 +208,13 @@ impl Operation for StorePrepared {
                 outcome: ChargeOutcome::Failed(DeclineReason::Declined),
             },
         };
-        store::apply_as_system(tx, LineRef { order, line: 0 }, action).await
+        store::apply_as_system(tx, LineRef::first_of(order), action).await
     }
 }
 
-/// Ends a payment page. The buyer may turn out to have paid on it.
-async fn close_page(cx: &Context, order: &mut Order, payment: usize) -> Result<()> {
-    let Some(Charge { prepared, .. }) = order.payments[payment].charge.clone() else {
+/// Ends a pending charge, usually a payment page. The buyer may turn out to have paid.
+pub(crate) async fn close_page(cx: &Context, order: &mut Order, payment: PaymentIndex) -> Result<()> {
+    let Some(Charge { prepared, .. }) = order.payments[payment].charge().cloned() else {
         return Ok(());
     };
     let outcome = match &prepared {
@@ -219,7 +234,7 @@ async fn close_page(cx: &Context, order: &mut Order, payment: usize) -> Result<(
 }
 
 /// Ends the payment pages that are open for one line, or for all.
-pub(crate) async fn close_pages(cx: &Context, order: &mut Order, line: Option<usize>) -> Result<()> {
+pub(crate) async fn close_pages(cx: &Context, order: &mut Order, line: Option<LineIndex>) -> Result<()> {
     for payment in order.pending_authorizations() {
         let is_selected = line.is_none_or(|line| order.lines[line].payment() == Some(payment));
         if is_selected && order.payments[payment].is_on_page() {
@@ -237,8 +252,8 @@ pub async fn refresh_payment(cx: &Context, payment: &PaymentRef) -> Result<()> {
 
 /// Starts polling the order's open chargebacks.
 pub(crate) fn watch_chargebacks(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
-    for payment in (0..order.payments.len()).filter(|at| order.payments[*at].chargeback == Some(Chargeback::Open)) {
-        let job = RefreshPayment(PaymentRef::new(order.seller.clone(), order.id, payment));
+    for payment in order.payments_where(|payment| payment.chargeback == Some(Chargeback::Open)) {
+        let job = RefreshPayment(PaymentRef::new(order.seller.clone(), order.id, payment.0));
         tx.schedule_at(&job, tx.now_ms() + POLL_INTERVAL_MS)?;
     }
     Ok(())
@@ -266,7 +281,7 @@ impl Operation for RefreshPayment {
             order => order?,
         };
         match order.payments.get(self.0.payment) {
-            Some(payment) if payment.method == PaymentMethod::Provider && payment.status != PaymentStatus::Failed => {
+            Some(payment) if payment.method == PaymentMethod::Provider && payment.status() != PaymentStatus::Failed => {
                 tx.schedule(self)
             }
             _ => Ok(()),
@@ -287,17 +302,11 @@ impl Job for RefreshPayment {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        let (mut order, payment) = (load(cx, attempt.partition, self.0.order).await?, self.0.payment);
+        let (mut order, payment) = (load(cx, attempt.partition, self.0.order).await?, PaymentIndex(self.0.payment));
         collect(cx, &mut order, payment).await?;
-        if order
-            .payments
-            .get(payment)
-            .is_some_and(|payment| payment.status == PaymentStatus::Received)
-        {
-            refresh_chargeback(cx, &mut order, payment).await?;
-            if order.payments[payment].chargeback == Some(Chargeback::Open) {
-                return Ok(JobOutcome::RunAt(cx.now_ms() + CHARGEBACK_POLL_INTERVAL_MS));
-            }
+        let activity = activity::sync(cx, &mut order, payment).await?;
+        if activity.is_some() && order.payments[payment].chargeback == Some(Chargeback::Open) {
+            return Ok(JobOutcome::RunAt(cx.now_ms() + CHARGEBACK_POLL_INTERVAL_MS));
         }
         Ok(JobOutcome::Done)
     }

@@ -26,7 +26,8 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::{
-    cards::{Chargeback, ChargedLot, PaymentRef},
+    activity::ChargeActivity,
+    cards::{ChargedLot, PaymentRef},
     error::{Error, Result},
 };
 use marketplace::outbox::RESTORE_QUEUE;
@@ -135,7 +136,7 @@ async fn current_lines(tx: &mut Transaction<'_>, lots: &[ChargedLot]) -> Result<
 
 fn is_on_hold((at, order): &(LineRef, Order)) -> bool {
     let line = &order.lines[at.line];
-    line.state.is_unpaid() && line.earlier_charge == Some(EarlierCharge::Unsettled)
+    line.state().is_unpaid() && line.earlier_charge == Some(EarlierCharge::Unsettled)
 }
 
 async fn update_hold(tx: &mut Transaction<'_>, (at, order): &(LineRef, Order)) -> Result<()> {
@@ -196,7 +197,7 @@ pub(super) async fn refresh(tx: &mut Transaction<'_>, payment: &PaymentRef) -> R
         return tx.schedule(&ReviewLostCharge(payment.clone())).map(|()| true);
     };
     if let Some(adopted) = store::load(tx, order).await?.payment_with_hold(&lost.hold) {
-        tx.schedule(&RefreshPayment(PaymentRef::new(payment.seller.clone(), order, adopted)))?;
+        tx.schedule(&RefreshPayment(PaymentRef::new(payment.seller.clone(), order, adopted.0)))?;
     }
     Ok(true)
 }
@@ -229,7 +230,7 @@ impl Job for ReviewLostCharge {
             currency: record.currency,
             amount: record.amount,
             is_returned: record.is_returned(),
-            chargeback: record.chargeback,
+            activity: record.activity,
         };
         Ok(match cx.call(&settle).await? {
             Settlement::Finished => JobOutcome::Done,
@@ -249,7 +250,8 @@ struct SettleLostCharge {
     currency: Currency,
     amount: Money,
     is_returned: bool,
-    chargeback: Option<Chargeback>,
+    #[serde(default)]
+    activity: ChargeActivity,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -271,8 +273,13 @@ impl SettleLostCharge {
     async fn adopt(&self, tx: &mut Transaction<'_>, at: LineRef, lost: &LostCharge) -> Result<()> {
         let (hold, lots) = (lost.hold.clone(), lost.lots.clone());
         let order = store::apply_as_system(tx, at, Action::AfterRestore(RestoreAction::Adopt { hold, lots })).await?;
-        if let Some((payment, status)) = order.payment_with_hold(&lost.hold).zip(self.chargeback) {
-            store::apply_as_system(tx, at, Action::RecordChargeback { payment, status }).await?;
+        if let Some(payment) = order.payment_with_hold(&lost.hold) {
+            let record = Action::RecordActivity {
+                payment,
+                revision: 0,
+                activity: self.activity.clone(),
+            };
+            store::apply_as_system(tx, at, record).await?;
         }
         Ok(())
     }

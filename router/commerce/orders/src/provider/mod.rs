@@ -3,21 +3,29 @@
 //! Charges and transfers have separate queues, so that payouts which keep failing cannot delay a show's charges.
 //! After a restore, `scan` finds the charges that the orders have lost, and `lost_charges` settles them.
 
+mod activity;
 mod charges;
+mod credit;
 mod lost_charges;
 mod scan;
 mod transfers;
+mod wake;
 
+pub(super) use activity::{read_fee_later, start_sweep, sync};
 pub use charges::refresh_payment;
-pub(super) use charges::{CollectPayments, close_pages, collect, watch_chargebacks};
+pub(super) use charges::{CollectPayments, close_page, close_pages, collect, watch_chargebacks};
 pub(super) use lost_charges::earlier_charge;
 pub use lost_charges::{LocateCharge, LocatedCharge, LostChargeState};
 pub(super) use scan::scan_pending;
 pub use scan::scanned_epoch;
-pub use transfers::release_payouts;
-pub(super) use transfers::{MakeTransfers, ReleasePayouts, make_transfers};
+pub(super) use transfers::{MakeTransfers, make_transfers};
+pub use wake::release_payouts;
+pub(super) use wake::{ReleasePayouts, wake_seller};
 
-use super::effects::{ApplyAsSystem, LoadOrder};
+use super::{
+    effects::{ApplyAsSystem, LoadOrder},
+    outcomes,
+};
 use auction::Id;
 use charges::RefreshPayment;
 use commerce_core::{context::Context, ports::CardProcessor, registry::Registry};
@@ -25,18 +33,38 @@ use commerce_types::{
     error::{Error, Result},
     payments::PaymentError,
 };
-use order_model::{Action, Order};
+use order_model::{Action, LineIndex, Order};
 use std::time::Duration;
 
 /// A request makes the calls that it causes at once, so that it can report the result. The job follows if it fails.
 pub(super) const REQUEST_HEAD_START_MS: u64 = 1_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_RETRY_DELAY_MS: u64 = 6 * 3_600_000;
 
 pub(super) fn register(registry: &mut Registry) {
+    activity::register(registry);
     charges::register(registry);
+    credit::register(registry);
     lost_charges::register(registry);
     scan::register(registry);
     transfers::register(registry);
+    wake::register(registry);
+}
+
+/// The wait after this many refusals in a row. It grows to hours, because a processor limits an account's reads.
+fn retry_delay_ms(failures: u32) -> u64 {
+    (1_000_u64 << (2 * failures.min(16))).min(MAX_RETRY_DELAY_MS)
+}
+
+/// Whether the card processor can take the amount due for a line.
+pub(super) fn is_chargeable(cx: &Context, order: &Order, line: LineIndex) -> bool {
+    let cards = cx.ports.payments.cards();
+    cards.is_none_or(|cards| cards.check_amount(order.currency, order.amount_due(line).get()).is_ok())
+}
+
+/// Whether a buyer's saved card may be charged for a line without asking them.
+pub(super) fn can_charge_automatically(cx: &Context, order: &Order, line: LineIndex) -> bool {
+    cx.ports.payments.cards().is_some() && is_chargeable(cx, order, line) && !outcomes::has_unusual_shipping(cx, order)
 }
 
 async fn with_timeout<T>(
@@ -71,11 +99,3 @@ async fn store_result(cx: &Context, order: &mut Order, action: Action) -> Result
     Ok(())
 }
 
-/// Reads a received payment's chargeback from the processor, and stores it. Returns whether the order agrees now.
-async fn refresh_chargeback(cx: &Context, order: &mut Order, payment: usize) -> Result<bool> {
-    let observed = with_timeout(processor(cx)?.chargeback(&order.payments[payment].reference)).await?;
-    if let Some(status) = observed.filter(|_| observed != order.payments[payment].chargeback) {
-        store_result(cx, order, Action::RecordChargeback { payment, status }).await?;
-    }
-    Ok(observed == order.payments[payment].chargeback)
-}

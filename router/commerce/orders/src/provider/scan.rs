@@ -243,7 +243,7 @@ async fn is_committed(cx: &Context, attempt: &ChargeAttempt) -> Result<bool> {
         Err(Error::NotFound(_)) => return Ok(false),
         order => order?,
     };
-    let mut charges = order.payments.iter().filter_map(|payment| payment.charge.as_ref());
+    let mut charges = order.payments.iter().filter_map(|payment| payment.charge());
     Ok(charges.any(|charge| charge.prepared.as_ref().is_some_and(|own| own.id == attempt.id)))
 }
 

@@ -7,7 +7,7 @@ use commerce::{
     Error,
     orders::{
         OrderView,
-        model::{Action, Event, LineState, Order, Role},
+        model::{Action, Event, EventKind, LineIndex, LineState, Order, Role, TransferStatus},
     },
 };
 use std::collections::BTreeMap;
@@ -47,8 +47,11 @@ pub(super) fn check(state: &State, _: &[Order], found: &mut Vec<String>) {
 }
 
 /// Of two conflicting actions, the second would have to make a step that this table lacks.
-fn is_allowed(from: LineState, to: LineState) -> bool {
+fn is_allowed(from: LineState, to: LineState, events: &[EventKind]) -> bool {
     use LineState::*;
+    // A chargeback or a refund in the processor's dashboard ends a sale whose money is back already.
+    let is_returned = to == Refunded && events.contains(&EventKind::Canceled) && events.contains(&EventKind::Refunded);
+    let to = if is_returned { RefundDue } else { to };
     let next: &[LineState] = match from {
         AwaitingCheckout => &[AwaitingPayment, PaymentReported, Paid, Canceled],
         AwaitingPayment => &[AwaitingCheckout, PaymentReported, Paid, Canceled],
@@ -59,6 +62,7 @@ fn is_allowed(from: LineState, to: LineState) -> bool {
         Canceled => &[Disputed],
         Disputed => &[Paid, Shipped, Delivered, Canceled, RefundDue],
         RefundDue => &[Refunded],
+        Refunded if events.contains(&EventKind::RefundFailed) => &[RefundDue],
         Refunded => &[],
     };
     next.contains(&to)
@@ -67,20 +71,22 @@ fn is_allowed(from: LineState, to: LineState) -> bool {
 /// Checks what one commit did to an order.
 fn check_step(before: &Order, after: &Order, events: &[Event], found: &mut Vec<String>) {
     for (at, (old, new)) in before.lines.iter().zip(&after.lines).enumerate() {
-        let step = format!("{} went from {:?} to {:?}", new.auction, old.state, new.state);
-        if old.state != new.state && !events.iter().any(|event| event.lines.contains(&at)) {
+        let step = format!("{} went from {:?} to {:?}", new.auction, old.state(), new.state());
+        let own = events.iter().filter(|event| event.lines.contains(&LineIndex(at)));
+        let kinds: Vec<EventKind> = own.map(|event| event.kind).collect();
+        if old.state() != new.state() && kinds.is_empty() {
             found.push(format!("{step} without an event in the same commit"));
-        } else if old.state != new.state && !is_allowed(old.state, new.state) {
+        } else if old.state() != new.state() && !is_allowed(old.state(), new.state(), &kinds) {
             found.push(step);
         }
     }
     for (index, payment) in after.payments.iter().enumerate() {
         let funding = after.lines.iter().flat_map(|line| &line.funding);
         let covered: u64 = funding
-            .filter(|part| part.payment == index)
-            .map(|part| part.amount)
+            .filter(|part| part.payment.0 == index)
+            .map(|part| part.amount.get())
             .sum();
-        if covered != 0 && covered != payment.amount {
+        if covered != 0 && covered != payment.amount.get() {
             found.push(format!("a payment of {} covers lots worth {covered}", payment.amount));
         }
     }
@@ -126,11 +132,17 @@ fn check_request(request: &Request, effects: &[usize], versions: &Versions) -> R
 }
 
 /// Whether an order shows what a successful action promises.
-fn shows_effect(order: &Order, at: usize, action: &Action) -> bool {
+fn shows_effect(order: &Order, at: LineIndex, action: &Action) -> bool {
     use LineState::*;
     let line = &order.lines[at];
     let parcel = line.parcel.map(|parcel| &order.parcels[parcel]);
     let address = parcel.and_then(|parcel| parcel.address.as_ref());
+    let has_transfer = |status| {
+        order
+            .transfers
+            .iter()
+            .any(|made| (made.line, made.status) == (at, status))
+    };
     let is_erased = order.personal_data_ms.is_none();
     match action {
         Action::Checkout {
@@ -143,22 +155,28 @@ fn shows_effect(order: &Order, at: usize, action: &Action) -> bool {
         Action::Pay { .. } | Action::PayWithoutCheckout { .. } | Action::ReportPayment { .. } => {
             !line.funding.is_empty()
         }
-        Action::ConfirmPayment { .. } => matches!(line.state, Paid | Shipped | Delivered),
-        Action::MarkPaid { .. } => matches!(line.state, Paid | Shipped | Delivered | Disputed | RefundDue | Refunded),
-        Action::RejectPayment => matches!(line.state, AwaitingCheckout | AwaitingPayment),
+        Action::ConfirmPayment { .. } => matches!(line.state(), Paid | Shipped | Delivered),
+        Action::MarkPaid { .. } => matches!(
+            line.state(),
+            Paid | Shipped | Delivered | Disputed | RefundDue | Refunded
+        ),
+        Action::RejectPayment => matches!(line.state(), AwaitingCheckout | AwaitingPayment),
         Action::Ship { tracking_number, .. } => {
-            line.state == Shipped && (is_erased || parcel.unwrap().tracking_number == *tracking_number)
+            line.state() == Shipped && (is_erased || parcel.unwrap().tracking_number == *tracking_number)
         }
-        Action::ConfirmDelivery | Action::Settle => line.state == Delivered,
+        Action::ConfirmDelivery | Action::Settle => line.state() == Delivered,
         Action::Cancel | Action::Decline => has_ended(line),
         Action::Refund | Action::RefundInFull | Action::ResolveDispute { refund: true } => {
-            matches!(line.state, RefundDue | Refunded)
+            matches!(line.state(), RefundDue | Refunded)
         }
-        Action::RefundPart { amount } => line.funding.iter().map(|part| part.refunded).sum::<u64>() >= *amount,
-        Action::ConfirmRefund => line.state == Refunded,
-        Action::SetDeadline { for_ms } => line.due_ms == Some(line.changed_ms + for_ms),
-        Action::OpenDispute => line.state == Disputed,
-        Action::ResolveDispute { refund: false } => !matches!(line.state, Disputed | RefundDue | Refunded),
+        Action::RefundPart { amount } => line.funding.iter().map(|part| part.refunded.get()).sum::<u64>() >= *amount,
+        Action::ConfirmRefund => line.state() == Refunded || has_transfer(TransferStatus::ByHand),
+        Action::ConfirmPayout => line.is_paid_out() && has_transfer(TransferStatus::ByHand),
+        Action::AdvanceRefund => line.funding.iter().any(|part| !part.advance.is_zero()),
+        Action::RetryTransfers => !has_transfer(TransferStatus::Refused) && !has_transfer(TransferStatus::Failed),
+        Action::SetDeadline { for_ms } => line.deadline.due_ms() == Some(line.changed_ms + for_ms),
+        Action::OpenDispute => line.state() == Disputed,
+        Action::ResolveDispute { refund: false } => !matches!(line.state(), Disputed | RefundDue | Refunded),
         other => panic!("no client sends {other:?}"),
     }
 }

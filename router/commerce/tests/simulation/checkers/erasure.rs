@@ -23,5 +23,5 @@ pub(super) fn check(state: &State, _: &[Order], found: &mut Vec<String>) {
 fn awaits_shipment(order: &Order) -> bool {
     use LineState::{Disputed, Paid, PaymentReported};
     let mut lines = order.lines.iter();
-    lines.any(|line| matches!(line.state, PaymentReported | Paid | Disputed))
+    lines.any(|line| matches!(line.state(), PaymentReported | Paid | Disputed))
 }

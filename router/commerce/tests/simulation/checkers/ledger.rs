@@ -1,21 +1,38 @@
 //! G15: the ledger balances, and matches the orders and the payment provider's books.
+//!
+//! With a card processor, `balance` checks the accounts that depend on what the processor has done.
 
 use super::{decode, has_ended, underlying_state};
 use crate::{services::Hold, world::State};
 use auction::Id;
-use commerce::{
-    orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus},
-    ports::cards::Chargeback,
-};
+use commerce::orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
+/// The accounts that follow from the lines alone.
+const SALE_ACCOUNTS: [&str; 5] = ["receivable", "sales", "shipping", "refunds", "commission"];
+
 /// Amounts by seller and account. There is one currency.
 #[derive(Debug, Default, PartialEq)]
-struct Books(BTreeMap<(Id, String), i64>);
+pub(super) struct Books(pub(super) BTreeMap<(Id, String), i64>);
 
 impl Books {
-    fn add(&mut self, seller: &Id, account: &str, amount: i64) {
+    /// The stored balances.
+    pub(super) fn stored(state: &State) -> Books {
+        let mut balances = Books::default();
+        for record in state.of_kind("ledger_balance") {
+            for (account, amount) in decode::<BTreeMap<String, i64>>(record) {
+                balances.add(&record.partition, &account, amount);
+            }
+        }
+        balances
+    }
+
+    pub(super) fn of(&self, seller: &Id, account: &str) -> i64 {
+        self.0.get(&(seller.clone(), account.into())).copied().unwrap_or(0)
+    }
+
+    pub(super) fn add(&mut self, seller: &Id, account: &str, amount: i64) {
         *self.0.entry((seller.clone(), account.into())).or_default() += amount;
         self.0.retain(|_, amount| *amount != 0);
     }
@@ -27,7 +44,7 @@ struct Entry {
 }
 
 pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
-    let (mut entries, mut balances, mut implied) = (Books::default(), Books::default(), Books::default());
+    let (mut entries, mut balances, mut implied) = (Books::default(), Books::stored(state), Books::default());
     for record in state.of_kind("ledger_entry") {
         let postings = decode::<Entry>(record).postings;
         if postings.values().sum::<i64>() != 0 {
@@ -35,11 +52,6 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
         }
         for (account, amount) in postings {
             entries.add(&record.partition, &account, amount);
-        }
-    }
-    for record in state.of_kind("ledger_balance") {
-        for (account, amount) in decode::<BTreeMap<String, i64>>(record) {
-            balances.add(&record.partition, &account, amount);
         }
     }
     if entries != balances {
@@ -50,10 +62,17 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     check_hours(state, &entries, found);
     let mut holds = BTreeMap::new();
     for order in orders {
-        add_order(order, &mut |account, amount| {
-            implied.add(&order.seller, account, amount);
-        });
-        add_holds(order, &mut holds);
+        let mut add = |account: &str, amount| implied.add(&order.seller, account, amount);
+        add_order(order, !state.has_cards, &mut add);
+        if !state.has_cards {
+            add_holds(order, &mut holds);
+            add_provider_balance(order, &mut add);
+        }
+    }
+    for books in [&mut implied, &mut balances].into_iter().filter(|_| state.has_cards) {
+        books
+            .0
+            .retain(|(_, account), _| SALE_ACCOUNTS.contains(&account.as_str()));
     }
     if implied != balances {
         found.push(format!(
@@ -61,12 +80,7 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
         ));
     }
     for name in holds.keys().chain(state.provider.holds.keys()) {
-        let (mut booked, expected) = (state.provider.holds.get(name).copied(), holds.get(name).copied());
-        // A lost chargeback returns whatever has not been refunded.
-        let chargeback = state.provider.intents.get(name).and_then(|intent| intent.chargeback);
-        if let Some(booked) = booked.as_mut().filter(|_| chargeback == Some(Chargeback::Lost)) {
-            booked.refunded = booked.refunded.max(booked.authorized);
-        }
+        let (booked, expected) = (state.provider.holds.get(name).copied(), holds.get(name).copied());
         if booked != expected {
             found.push(format!(
                 "the provider has {booked:?} for {name}, and its order {expected:?}"
@@ -97,13 +111,27 @@ fn check_hours(state: &State, entries: &Books, found: &mut Vec<String>) {
     }
 }
 
-fn commission(line: &Line) -> u64 {
-    let refunded = line.funding.first().map_or(0, |own| own.refunded);
-    line.price.saturating_sub(refunded) * u64::from(line.terms.commission_bps) / 10_000
+pub(super) fn commission(line: &Line) -> u64 {
+    let refunded = line.funding.first().map_or(0, |own| own.refunded.get());
+    let price = line.price.get().saturating_sub(refunded);
+    let share = price * u64::from(line.terms.commission_bps) / 10_000;
+    share.max(line.terms.min_commission.get()).min(price)
 }
 
-/// Cash comes from the payments and income from the lines, so the sum is zero only if the two agree.
-fn add_order(order: &Order, add: &mut impl FnMut(&str, i64)) {
+/// From cluster version 7, the ledger also has what is left of each hold.
+fn add_provider_balance(order: &Order, add: &mut impl FnMut(&str, i64)) {
+    let mut holds = BTreeMap::new();
+    add_holds(order, &mut holds);
+    for hold in holds.values().filter(|_| !order.is_v1()) {
+        let left = (hold.authorized + hold.commission) as i64 - (hold.paid_out + hold.refunded) as i64;
+        add("provider_balance", left);
+        add("provider_funds", -left);
+    }
+}
+
+/// Cash comes from the payments and income from the lines, so the sum is zero only if the two agree. The cash at the
+/// provider is left out unless `has_holds`.
+pub(super) fn add_order(order: &Order, has_holds: bool, add: &mut impl FnMut(&str, i64)) {
     use LineState::*;
     let holder = |method| {
         if method == PaymentMethod::Direct {
@@ -115,21 +143,33 @@ fn add_order(order: &Order, add: &mut impl FnMut(&str, i64)) {
     for payment in order
         .payments
         .iter()
-        .filter(|payment| payment.status == PaymentStatus::Received)
+        .filter(|payment| payment.status() == PaymentStatus::Received)
+        .filter(|payment| has_holds || payment.method != PaymentMethod::Provider)
     {
-        add(holder(payment.method), payment.amount as i64);
+        add(holder(payment.method), payment.amount.get() as i64);
     }
     for line in order.lines.iter().filter(|line| underlying_state(line) != Canceled) {
-        let (price, fee, commission) = (line.price as i64, line.shipping_fee as i64, commission(line) as i64);
+        let (price, fee, commission) = (
+            line.price.get() as i64,
+            line.shipping_fee.get() as i64,
+            commission(line) as i64,
+        );
         add("sales", -price);
         add("shipping", -fee);
         for (position, part) in line.funding.iter().enumerate() {
-            let (method, amount) = (order.payments[part.payment].method, part.amount as i64);
+            let (method, amount) = (order.payments[part.payment].method, part.amount.get() as i64);
             let is_held = method == PaymentMethod::Provider;
-            let is_returned = line.state == Refunded || (is_held && has_ended(line));
-            let returned = if is_returned { amount } else { part.refunded as i64 };
-            add(holder(method), -returned);
+            let is_returned = line.state() == Refunded || (is_held && has_ended(line));
+            let returned = if is_returned {
+                amount
+            } else {
+                part.refunded.get() as i64
+            };
             add("refunds", if has_ended(line) { amount } else { returned });
+            if is_held && !has_holds {
+                continue;
+            }
+            add(holder(method), -returned);
             add("refunds_owed", if has_ended(line) { returned - amount } else { 0 });
             if is_held && line.delivered_ms.is_some() && !has_ended(line) {
                 let withheld = if position == 0 { commission } else { 0 };
@@ -152,19 +192,19 @@ fn add_order(order: &Order, add: &mut impl FnMut(&str, i64)) {
 /// What the provider must have done for an order.
 fn add_holds(order: &Order, holds: &mut BTreeMap<String, Hold>) {
     for (index, payment) in order.payments.iter().enumerate() {
-        if payment.method != PaymentMethod::Provider || payment.status == PaymentStatus::Failed {
+        if payment.method != PaymentMethod::Provider || payment.status() == PaymentStatus::Failed {
             continue;
         }
-        let hold = holds.entry(payment.reference.clone()).or_default();
-        hold.authorized += payment.amount;
+        let hold = holds.entry(payment.reference().into()).or_default();
+        hold.authorized += payment.amount.get();
         for line in &order.lines {
-            let Some(position) = line.funding.iter().position(|part| part.payment == index) else {
+            let Some(position) = line.funding.iter().position(|part| part.payment.0 == index) else {
                 continue;
             };
             let part = line.funding[position];
-            hold.refunded += if has_ended(line) { part.amount } else { part.refunded };
+            hold.refunded += if has_ended(line) { part.amount } else { part.refunded }.get();
             if line.delivered_ms.is_some() && !has_ended(line) {
-                hold.paid_out += part.amount - part.refunded;
+                hold.paid_out += part.amount.get() - part.refunded.get();
                 hold.commission += if position == 0 { commission(line) } else { 0 };
             }
         }

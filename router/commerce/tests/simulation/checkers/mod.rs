@@ -1,10 +1,14 @@
-//! The checkers of guarantees G13 to G18. They read stored records as data, and call none of the model's code.
+//! The checkers of guarantees G13 to G19. They read stored records as data, and call none of the model's code.
 
 mod actions;
+mod balance;
+mod closure;
 mod erasure;
+mod fairness;
 mod ledger;
 mod sales;
 mod shows;
+mod solvency;
 mod webhooks;
 
 use crate::world::{State, World};
@@ -20,30 +24,51 @@ pub(crate) enum Checker {
     Webhooks,
     Erasure,
     Shows,
+    Solvency,
+    Balance,
+    Closure,
+    Fairness,
 }
 
 type Check = fn(&State, &[Order], &mut Vec<String>);
 
-pub(crate) const CHECKERS: [(Checker, Check); 6] = [
+pub(crate) const CHECKERS: [(Checker, Check); 10] = [
     (Checker::Sales, sales::check),
     (Checker::Actions, actions::check),
     (Checker::Ledger, ledger::check),
     (Checker::Webhooks, webhooks::check),
     (Checker::Erasure, erasure::check),
     (Checker::Shows, shows::check),
+    (Checker::Solvency, solvency::check),
+    (Checker::Balance, balance::check),
+    (Checker::Closure, closure::check),
+    (Checker::Fairness, fairness::check),
 ];
 
 /// The violations in a cluster that has been idle for longer than any deadline.
 pub(crate) fn violations(world: &World) -> Vec<(Checker, String)> {
+    let mut all = violations_of(world, &CHECKERS.map(|(checker, _)| checker));
+    all.extend(world.state().findings.iter().cloned());
+    all
+}
+
+/// What some of the checkers find now.
+pub(crate) fn violations_of(world: &World, checkers: &[Checker]) -> Vec<(Checker, String)> {
     let state = world.state();
-    let orders: Vec<Order> = state.of_kind("order").map(decode).collect();
-    let mut all = Vec::new();
-    for (checker, check) in CHECKERS {
+    let (orders, mut all) = (state.orders(), Vec::new());
+    for (checker, check) in CHECKERS.into_iter().filter(|(checker, _)| checkers.contains(checker)) {
         let mut found = Vec::new();
         check(&state, &orders, &mut found);
         all.extend(found.into_iter().map(|message| (checker, message)));
     }
     all
+}
+
+/// The charges that a restore has lost and no order has adopted. They are in no ledger.
+pub(crate) fn orphaned_charges(state: &State) -> Vec<String> {
+    let lost = state.of_kind("lost_charge").map(decode::<serde_json::Value>);
+    let orphaned = lost.filter(|lost| lost["state"]["adopted"].is_null());
+    orphaned.map(|lost| lost["hold"].as_str().unwrap().into()).collect()
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(record: &Record) -> T {
@@ -57,7 +82,7 @@ pub(crate) fn decode_put<T: DeserializeOwned>(write: &RecordWrite) -> Option<T> 
 
 /// A line's state, or the one from which it was disputed.
 fn underlying_state(line: &Line) -> LineState {
-    line.disputed_from.unwrap_or(line.state)
+    line.undisputed_state()
 }
 
 fn has_ended(line: &Line) -> bool {

@@ -3,7 +3,7 @@
 use super::{decode_put, has_ended};
 use crate::{clients::account_of, world::State};
 use auction::Id;
-use commerce::orders::model::{Line, LineState, Order};
+use commerce::orders::model::{Deadline, Line, LineState, Order};
 use std::collections::BTreeMap;
 
 pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
@@ -27,7 +27,7 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
                 found.push(format!("{lot} has the offers {numbers:?}"));
             }
             let (order, first) = offers[0];
-            if (&order.seller, &first.buyer, first.price) != (&sale.seller, &sale.buyer, sale.amount) {
+            if (&order.seller, &first.buyer, first.price.get()) != (&sale.seller, &sale.buyer, sale.amount) {
                 found.push(format!("{first:?} differs from {sale:?}"));
             }
             if offers.iter().rev().skip(1).any(|(_, line)| !has_ended(line)) {
@@ -37,6 +37,10 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     }
     found.extend(lines.keys().map(|lot| format!("{lot} has an order but did not sell")));
     check_history(state, found);
+}
+
+fn expires(line: &Line) -> bool {
+    matches!(line.deadline, Deadline::Expires(_))
 }
 
 fn check_line(state: &State, order: &Order, line: &Line, found: &mut Vec<String>) {
@@ -52,7 +56,7 @@ fn check_line(state: &State, order: &Order, line: &Line, found: &mut Vec<String>
             line.offer, line.auction
         ));
     }
-    if line.expires && matches!(line.state, LineState::AwaitingCheckout | LineState::AwaitingPayment) {
+    if expires(line) && matches!(line.state(), LineState::AwaitingCheckout | LineState::AwaitingPayment) {
         found.push(format!("{} is unpaid and has not expired", line.auction));
     }
 }
@@ -78,12 +82,13 @@ fn check_history(state: &State, found: &mut Vec<String>) {
             if !after.starts_with(&before) {
                 found.push(format!("the lines {before:?} became {after:?}"));
             }
-            for line in lines.iter().skip(before.len()).filter(|line| !line.expires) {
+            for line in lines.iter().skip(before.len()).filter(|line| !expires(line)) {
                 let stored = state.stored_states.get(&line.auction);
-                if stored.is_some_and(|stored| *stored != line.state) {
+                if stored.is_some_and(|stored| *stored != line.state()) {
                     found.push(format!(
                         "{} was {stored:?}, and migrated as {:?}",
-                        line.auction, line.state
+                        line.auction,
+                        line.state()
                     ));
                 }
             }

@@ -15,7 +15,10 @@ fn webhook_type(kind: EventKind) -> Option<String> {
     match kind {
         Migrated | PaymentStarted | PaymentAbandoned | HoldReleased | PersonalDataErased => None,
         DeliveryAccepted | PayoutReversed | RefundSent => None,
-        CheckoutReset | AddressChanged | DeadlineChanged | TrackingChanged => Some("order.updated".into()),
+        DisputeEscalated | DebtRepaid | ReversalFailed | RefundFunded | TransfersRetried => None,
+        CheckoutReset | AddressChanged | DeadlineChanged | TrackingChanged | RefundFailed => {
+            Some("order.updated".into())
+        }
         _ => Some(format!("order.{}", serde_json::json!(kind).as_str()?)),
     }
 }
@@ -58,11 +61,11 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
             }
         }
     }
-    // Only the timers of the retention period and of open shows outlast a run.
+    // Only the timers of the retention period, of open shows and of the sweep outlast a run.
     let is_timer = |job: &Record| {
         let has_succeeded = due_and_body(&job.value).1.starts_with(br#"{"failures":0"#);
         job.name.contains("expire_personal_data")
-            || (["show.step", "dispute.sync", "expire_strikes"]
+            || (["show.step", "dispute.sync", "expire_strikes", "processor.sweep"]
                 .iter()
                 .any(|name| job.name.contains(name))
                 && has_succeeded)

@@ -41,7 +41,7 @@ fn line_states(world: &World, lot: &Id) -> Vec<LineState> {
     let lines = orders.iter().flat_map(|order| &order.lines);
     lines
         .filter(|line| line.auction == *lot)
-        .map(|line| line.state)
+        .map(|line| line.state())
         .collect()
 }
 
@@ -280,7 +280,12 @@ fn shards_from_different_moments_are_repaired() {
         // The other findings are about the history of commits, requests and webhooks, which a restore rewrites.
         let mut left = violations(&world);
         left.retain(|(checker, message)| match checker {
-            Checker::Ledger | Checker::Erasure => true,
+            Checker::Ledger
+            | Checker::Erasure
+            | Checker::Solvency
+            | Checker::Balance
+            | Checker::Closure
+            | Checker::Fairness => true,
             Checker::Shows => !message.contains("while another lot was running"),
             Checker::Sales => message.contains("has no order"),
             Checker::Actions | Checker::Webhooks => false,

@@ -1,24 +1,22 @@
 //! Card payments across a restore: the shards are rewound, while the processor and the webhook endpoints remember.
 
 use crate::{
-    checkers::{Checker, decode, violations},
+    checkers::{Checker, decode, violations_of},
     clients::{Intent, OPERATOR, pay, ship},
     scripts::{BUYER, SELLER, send},
-    world::{Config, NODES, Replica, SHARDS, World, id, shard_of, simulate, sleep_ms},
+    world::{Config, Replica, SHARDS, World, id, shard_of, simulate, sleep_ms},
 };
 use auction::{Id, Money};
 use commerce::{
-    Commerce,
     orders::model::{Action, EarlierCharge, Line, LineState, Order},
-    ports::cards::{ChargeOutcome, Chargeback},
-    reconcile::{self, Cursor, Report},
+    ports::cards::ChargeOutcome,
 };
 use serde_json::Value;
 use std::{collections::BTreeMap, sync::Arc};
 
 const RIVAL: &str = "m-bob";
-const HOUR_MS: u64 = 3_600_000;
-const ALL: [usize; SHARDS] = [0, 1, 2];
+pub(crate) const HOUR_MS: u64 = 3_600_000;
+pub(crate) const ALL: [usize; SHARDS] = [0, 1, 2];
 
 /// Runs a script with a card processor, and checks that no idempotency key and no webhook id got a second meaning.
 fn with_cards(seed: u64, script: impl AsyncFnOnce(&World)) -> Arc<World> {
@@ -46,7 +44,7 @@ fn with_cards(seed: u64, script: impl AsyncFnOnce(&World)) -> Arc<World> {
 }
 
 /// Opens the lots of one show, each with one bid of 5,000 by `leader`. The buyer has saved `card`.
-async fn open(world: &World, count: usize, leader: Option<&str>, card: &str) -> Vec<Id> {
+pub(crate) async fn open(world: &World, count: usize, leader: Option<&str>, card: &str) -> Vec<Id> {
     let lots: Vec<Id> = (0..count).map(|number| id(&format!("lot{number}"))).collect();
     world.register_seller(&id(SELLER)).await;
     world.onboard(SELLER);
@@ -60,11 +58,11 @@ async fn open(world: &World, count: usize, leader: Option<&str>, card: &str) -> 
     lots
 }
 
-fn back_up(world: &World) -> Vec<Replica> {
+pub(crate) fn back_up(world: &World) -> Vec<Replica> {
     world.state().shards.iter().map(|shard| shard.replica.clone()).collect()
 }
 
-fn restore(world: &World, backup: &[Replica], shards: &[usize]) {
+pub(crate) fn restore(world: &World, backup: &[Replica], shards: &[usize]) {
     shards.iter().for_each(|at| world.restore(*at, backup[*at].clone()));
 }
 
@@ -94,7 +92,7 @@ async fn resume(world: &World, shards: &[usize]) {
     sleep_ms(120_000).await;
 }
 
-async fn act(world: &World, user: &str, lot: &Id, action: Action) -> commerce::Result<()> {
+pub(crate) async fn act(world: &World, user: &str, lot: &Id, action: Action) -> commerce::Result<()> {
     let key = world.elapsed_ms().to_string();
     let result = send(world, user, lot, Intent::Act(action), &key).await;
     sleep_ms(10_000).await;
@@ -102,50 +100,43 @@ async fn act(world: &World, user: &str, lot: &Id, action: Action) -> commerce::R
 }
 
 /// The latest offer of a lot.
-fn line(world: &World, lot: &Id) -> Line {
+pub(crate) fn line(world: &World, lot: &Id) -> Line {
     let orders: Vec<Order> = world.state().of_kind("order").map(decode).collect();
     let lines = orders.into_iter().flat_map(|order| order.lines);
     let own = lines.filter(|line| line.auction == *lot);
     own.max_by_key(|line| line.offer).unwrap()
 }
 
-/// For each successful charge: its amount, its refunds and its payouts before commission.
-fn charges(world: &World) -> Vec<[Money; 3]> {
+/// For each successful charge: its amount, its refunds, and what the seller has of it.
+pub(crate) fn charges(world: &World) -> Vec<[Money; 3]> {
     let state = world.state();
-    let holds = state.provider.holds.values();
-    holds
-        .map(|hold| [hold.authorized, hold.refunded, hold.paid_out])
+    let charges = state.processor.charges();
+    charges
+        .map(|(_, charge)| [charge.amount, charge.activity.refunded(), charge.activity.paid_out()])
         .collect()
 }
 
-fn first_hold(world: &World) -> String {
-    world.state().provider.holds.keys().next().unwrap().clone()
+pub(crate) fn first_hold(world: &World) -> String {
+    world.state().processor.charges().next().unwrap().0.clone()
 }
 
-fn strikes(world: &World) -> usize {
+pub(crate) fn strikes(world: &World) -> usize {
     world.state().of_kind("bidder_strikes").count()
 }
 
-async fn reconcile(world: &World) -> Report {
-    let walk = |commerce: Arc<Commerce>| async move {
-        let (mut report, mut next) = (Report::default(), Some(Cursor::default()));
-        while let Some(cursor) = next {
-            next = reconcile::step(&commerce, 0, cursor, &mut report).await.unwrap();
-        }
-        report
-    };
-    world.spawn_on(NODES - 1, None, walk).await.unwrap()
+/// The orders, the ledger and the processor agree.
+pub(crate) async fn assert_settled(world: &World) {
+    assert_eq!(world.reconcile().await.findings, []);
+    assert_books_agree(world);
 }
 
-/// The orders, the ledger and the processor agree.
-async fn assert_settled(world: &World) {
-    assert_eq!(reconcile(world).await.findings, []);
-    let unbalanced = violations(world).into_iter().find(|(by, _)| *by == Checker::Ledger);
-    assert_eq!(unbalanced, None);
+pub(crate) fn assert_books_agree(world: &World) {
+    let checkers = [Checker::Ledger, Checker::Balance, Checker::Solvency];
+    assert_eq!(violations_of(world, &checkers), []);
 }
 
 async fn assert_reported(world: &World, advice: &str) {
-    let findings = reconcile(world).await.findings;
+    let findings = world.reconcile().await.findings;
     let [finding] = &findings[..] else {
         panic!("{findings:?}")
     };
@@ -163,7 +154,7 @@ fn a_cluster_that_was_never_restored_lists_no_charges() {
         close_differently(world, &lots).await;
     });
     assert_eq!(charges(&world).len(), 2);
-    assert_eq!(world.state().provider.list_calls, 0);
+    assert_eq!(world.state().processor.list_calls, 0);
 }
 
 #[test]
@@ -176,7 +167,7 @@ fn lots_that_close_again_for_the_same_buyer_and_price_keep_their_charges() {
             let before = charges(world);
             restore(world, &backup, shards);
             resume(world, shards).await;
-            let states: Vec<_> = lots.iter().map(|lot| line(world, lot).state).collect();
+            let states: Vec<_> = lots.iter().map(|lot| line(world, lot).state()).collect();
             assert_eq!(
                 (states, charges(world)),
                 (vec![LineState::Paid; 3], before),
@@ -198,7 +189,7 @@ fn a_second_restore_finds_the_charges_of_both_discarded_histories() {
             restore(world, &backup, &ALL);
         }
         resume(world, &ALL).await;
-        assert_eq!((charges(world).len(), reconcile(world).await.adopted), (2, 2));
+        assert_eq!((charges(world).len(), world.reconcile().await.adopted), (2, 2));
         assert_settled(world).await;
     });
 }
@@ -221,7 +212,7 @@ fn one_charge_for_two_lots_is_adopted_once_both_have_closed() {
         assert_reported(world, "open again").await;
         resume(world, &ALL).await;
         let (first, second) = (line(world, &lots[0]), line(world, &lots[1]));
-        assert_eq!((first.state, second.state), (LineState::Paid, LineState::Paid));
+        assert_eq!((first.state(), second.state()), (LineState::Paid, LineState::Paid));
         assert_eq!((first.parcel, charges(world)), (second.parcel, vec![[13_500, 0, 0]]));
         assert_settled(world).await;
     });
@@ -245,12 +236,12 @@ fn a_win_at_another_price_waits_until_the_earlier_charge_is_refunded() {
         assert_reported(world, "is on hold").await;
 
         let hold = first_hold(world);
-        world.state().provider.holds.get_mut(&hold).unwrap().refunded = 12_000;
+        world.with_processor(|processor| processor.refund_in_dashboard(&hold, 12_000));
         sleep_ms(3 * HOUR_MS).await;
         assert_eq!((charges(world).len(), strikes(world)), (1, 0));
         act(world, BUYER, lot, pay("saved_card")).await.unwrap();
         assert_eq!(charges(world), [[12_000, 12_000, 0], [8_000, 0, 0]]);
-        assert_eq!(reconcile(world).await.findings, []);
+        assert_eq!(world.reconcile().await.findings, []);
     });
 }
 
@@ -290,16 +281,16 @@ fn an_order_that_was_paid_after_the_restore_point_neither_expires_nor_is_charged
             world.pay_on_open_pages().await;
             sleep_ms(48 * HOUR_MS).await;
 
-            world.state().provider.is_down = true;
+            world.state().processor.is_down = true;
             restore(world, &backup, &ALL);
             sleep_ms(2 * HOUR_MS).await;
             assert!(act(world, BUYER, &lots[0], Action::Cancel).await.is_err());
-            assert_eq!(line(world, &lots[0]).state, LineState::AwaitingPayment);
+            assert_eq!(line(world, &lots[0]).state(), LineState::AwaitingPayment);
             // The buyer tries again.
             _ = act(world, BUYER, &lots[0], pay("saved_card")).await;
-            world.state().provider.is_down = false;
+            world.state().processor.is_down = false;
             resume(world, &ALL).await;
-            let outcome = (line(world, &lots[0]).state, charges(world).len(), strikes(world));
+            let outcome = (line(world, &lots[0]).state(), charges(world).len(), strikes(world));
             assert_eq!(outcome, (LineState::Paid, 1, 0), "{method} {was_open}");
             assert_settled(world).await;
         });
@@ -310,15 +301,15 @@ fn an_order_that_was_paid_after_the_restore_point_neither_expires_nor_is_charged
 fn a_charge_that_was_not_prepared_at_the_restore_point_is_not_made_again() {
     with_cards(0, async |world| {
         let lots = open(world, 1, Some(BUYER), "good").await;
-        world.state().provider.is_down = true;
+        world.state().processor.is_down = true;
         close_differently(world, &lots).await;
         let backup = back_up(world);
-        world.state().provider.is_down = false;
+        world.state().processor.is_down = false;
         sleep_ms(60_000).await;
         restore(world, &backup, &ALL);
         resume(world, &ALL).await;
         assert_eq!(
-            (line(world, &lots[0]).state, charges(world).len()),
+            (line(world, &lots[0]).state(), charges(world).len()),
             (LineState::Paid, 1)
         );
         assert_settled(world).await;
@@ -332,14 +323,17 @@ fn a_payment_page_from_after_the_restore_point_can_no_longer_be_paid() {
         close_differently(world, &lots).await;
         let backup = back_up(world);
         act(world, BUYER, &lots[0], pay("page")).await.unwrap();
-        let page = world.state().provider.intents.keys().next_back().unwrap().clone();
+        let page = world.state().processor.intents.keys().next_back().unwrap().clone();
         restore(world, &backup, &ALL);
         resume(world, &ALL).await;
-        let late = world.finish_intent(&page, |_| ChargeOutcome::Paid(page.clone()));
+        let late = world.pay_on_page(&page);
         assert!(matches!(late, ChargeOutcome::Failed(_)), "{late:?}");
         // It was not paid, so it expires once the buyer has had a whole payment period.
         sleep_ms(HOUR_MS).await;
-        assert_eq!((line(world, &lots[0]).state, strikes(world)), (LineState::Canceled, 1));
+        assert_eq!(
+            (line(world, &lots[0]).state(), strikes(world)),
+            (LineState::Canceled, 1)
+        );
     });
 }
 
@@ -369,7 +363,7 @@ pub(crate) async fn write_formats(world: &World) {
     sleep_ms(60_000).await;
 }
 
-async fn deliver(world: &World, lot: &Id) {
+pub(crate) async fn deliver(world: &World, lot: &Id) {
     act(world, SELLER, lot, ship(1, None)).await.unwrap();
     act(world, BUYER, lot, Action::ConfirmDelivery).await.unwrap();
 }
@@ -378,12 +372,16 @@ async fn deliver(world: &World, lot: &Id) {
 fn an_adopted_charge_is_not_paid_out_twice() {
     with_cards(0, async |world| {
         let lot = lose_a_sale(world, async |lot| deliver(world, lot).await).await;
-        let findings = reconcile(world).await.findings;
-        assert_eq!(Vec::from_iter(findings.iter().map(|one| one.kind.as_str())), ["payout"]);
+        // The order adopts the payout with the charge.
+        assert_eq!(
+            (line(world, &lot).state(), line(world, &lot).is_paid_out()),
+            (LineState::Paid, true)
+        );
+        assert_settled(world).await;
         deliver(world, &lot).await;
         assert_eq!(
-            (line(world, &lot).is_paid_out, charges(world)),
-            (true, vec![[8_000, 0, 8_000]])
+            (line(world, &lot).is_paid_out(), charges(world)),
+            (true, vec![[8_000, 0, 7_625]])
         );
         assert_settled(world).await;
     });
@@ -400,7 +398,7 @@ fn a_sale_that_was_refunded_is_not_charged_again_and_earns_no_strike() {
         assert_eq!(line(world, &lot).earlier_charge, Some(EarlierCharge::Returned));
         act(world, BUYER, &lot, Action::Cancel).await.unwrap();
         assert_eq!((charges(world), strikes(world)), (vec![[8_000, 8_000, 0]], 0));
-        assert_eq!(reconcile(world).await.findings, []);
+        assert_eq!(world.reconcile().await.findings, []);
     });
 }
 
@@ -409,8 +407,9 @@ fn a_chargeback_reaches_the_order_that_has_adopted_its_charge() {
     for is_after_restore in [false, true] {
         with_cards(0, async |world| {
             let charge_back = async || {
-                world.set_chargeback(&first_hold(world), Chargeback::Open);
-                world.send_payment_event(&first_hold(world)).await;
+                let hold = first_hold(world);
+                world.with_processor(|processor| processor.open_dispute(&hold, Money::MAX));
+                world.send_payment_event(&hold).await;
                 sleep_ms(10_000).await;
             };
             let before_restore = async |_: &Id| {
@@ -423,7 +422,7 @@ fn a_chargeback_reaches_the_order_that_has_adopted_its_charge() {
                 charge_back().await;
             }
             assert_eq!(
-                (line(world, &lot).state, charges(world).len()),
+                (line(world, &lot).state(), charges(world).len()),
                 (LineState::Disputed, 1)
             );
             assert_settled(world).await;
@@ -461,8 +460,8 @@ fn a_direct_payment_can_be_reported_again_before_its_order_expires() {
         sleep_ms(48 * HOUR_MS).await;
         restore(world, &backup, &ALL);
         sleep_ms(HOUR_MS - 60_000).await;
-        assert_eq!(line(world, &lots[0]).state, LineState::AwaitingPayment);
+        assert_eq!(line(world, &lots[0]).state(), LineState::AwaitingPayment);
         sleep_ms(120_000).await;
-        assert_eq!(line(world, &lots[0]).state, LineState::Canceled);
+        assert_eq!(line(world, &lots[0]).state(), LineState::Canceled);
     });
 }

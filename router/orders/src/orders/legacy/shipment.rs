@@ -126,9 +126,9 @@ pub(super) fn assign_fees(lots: &mut [Lot], rate: SaleTerms) {
     let mut needs_base_fee = !lots.iter().any(|lot| !can_change(lot) && lot.fulfillment.has_base_fee);
     for lot in lots.iter_mut().filter(|lot| can_change(lot)) {
         lot.fulfillment.shipping_fee = if needs_base_fee {
-            rate.base_fee
+            rate.base_fee.get()
         } else {
-            rate.additional_fee
+            rate.additional_fee.get()
         };
         lot.fulfillment.has_base_fee = std::mem::take(&mut needs_base_fee);
     }

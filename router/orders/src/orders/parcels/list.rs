@@ -62,9 +62,9 @@ impl ParcelLot {
             offer: line.offer,
             number: order_number(&line.auction, line.offer),
             title: line.title.clone(),
-            amount: line.price,
-            shipping_fee: line.shipping_fee,
-            state: line.state.into(),
+            amount: line.price.get(),
+            shipping_fee: line.shipping_fee.get(),
+            state: line.state().into(),
             created_ms: line.created_ms,
         }
     }

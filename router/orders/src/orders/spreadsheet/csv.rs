@@ -31,7 +31,7 @@ static CONVERTIBLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!("(?i)^(?:{})$", forms.join("|"))).expect("a valid pattern")
 });
 
-pub(in crate::orders) struct CsvWriter(String);
+pub struct CsvWriter(String);
 
 impl SheetWriter for CsvWriter {
     const MEDIA_TYPE: &'static str = "text/csv; charset=utf-8";

@@ -3,7 +3,12 @@
 pub(super) mod csv;
 pub(super) mod sales;
 pub(super) mod site_orders;
+mod stream;
 pub(super) mod xlsx;
+
+pub use csv::CsvWriter;
+pub use stream::{RowPage, RowSource, download};
+pub use xlsx::XlsxWriter;
 
 use std::{fmt, io};
 
@@ -15,20 +20,31 @@ const EXPONENTS: [(u32, &str); 3] = [
 ];
 
 /// A typed value in a table.
-pub(super) enum Cell {
+pub enum Cell {
     Text(String),
     Time { unix_ms: u64 },
     Amount(Amount),
 }
 
+impl Cell {
+    pub fn text(value: &str) -> Cell {
+        Cell::Text(value.to_owned())
+    }
+
+    pub fn amount(minor_units: i128, currency: &str) -> Cell {
+        Cell::Amount(Amount::new(minor_units, currency))
+    }
+}
+
 /// An amount of money, displayed as a decimal number in major units.
-pub(super) struct Amount {
-    minor_units: u64,
+pub struct Amount {
+    minor_units: i128,
     exponent: u32,
 }
 
 impl Amount {
-    fn new(minor_units: u64, currency: &str) -> Amount {
+    fn new(minor_units: impl Into<i128>, currency: &str) -> Amount {
+        let minor_units = minor_units.into();
         let mut exponents = EXPONENTS.into_iter();
         let listed = exponents.find(|(_, codes)| codes.split(' ').any(|code| code == currency));
         let exponent = listed.map_or(2, |(exponent, _)| exponent);
@@ -38,16 +54,17 @@ impl Amount {
 
 impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (unit, width) = (10_u64.pow(self.exponent), self.exponent as usize);
+        let (unit, width) = (10_u128.pow(self.exponent), self.exponent as usize);
+        let (sign, size) = (if self.minor_units < 0 { "-" } else { "" }, self.minor_units.unsigned_abs());
         match width {
             0 => write!(f, "{}", self.minor_units),
-            _ => write!(f, "{}.{:0width$}", self.minor_units / unit, self.minor_units % unit),
+            _ => write!(f, "{sign}{}.{:0width$}", size / unit, size % unit),
         }
     }
 }
 
 /// Encodes a table in one file format. It does no I/O: the caller takes the bytes.
-pub(super) trait SheetWriter: Sized + Send + 'static {
+pub trait SheetWriter: Sized + Send + 'static {
     const MEDIA_TYPE: &'static str;
     const EXTENSION: &'static str;
 
@@ -81,5 +98,6 @@ mod tests {
     fn amounts_are_in_major_units() {
         let amounts = ["KRW", "USD", "KWD"].map(|currency| Amount::new(12_005, currency).to_string());
         assert_eq!(amounts, ["12005", "120.05", "12.005"]);
+        assert_eq!(Amount::new(-5, "USD").to_string(), "-0.05");
     }
 }

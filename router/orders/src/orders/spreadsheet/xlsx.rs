@@ -124,7 +124,7 @@ impl Write for ChunkSender {
     }
 }
 
-pub(in crate::orders) struct XlsxWriter {
+pub struct XlsxWriter {
     /// Declared before `output`, because it still writes when it is dropped.
     archive: ZipWriter<StreamWriter<ChunkSender>>,
     output: mpsc::Receiver<Vec<u8>>,

@@ -183,7 +183,7 @@ impl OrderSearch {
 
     fn selects(&self, row: &ListedLine) -> bool {
         let line = &row.order.lines[row.line];
-        self.state.is_none_or(|state| state == line.state)
+        self.state.is_none_or(|state| state == line.state())
             && self.seller.as_ref().is_none_or(|seller| *seller == row.order.seller)
             && (self.from_ms..self.to_ms.unwrap_or(u64::MAX)).contains(&line.created_ms)
     }

@@ -10,6 +10,8 @@ import {
   paymentProgress,
   setupSteps,
   unratedCurrencies,
+  allowedCurrencies,
+  initialCountry,
   withParameter,
 } from '../payments';
 
@@ -119,4 +121,17 @@ it('asks a seller for what the payment provider needs', () => {
 it('counts a rate of zero as a choice, and a currency without a rate as missing', () => {
   expect(unratedCurrencies(freeInWon, ['KRW', 'USD', 'USD'])).toEqual(['USD']);
   expect(open({ provider: 'direct', takes_cards: false }, freeInWon, 'none', ['USD'])).toEqual(['shipping']);
+});
+
+it('offers only the currencies that the card processor can pay out', () => {
+  expect(allowedCurrencies([], [])).toEqual([]);
+  expect(allowedCurrencies(['KRW'], [])).toEqual(['KRW']);
+  expect(allowedCurrencies([], ['USD'])).toEqual(['USD']);
+  expect(allowedCurrencies(['KRW', 'USD', 'EUR'], ['EUR', 'USD'])).toEqual(['USD', 'EUR']);
+  expect(allowedCurrencies(['KRW'], ['USD'])).toEqual(['USD']);
+});
+
+it('never preselects a country for a seller whose own cannot be paid, unless there is only one', () => {
+  const choices = [[], ['KR', 'US'], ['JP'], ['CA', 'US']];
+  expect(choices.map((payable) => initialCountry('KR', payable))).toEqual(['KR', 'KR', 'JP', '']);
 });

@@ -33,6 +33,7 @@ export const shared = {
   'reason.barred': 'You’ve been banned from this auction.',
   'reason.frozen': 'Our staff has paused this auction.',
   'reason.busy': 'The site is very busy right now. Please try again in a moment.',
+  'reason.awaiting_restore': 'The site is down for maintenance. Please try again later.',
   'reason.in_show': 'This listing is part of a show. Manage it from that show.',
   'reason.lot_running': 'A lot is still running. Wait for it to close, or cancel it first.',
   'reason.queue_empty': 'There are no lots left in the queue.',

@@ -35,6 +35,7 @@ export const shared: Record<keyof typeof english, string> = {
   'reason.barred': '이 경매에 참여가 제한됐어요.',
   'reason.frozen': '운영자가 경매를 일시정지했어요.',
   'reason.busy': '지금 접속자가 많아요. 잠시 후 다시 시도해 주세요.',
+  'reason.awaiting_restore': '사이트를 점검하고 있어요. 잠시 후 다시 시도해 주세요.',
   'reason.in_show': '라이브에 추가된 상품이에요. 해당 라이브에서 관리해 주세요.',
   'reason.lot_running': '진행 중인 경매가 있어요. 마감을 기다리거나 먼저 취소해 주세요.',
   'reason.queue_empty': '대기 중인 상품이 없어요.',

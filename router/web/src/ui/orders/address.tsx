@@ -53,24 +53,34 @@ export function AddressView({ address }: { address: ShippingAddress }): VNode {
 export function CountrySelect({
   id,
   value,
+  codes = COUNTRIES,
   onChange,
 }: {
   id: string;
+  /** Empty if the user has yet to choose. */
   value: string;
+  codes?: readonly string[];
   onChange: (country: string) => void;
 }): VNode {
   const countries = useMemo(() => {
     const names = new Intl.DisplayNames(locale.value, { type: 'region' });
-    const all = COUNTRIES.map((code) => ({ code, name: names.of(code) ?? code }));
+    const all = codes.map((code) => ({ code, name: names.of(code) ?? code }));
     all.sort((a, b) => a.name.localeCompare(b.name, locale.value));
     return all.map(({ code, name }) => (
       <option key={code} value={code}>
         {name}
       </option>
     ));
-  }, [locale.value]);
+  }, [locale.value, codes]);
   return (
-    <select id={id} autocomplete="shipping country" value={value} onChange={(e) => onChange(e.currentTarget.value)}>
+    <select
+      id={id}
+      required={value === ''}
+      autocomplete="shipping country"
+      value={value}
+      onChange={(e) => onChange(e.currentTarget.value)}
+    >
+      {value === '' && <option value="" />}
       {countries}
     </select>
   );

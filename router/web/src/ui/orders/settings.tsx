@@ -4,11 +4,11 @@ import { useState } from 'preact/hooks';
 import { parseMoney, plainMoney } from '../../core/money';
 import type { SellerSettings } from '../../core/order';
 import { unratedCurrencies } from '../../core/payments';
-import { lang, money, t } from '../../i18n';
+import { money, t } from '../../i18n';
 import { saveSellerSettings } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
-import { site } from '../../state/branding';
 import { useCurrencies } from '../../state/catalog';
+import { defaultCurrency } from '../../state/currency';
 import { usePaymentSetup } from '../../state/payments';
 import { Plus, Trash } from '../icons';
 import { ErrorLine } from '../kit/states';
@@ -37,10 +37,7 @@ function toDrafts(settings: SellerSettings, inUse: readonly string[]): RateDraft
     fee: plainMoney(fee, currency),
     additional_fee: plainMoney(additional_fee, currency),
   }));
-  const missing =
-    saved.length + inUse.length === 0
-      ? [site.value.currencies[0] ?? (lang.value === 'ko' ? 'KRW' : 'USD')]
-      : unratedCurrencies(settings, inUse);
+  const missing = saved.length + inUse.length === 0 ? [defaultCurrency()] : unratedCurrencies(settings, inUse);
   return [...saved, ...missing.map((currency) => ({ currency, fee: '', additional_fee: '' }))];
 }
 

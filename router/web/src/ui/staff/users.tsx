@@ -6,7 +6,7 @@ import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
 import { t, when } from '../../i18n';
 import { findHandle, judge, lookUp, problemOf } from '../../net/api';
-import { isModerator, isOperator } from '../../net/session';
+import { isModerator, isOperator, oversees } from '../../net/session';
 import { searchUsers, type UserMatch } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { query } from '../../state/navigation';
@@ -18,6 +18,7 @@ import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import { useIssuerName } from '../signin';
 import { BidderPanel } from './bidder';
+import { StaffPayoutAccount } from './payoutaccount';
 
 const ROLES = ['bidder', 'seller', 'moderator', 'auditor', 'operator'] as const;
 
@@ -208,6 +209,7 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
           </form>
         ))}
       <ErrorLine problem={problem} />
+      {oversees.value && <StaffPayoutAccount id={account.id} />}
       {isModerator.value && <BidderPanel id={account.id} />}
     </div>
   );

@@ -1,0 +1,160 @@
+//! An operator's decisions about a seller's balance.
+
+use crate::{
+    balance::{self, SellerBalance},
+    state::BooksState,
+};
+use auction::{Currency, Id, Reason, Rights};
+use axum::extract::{Path, State};
+use commerce::{
+    orders::{
+        model::ledger::Balances,
+        staff::{BalanceChange, ChangeBalance},
+    },
+    records::RecordKind,
+};
+use router_auth::AuthUser;
+use router_core::{
+    http::{
+        IdempotencyKey, Json,
+        problem::{Problem, Problems},
+        text::{invalid, text_line},
+    },
+    util::currency::is_iso_4217,
+};
+use serde::Deserialize;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+const MAX_REASON_CHARS: usize = 200;
+
+/// `hold` stops all payouts, and `release` resumes them, even during a ban. `end_delay` ends the delay for new sellers,
+/// for the lots that open afterwards. `adjust` credits or charges the seller. `commission_paid` and `debt_paid` record
+/// what the seller has paid the operator outside the payment provider.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum BalanceActionName {
+    Hold,
+    Release,
+    EndDelay,
+    Adjust,
+    CommissionPaid,
+    DebtPaid,
+}
+
+/// A decision about a seller's balance.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BalanceAction {
+    action: BalanceActionName,
+    /// Why. It goes to the audit log. The seller can read the reason of a hold, and of an action with an amount.
+    #[schema(min_length = 1, max_length = 200)]
+    reason: String,
+    /// Required with `adjust`, `commission_paid` and `debt_paid`, and refused otherwise.
+    #[schema(pattern = "^[A-Z]{3}$", example = "USD")]
+    currency: Option<String>,
+    /// In minor units, with `currency`. Only `adjust` takes a negative amount, which charges the seller.
+    amount: Option<i64>,
+}
+
+impl BalanceAction {
+    fn money(&self) -> Result<(Currency, i64), Problem> {
+        let code = self.currency.as_deref();
+        let code = code.ok_or_else(|| invalid("currency", "is required with this action"))?;
+        let currency = Currency::parse(code).ok_or_else(unknown_currency)?;
+        let amount = self.amount;
+        Ok((
+            currency,
+            amount.ok_or_else(|| invalid("amount", "is required with this action"))?,
+        ))
+    }
+
+    fn payment(&self, change: fn(Currency, u64) -> BalanceChange) -> Result<BalanceChange, Problem> {
+        let (currency, amount) = self.money()?;
+        let amount = u64::try_from(amount).map_err(|_| invalid("amount", "must be above 0"))?;
+        Ok(change(currency, amount))
+    }
+
+    fn change(&self) -> Result<BalanceChange, Problem> {
+        let without_money = |change| match (&self.currency, self.amount) {
+            (None, None) => Ok(change),
+            (Some(_), _) => Err(invalid("currency", "does not apply to this action")),
+            (_, Some(_)) => Err(invalid("amount", "does not apply to this action")),
+        };
+        match self.action {
+            BalanceActionName::Hold => without_money(BalanceChange::Hold),
+            BalanceActionName::Release => without_money(BalanceChange::Release),
+            BalanceActionName::EndDelay => without_money(BalanceChange::Trust),
+            BalanceActionName::Adjust => self.money().map(|(currency, sum)| BalanceChange::Adjust(currency, sum)),
+            BalanceActionName::CommissionPaid => self.payment(BalanceChange::CommissionPaid),
+            BalanceActionName::DebtPaid => self.payment(BalanceChange::DebtPaid),
+        }
+    }
+
+    /// The action as the audit log names it.
+    fn describe(&self) -> String {
+        match (self.amount, &self.currency) {
+            (Some(amount), Some(currency)) => format!("{:?} {amount} {currency}", self.action),
+            _ => format!("{:?}", self.action),
+        }
+    }
+}
+
+fn unknown_currency() -> Problem {
+    invalid("currency", "must be an ISO 4217 code, such as USD")
+}
+
+/// A withdrawn currency is still accepted for a seller who has a ledger in it.
+async fn check_currency(state: &BooksState, seller: &Id, code: &str) -> Result<(), Problem> {
+    let records = &state.commerce.records;
+    let is_known = is_iso_4217(code) || records.get_raw(Balances::KIND, seller, code).await?.is_some();
+    is_known.then_some(()).ok_or_else(unknown_currency)
+}
+
+/// Hold or release a seller's payouts, end their delay as a new seller, adjust their balance, or record what they have
+/// paid. For operators, except on their own balance. An action with an amount needs an `Idempotency-Key`. Recorded in
+/// the audit log.
+#[utoipa::path(post, path = "/api/v1/admin/users/{id}/balance/actions", tag = "balances", request_body = BalanceAction,
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 200, body = SellerBalance), Problems<401, 403, 404, 422, 503>))]
+pub(crate) async fn act(
+    State(state): State<Arc<BooksState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+    IdempotencyKey(key): IdempotencyKey,
+    Json(request): Json<BalanceAction>,
+) -> Result<axum::Json<SellerBalance>, Problem> {
+    if !user.rights.has(Rights::OPERATOR) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
+    }
+    state.admit(&user)?;
+    let (change, reason) = (
+        request.change()?,
+        text_line("reason", &request.reason, MAX_REASON_CHARS, true)?,
+    );
+    if request.amount.is_some() && key.is_none() {
+        let cause = "is required, so that a retry cannot change the balance twice";
+        return Err(invalid("Idempotency-Key", cause));
+    }
+    let seller = state.find_seller(&id).await?;
+    if let Some(code) = &request.currency {
+        check_currency(&state, &seller, code).await?;
+    }
+    let operation = ChangeBalance {
+        seller: seller.clone(),
+        by: user.id.clone(),
+        change,
+        reason: reason.clone(),
+        key: key.map_or_else(|| rand::random::<u128>().to_string(), |key| String::from(&key)),
+    };
+    let what = format!("balance of {seller}: {}", request.describe());
+    if let Err(error) = state.commerce.call(&operation).await {
+        if error.is_transient() {
+            let what = format!("{what} (outcome unknown)");
+            drop(state.audit.record(&user, &what, Some(&reason)));
+        }
+        return Err(error.into());
+    }
+    state.audit.record(&user, &what, Some(&reason)).await?;
+    Ok(axum::Json(balance::read(&state, &user, seller).await?))
+}

@@ -1,0 +1,142 @@
+//! What a seller is owed, and what they owe.
+
+use crate::state::BooksState;
+use auction::Id;
+use axum::extract::{Query, State, rejection::QueryRejection};
+use commerce::orders::{
+    balances::{PayoutBlock, ReadBalance},
+    order_number,
+};
+use router_auth::{AuthUser, User};
+use router_core::http::{
+    problem::{Problem, Problems},
+    query,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+/// Selects a seller.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct SellerQuery {
+    /// A seller's id, for operators and auditors. The default is the caller.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    pub(crate) seller: Option<String>,
+}
+
+/// A seller's money in one currency, in minor units, after commission and fees.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct CurrencyBalance {
+    currency: String,
+    /// It waits for a delivery, or for the delay after one.
+    pending: u64,
+    /// It waits for a dispute, a confirmation, the staff or a payout account.
+    held: u64,
+    /// It is being paid out. `owed` is deducted first.
+    available: u64,
+    /// The seller's debt, which later payouts repay.
+    owed: u64,
+    /// The commission on payments outside the provider, which the seller has yet to pay.
+    commission_owed: u64,
+}
+
+/// Why a seller's due payouts are not made. `held`: by the staff. `no_account`: no payout account is ready.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum BalanceBlock {
+    Banned,
+    Held,
+    NoAccount,
+}
+
+/// The staff's hold on a seller's payouts.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct BalanceHold {
+    reason: String,
+    /// Unix milliseconds.
+    since_ms: u64,
+    /// The operator's id. Only operators and auditors get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    by: Option<String>,
+}
+
+/// Names one order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OrderLabel {
+    auction: String,
+    offer: u32,
+    /// The order number.
+    pub(crate) number: String,
+    pub(crate) title: String,
+}
+
+impl OrderLabel {
+    pub(crate) fn new(auction: &Id, offer: u32, title: String) -> OrderLabel {
+        OrderLabel {
+            auction: auction.into(),
+            offer,
+            number: order_number(auction, offer),
+            title,
+        }
+    }
+}
+
+/// A seller's balance, as of one moment.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SellerBalance {
+    /// The seller's id.
+    seller: String,
+    /// Each currency in which the seller has a ledger, by its code.
+    currencies: Vec<CurrencyBalance>,
+    /// Absent if due payouts are made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    block: Option<BalanceBlock>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hold: Option<BalanceHold>,
+    /// How long the payouts for lots that open now wait after their delivery, because the seller is new. Otherwise 0.
+    new_seller_delay_ms: u64,
+    /// The first 100 orders with a payout or a refund that cannot finish without an operator.
+    stuck_orders: Vec<OrderLabel>,
+}
+
+pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Result<SellerBalance, Problem> {
+    let balance = state.commerce.call(&ReadBalance(seller.clone())).await?;
+    let currencies = balance.currencies.into_iter().map(|(currency, sums)| CurrencyBalance {
+        currency,
+        pending: sums.pending.get(),
+        held: sums.held.get(),
+        available: sums.available.get(),
+        owed: sums.owed.get(),
+        commission_owed: sums.commission_owed.get(),
+    });
+    let stuck = balance.stuck.into_iter();
+    Ok(SellerBalance {
+        seller: String::from(&seller),
+        currencies: currencies.collect(),
+        block: balance.block.map(|block| match block {
+            PayoutBlock::Banned => BalanceBlock::Banned,
+            PayoutBlock::Held => BalanceBlock::Held,
+            PayoutBlock::NoAccount => BalanceBlock::NoAccount,
+        }),
+        hold: balance.hold.map(|hold| BalanceHold {
+            reason: hold.reason,
+            since_ms: hold.since_ms,
+            by: reader.can_audit().then(|| String::from(&hold.by)),
+        }),
+        new_seller_delay_ms: balance.new_seller_delay_ms,
+        stuck_orders: (stuck.map(|lot| OrderLabel::new(&lot.auction, lot.offer, lot.title))).collect(),
+    })
+}
+
+/// Get a seller's balance: what is pending, held, available and owed, and why payouts wait. It needs cluster version 7.
+#[utoipa::path(get, path = "/api/v1/balance", tag = "balances", params(SellerQuery),
+    responses((status = 200, body = SellerBalance), Problems<400, 401, 403, 404, 503>))]
+pub(crate) async fn get(
+    State(state): State<Arc<BooksState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<SellerQuery>, QueryRejection>,
+) -> Result<axum::Json<SellerBalance>, Problem> {
+    let seller = state.admit_reader(&user, query(params)?.seller.as_deref()).await?;
+    Ok(axum::Json(read(&state, &user, seller).await?))
+}

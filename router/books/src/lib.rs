@@ -1,0 +1,17 @@
+//! The HTTP API of sellers' balances and of monthly statements. The rules are in the `commerce` crate.
+//!
+//! ```text
+//!   balance      what a seller is owed and owes now      statements   a month of one seller, or of the site
+//!   actions      the staff's changes of a balance        state        what the handlers share
+//! ```
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
+
+mod actions;
+mod balance;
+mod routes;
+mod state;
+mod statements;
+
+pub use routes::BookRoutes;
+pub use state::BooksState;

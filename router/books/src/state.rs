@@ -1,0 +1,62 @@
+//! The state of the handlers, and their checks of the caller.
+
+use auction::{Id, Reason};
+use commerce::{
+    Commerce,
+    orders::{balances, model::ledger::Balances},
+};
+use commerce_types::BALANCES_VERSION;
+use router_auth::{User, rate_limits::RateLimits};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    util::ids::is_registered,
+};
+use router_services::{account_store::AccountStore, audit::AuditLog};
+use std::sync::Arc;
+
+/// State of the endpoints of balances and statements.
+pub struct BooksState {
+    pub limits: Arc<RateLimits>,
+    pub audit: AuditLog,
+    pub accounts: Arc<AccountStore>,
+    pub commerce: Arc<Commerce>,
+}
+
+impl BooksState {
+    /// Applies the rate limit of commands, and refuses a cluster whose ledgers lack the accounts that balances need.
+    pub(crate) fn admit(&self, user: &User) -> Result<(), Problem> {
+        self.limits.check_command(user)?;
+        if !balances::is_enabled(&self.commerce) {
+            return Err(commerce::Error::NeedsVersion(BALANCES_VERSION).into());
+        }
+        Ok(())
+    }
+
+    /// Admits an operator or an auditor.
+    pub(crate) fn admit_staff(&self, user: &User) -> Result<(), Problem> {
+        if !user.can_audit() {
+            return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
+        }
+        self.admit(user)
+    }
+
+    /// Admits a read of the caller's own books, or of those of the seller whom staff name. Returns that seller.
+    pub(crate) async fn admit_reader(&self, user: &User, seller: Option<&str>) -> Result<Id, Problem> {
+        match seller.filter(|seller| *seller != user.id.as_str()) {
+            Some(seller) => {
+                self.admit_staff(user)?;
+                self.find_seller(seller).await
+            }
+            None => self.admit(user).map(|()| user.id.clone()),
+        }
+    }
+
+    /// Refuses a mistyped id. A guest or an erased account is known by its ledger.
+    pub(crate) async fn find_seller(&self, id: &str) -> Result<Id, Problem> {
+        let unknown = || Problem::edge(EdgeCode::NoAccount).with_detail("no account or ledger has this id");
+        let id = Id::parse(id).ok_or_else(unknown)?;
+        let is_known = self.commerce.records.count::<Balances>(&id).await? > 0
+            || (is_registered(&id) && self.accounts.name_of(&id).await?.is_some());
+        is_known.then_some(id).ok_or_else(unknown)
+    }
+}

@@ -1,0 +1,9 @@
+//! Monthly statements. `seller` and `site` read them page by page, and their sheets write the same pages to a file.
+
+mod dto;
+mod month;
+mod paging;
+pub(crate) mod seller;
+pub(crate) mod seller_sheet;
+pub(crate) mod site;
+pub(crate) mod site_sheet;

@@ -1,0 +1,125 @@
+//! A seller's balance, and what operators do to it.
+
+use crate::site::{DAY_MS, Site};
+use auction::Rights;
+use reqwest::Method;
+use router_testkit::{harness::send_json, shop::Shop, staff::audit_log};
+use serde_json::{Value, json};
+
+#[tokio::test]
+async fn a_new_sellers_money_is_pending_then_held_by_staff_and_then_repays_a_debt() {
+    let (site, stripe) = Site::with_cards().await;
+    site.sell("jar").await;
+    site.deliver("jar").await;
+    assert_eq!(site.balance().await, [3_900, 0, 0, 0, 0]);
+    assert_eq!(
+        site.get("balance", &site.seller).await["new_seller_delay_ms"],
+        7 * DAY_MS
+    );
+
+    site.decide("hold", None).await;
+    site.decide("adjust", Some(-900)).await;
+    site.skip(8 * DAY_MS).await;
+    assert_eq!(site.balance().await, [0, 3_900, 0, 900, 0]);
+    let own = site.get("balance", &site.seller).await;
+    assert_eq!([&own["block"], &own["hold"]["reason"]], ["held", "=Ticket 7"]);
+    assert_eq!(own["hold"].get("by"), None);
+    let path = format!("balance?seller={}", site.seller.id);
+    assert_eq!(site.get(&path, &site.auditor).await["hold"]["by"], "olga");
+    assert_eq!(site.status_of(&path, &site.buyer).await, 403);
+    assert!(stripe.books().charges[0].transfers.is_empty());
+
+    site.decide("release", None).await;
+    assert_eq!(site.balance().await, [0; 5]);
+    assert_eq!(stripe.books().charges[0].transfers[0].movement.amount, 3_000);
+    site.decide("end_delay", None).await;
+    assert_eq!(site.get("balance", &site.seller).await["new_seller_delay_ms"], 0);
+
+    let log = audit_log(&site.edge, "kind=action").await.join("\n");
+    for action in ["Hold", "Adjust -900 KRW", "Release", "EndDelay"] {
+        let entry = format!("olga: balance of {}: {action}", site.seller.id);
+        assert!(log.contains(&entry), "{log}");
+    }
+}
+
+#[tokio::test]
+async fn a_refund_that_the_seller_cannot_fund_is_listed_as_stuck() {
+    let (site, stripe) = Site::with_cards().await;
+    site.decide("end_delay", None).await;
+    site.sell("jar").await;
+    site.deliver("jar").await;
+    let account = stripe.books().connected_balances.into_keys().next().unwrap();
+    stripe.perform(fake_stripe::Action::Withdraw { account }).unwrap();
+    site.act("jar", &site.seller, json!({"action": "refund"})).await;
+    let stuck = &site.get("balance", &site.seller).await["stuck_orders"];
+    assert_eq!(stuck[0]["number"], site.get("orders/jar", &site.seller).await["number"]);
+
+    site.act("jar", &site.operator, json!({"action": "advance_refund"}))
+        .await;
+    assert_eq!(site.get("balance", &site.seller).await["stuck_orders"], json!([]));
+    assert_eq!(site.balance().await, [0, 0, 0, 3_900, 0]);
+    site.decide("debt_paid", Some(3_900)).await;
+    assert_eq!(site.balance().await, [0; 5]);
+}
+
+async fn try_action(site: &Site, path: &str, key: Option<&str>, body: &Value) -> (u16, String) {
+    let mut request = site.request(Method::POST, path, &site.operator).json(body);
+    if let Some(key) = key {
+        request = request.header("idempotency-key", key);
+    }
+    let (status, body) = send_json(request).await;
+    (status.as_u16(), body["detail"].as_str().unwrap_or_default().into())
+}
+
+#[tokio::test]
+async fn paid_commission_is_recorded_once_and_bad_requests_name_their_field() {
+    let site = Site::direct().await;
+    site.sell("jar").await;
+    site.pay_directly("jar").await;
+    assert_eq!(site.balance().await, [0, 0, 0, 0, 100]);
+    let path = site.actions_path();
+    let paid = json!({"action": "commission_paid", "reason": "Wire", "currency": "KRW", "amount": 40});
+    for _ in 0..2 {
+        assert_eq!(try_action(&site, &path, Some("a"), &paid).await.0, 200);
+    }
+    for (key, change, field) in [
+        (None, json!({}), "Idempotency-Key"),
+        (Some("a"), json!({"amount": 41}), "Idempotency-Key"),
+        (Some("b"), json!({"amount": 61}), "amount"),
+        (Some("b"), json!({"amount": -1}), "amount"),
+        (Some("b"), json!({"amount": null}), "amount"),
+        (Some("b"), json!({"action": "adjust", "amount": 0}), "amount"),
+        (Some("b"), json!({"action": "adjust", "amount": i64::MIN}), "amount"),
+        (Some("b"), json!({"action": "debt_paid"}), "amount"),
+        (Some("b"), json!({"action": "adjust", "currency": "KRX"}), "currency"),
+        (Some("b"), json!({"action": "hold"}), "currency"),
+        (Some("b"), json!({"reason": " "}), "reason"),
+    ] {
+        let mut body = paid.clone();
+        body.as_object_mut()
+            .unwrap()
+            .extend(change.as_object().unwrap().clone());
+        let (status, detail) = try_action(&site, &path, key, &body).await;
+        assert!(status == 422 && detail.starts_with(field), "{body}: {status} {detail}");
+    }
+    let mistyped = "admin/users/m-nobody/balance/actions";
+    assert_eq!(try_action(&site, mistyped, Some("b"), &paid).await.0, 404);
+    assert_eq!(site.balance().await, [0, 0, 0, 0, 60]);
+}
+
+#[tokio::test]
+async fn below_version_7_every_read_names_that_version() {
+    let shop = Shop::at_version(6).await;
+    let operator = &shop.staff(Rights::OPERATOR);
+    for path in [
+        "balance",
+        "statement",
+        "statement.xlsx",
+        "admin/statement",
+        "admin/statement.csv",
+    ] {
+        let (status, body) = shop.send(Method::GET, path, operator, json!({})).await;
+        let names_version = body["detail"].as_str().unwrap().contains("cluster version 7");
+        assert!(status == 503 && names_version, "{path}: {body}");
+    }
+}

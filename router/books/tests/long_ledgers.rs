@@ -1,0 +1,61 @@
+//! Statements that take many steps and pages.
+
+use crate::site::Site;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// 2020-01-15, and the same day of the next month.
+const JANUARY_MS: u64 = 1_579_046_400_000;
+const FEBRUARY_MS: u64 = JANUARY_MS + 31 * 86_400_000;
+
+/// Stores a ledger in each currency, with a charge of 1 at each of these times.
+fn store_ledger(site: &Site, seller: &str, currencies: &[&str], times_ms: &[u64]) {
+    let charges = |count: usize| json!({"adjustments": count, "debt": -count.cast_signed()});
+    let mut sequences = (1_u64..).step_by(3);
+    for currency in currencies {
+        for (at_ms, sequence) in times_ms.iter().zip(&mut sequences) {
+            let entry = json!({"order": 0, "lots": [], "currency": currency, "at_ms": at_ms, "postings": charges(1)});
+            (site.edge.fake).put_record("ledger_entry", seller, &format!("{sequence:016}"), &entry);
+        }
+        (site.edge.fake).put_record("ledger_balance", seller, currency, &charges(times_ms.len()));
+    }
+}
+
+fn balances(summary: &Value) -> [i64; 3] {
+    ["opening_balance", "closing_balance", "owed"].map(|name| summary[name].as_i64().unwrap())
+}
+
+#[tokio::test]
+async fn a_long_ledger_and_many_sellers_are_each_counted_once() {
+    let site = Site::direct().await;
+    let times_ms = [vec![1; 30], vec![JANUARY_MS; 250], vec![FEBRUARY_MS; 4_500]].concat();
+    store_ledger(&site, &site.seller.id, &["KRW"], &times_ms);
+    for number in 0..300 {
+        store_ledger(&site, &format!("m-{number}"), &["EUR", "KRW", "USD"], &[JANUARY_MS]);
+    }
+
+    let own = site.statement("statement?month=2020-01", &site.seller).await;
+    assert_eq!(balances(&own["summary"][0]), [-30, -280, 280]);
+    assert_eq!(own["items"].as_array().unwrap().len(), 250);
+    let rows = site.csv("statement.csv?month=2020-01", &site.seller).await;
+    assert_eq!([&rows[1]["balance"], &rows[250]["balance"]], ["-31", "-280"]);
+
+    let first = site.get("admin/statement?month=2020-01", &site.auditor).await;
+    assert!(first["sellers"].as_array().unwrap().len() < 250 && first.get("summary").is_none());
+    let other_month = format!(
+        "admin/statement?month=2020-02&cursor={}",
+        first["next"].as_str().unwrap()
+    );
+    assert_eq!(site.status_of(&other_month, &site.auditor).await, 400);
+
+    let whole = site.statement("admin/statement?month=2020-01", &site.auditor).await;
+    let sellers = whole["sellers"].as_array().unwrap();
+    let ledgers = BTreeSet::from_iter(
+        sellers
+            .iter()
+            .map(|one| format!("{} {}", one["seller"], one["summary"]["currency"])),
+    );
+    assert_eq!([sellers.len(), ledgers.len()], [901; 2]);
+    let sums = [0, 1, 2].map(|at| balances(&whole["summary"][at]["sellers"]));
+    assert_eq!(sums, [[0, -300, 300], [-30, -580, 580], [0, -300, 300]]);
+}

@@ -1,0 +1,8 @@
+//! Sellers' balances, the staff's actions on them, and monthly statements.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+mod balances;
+mod long_ledgers;
+mod site;
+mod statements;

@@ -1,0 +1,104 @@
+//! Appends to a seller's ledger, and keeps the money in it that belongs to no order.
+
+use crate::{
+    records::{LedgerEntry, SellerEntry, sortable},
+    sales_report,
+};
+use auction::Currency;
+use commerce_core::{
+    context::Transaction,
+    records::{Erasure, Export, RecordKind, Retention},
+};
+use commerce_types::error::Result;
+use order_model::{
+    FINANCIAL_RECORD, Money,
+    ledger::{Account, Balances, SellerTotals},
+};
+use serde::{Deserialize, Serialize};
+
+/// A requested payout of a seller's credit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreditPayout {
+    /// Its idempotency key.
+    pub key: String,
+    /// The seller's account at the card processor.
+    pub destination: String,
+}
+
+/// Named by its currency.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SellerBook {
+    /// Its part of the ledger.
+    pub totals: SellerTotals,
+    /// The call for `SellerTotals::credit_paying`.
+    pub payout: Option<CreditPayout>,
+    /// How often the processor has refused such a call. Each retry has a new key.
+    pub refusals: u32,
+    /// Counts the changes, so that an outdated read of the processor is recognized.
+    pub revision: u32,
+}
+
+impl RecordKind for SellerBook {
+    const KIND: &'static str = "seller_book";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("sums of the ledger's entries");
+    const ERASURE: Erasure = FINANCIAL_RECORD;
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+async fn balances(tx: &mut Transaction<'_>, currency: Currency) -> Result<Balances> {
+    Ok(tx.get(currency.as_str()).await?.unwrap_or_default())
+}
+
+/// What the seller owes the operator.
+pub(crate) async fn debt(tx: &mut Transaction<'_>, currency: Currency) -> Result<Money> {
+    Ok(Money::from_balance(-balances(tx, currency).await?.of(Account::Debt)))
+}
+
+/// Whether the seller owes the operator nothing.
+pub(crate) async fn is_solvent(tx: &mut Transaction<'_>, currency: Currency) -> Result<bool> {
+    Ok(debt(tx, currency).await?.is_zero())
+}
+
+/// Appends an entry, which counts for the sales report at `reported_ms`. Returns whether it has cleared the seller's
+/// debt or raised their credit.
+pub(crate) async fn post(tx: &mut Transaction<'_>, entry: &LedgerEntry, reported_ms: u64) -> Result<bool> {
+    let (currency, postings) = (entry.currency, &entry.postings);
+    let balances = balances(tx, currency).await?.plus(postings);
+    tx.put(currency.as_str(), &balances).await?;
+    sales_report::add_entry(tx, currency.as_str(), reported_ms, postings).await?;
+    let name = sortable(tx.next_sequence().await?);
+    tx.append(&name, entry)?;
+    Ok(postings.of(Account::Debt) > 0 && balances.of(Account::Debt) >= 0)
+}
+
+/// Replaces a seller's book, and posts the difference. Returns what [`post`] does.
+pub(crate) async fn save_book(
+    tx: &mut Transaction<'_>,
+    currency: Currency,
+    book: SellerBook,
+    cause: SellerEntry,
+    references: Vec<String>,
+) -> Result<bool> {
+    let before = tx.get::<SellerBook>(currency.as_str()).await?.unwrap_or_default();
+    if book == before {
+        return Ok(false);
+    }
+    let entry = LedgerEntry {
+        order: 0,
+        cause: None,
+        lots: Vec::new(),
+        currency,
+        at_ms: tx.now_ms(),
+        postings: book.totals.position().minus(&before.totals.position()),
+        references,
+        seller_entry: Some(cause),
+    };
+    let revision = before.revision + 1;
+    tx.put(currency.as_str(), &SellerBook { revision, ..book }).await?;
+    match entry.postings.is_empty() {
+        true => Ok(false),
+        false => post(tx, &entry, entry.at_ms).await,
+    }
+}

@@ -1,0 +1,35 @@
+//! A seller's money beyond one order: the ledger, their debt or credit, and whether they may be paid.
+//!
+//! All of it is in the seller's partition, so it commits together with their orders.
+
+mod book;
+mod standing;
+mod summary;
+
+pub use book::{CreditPayout, SellerBook};
+pub(crate) use book::{debt, is_solvent, post, save_book};
+pub use standing::{Hold, PayoutBlock, PayoutStanding, deadlines};
+pub(crate) use standing::{note_payout, payout_destination};
+pub use summary::{CurrencyBalance, ReadBalance, SellerBalance, StuckOrder};
+pub(crate) use summary::summarize;
+
+use commerce_core::{context::Context, registry::Registry};
+use commerce_types::BALANCES_VERSION;
+use order_model::OrderFormat;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<SellerBook>().kind::<PayoutStanding>();
+    registry.operation::<ReadBalance>();
+}
+
+/// Whether the cluster version has seller balances.
+#[must_use]
+pub fn is_enabled(cx: &Context) -> bool {
+    cx.ports.cluster.version() >= BALANCES_VERSION
+}
+
+/// The newest format of orders that every node can write.
+#[must_use]
+pub fn order_format(cx: &Context) -> OrderFormat {
+    if is_enabled(cx) { OrderFormat::V2 } else { OrderFormat::V1 }
+}

@@ -1,0 +1,170 @@
+//! Raises every order to the format of cluster version 7, which moves its ledger to that version's accounts.
+//!
+//! Any change of an order does the same, so this only completes the books. Each shard's leader walks its sellers.
+
+use crate::{
+    balances, provider,
+    records::{LineRef, sortable},
+    store,
+};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    records::{Erasure, Export, Page, RecordKind, Retention},
+    registry::Registry,
+};
+use commerce_types::error::Result;
+use marketplace::{
+    outbox::{shard_of_partition, shard_partition},
+    record::{KeyScan, KeySource, ScanKey},
+};
+use order_model::{Action, Order, ledger::Balances};
+use serde::{Deserialize, Serialize};
+use std::{sync::Arc, time::Duration};
+
+const ORDERS_PER_COMMIT: usize = 20;
+const LEDGERS_PER_RUN: usize = 20;
+const VERSION_RECHECK: Duration = Duration::from_secs(1);
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<LedgerMigration>().operation::<UpgradeOrders>();
+    registry.operation::<UpgradeLedgers>().job::<UpgradeLedgers>();
+}
+
+/// In a shard's own partition, with an empty name. Its job was scheduled with it, so a restore to before the migration
+/// removes both.
+#[derive(Serialize, Deserialize)]
+struct LedgerMigration {}
+
+impl RecordKind for LedgerMigration {
+    const KIND: &'static str = "ledger_migration";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("it belongs to no user");
+    const ERASURE: Erasure = Erasure::Keep("it belongs to no user");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// Waits for cluster version 7, and then starts that version's jobs. No shard writes a marker for it.
+#[erased::boxed]
+pub async fn start_after_upgrade(cx: Arc<Context>) {
+    let mut shard = 1;
+    loop {
+        while balances::is_enabled(&cx) && shard <= cx.ports.cluster.shard_count() {
+            let Some(partition) = shard_partition(shard) else { return };
+            if start(&cx, &partition).await.is_err() {
+                break;
+            }
+            shard += 1;
+        }
+        if shard > cx.ports.cluster.shard_count().max(1) && provider::start_sweep(&cx).await.is_ok() {
+            return;
+        }
+        tokio::time::sleep(VERSION_RECHECK).await;
+    }
+}
+
+/// Starts the migration of one shard, unless that has been done.
+pub(super) async fn start(cx: &Context, partition: &Id) -> Result<()> {
+    if cx.records.get::<LedgerMigration>(partition, "").await?.is_some() {
+        return Ok(());
+    }
+    let partition = partition.clone();
+    cx.call(&UpgradeLedgers { partition, after: None }).await
+}
+
+/// The job that upgrades the next sellers of a shard, and the operation that schedules it.
+#[derive(Serialize, Deserialize)]
+struct UpgradeLedgers {
+    partition: Id,
+    after: Option<ScanKey>,
+}
+
+#[async_trait]
+impl Operation for UpgradeLedgers {
+    const NAME: &'static str = "ledger.upgrade_shard";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.partition
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        if self.after.is_none() && tx.get::<LedgerMigration>("").await?.is_some() {
+            return Ok(());
+        }
+        tx.put("", &LedgerMigration {}).await?;
+        tx.schedule(self)
+    }
+}
+
+#[async_trait]
+impl Job for UpgradeLedgers {
+    const TYPE: &'static str = "ledger.upgrade_shard";
+
+    fn queue(&self) -> String {
+        "ledgers".into()
+    }
+
+    async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
+        let Some(shard) = shard_of_partition(&self.partition) else {
+            return Ok(JobOutcome::Done);
+        };
+        let scan = KeyScan {
+            source: KeySource::Records(Balances::KIND.into()),
+            after: self.after.clone(),
+            limit: LEDGERS_PER_RUN,
+        };
+        let ledgers = cx.ports.cluster.scan_keys(shard, scan).await?;
+        for (seller, _) in &ledgers {
+            let (seller, after) = (seller.clone(), None);
+            let mut upgrade = UpgradeOrders { seller, after };
+            while let Some(last) = cx.call(&upgrade).await? {
+                upgrade.after = Some(last);
+            }
+        }
+        if let Some(last) = ledgers.get(LEDGERS_PER_RUN - 1) {
+            let (partition, after) = (self.partition.clone(), Some(last.clone()));
+            cx.call(&UpgradeLedgers { partition, after }).await?;
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+/// Upgrades a page of a seller's orders. Returns the last one's id if more may follow.
+#[derive(Serialize, Deserialize)]
+struct UpgradeOrders {
+    seller: Id,
+    after: Option<u64>,
+}
+
+#[async_trait]
+impl Operation for UpgradeOrders {
+    const NAME: &'static str = "ledger.upgrade_orders";
+    type Output = Option<u64>;
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<u64>> {
+        if !balances::is_enabled(tx.context()) {
+            return Err(commerce_core::context::upgrade_pending());
+        }
+        let after = self.after.map(sortable);
+        let page = Page {
+            after: after.as_deref(),
+            ..Page::first(ORDERS_PER_COMMIT)
+        };
+        let orders = tx.list::<Order>(page).await?;
+        // The accounts of the other orders stay the same.
+        let has_hold = |order: &Order| order.payments.iter().any(|payment| payment.hold().is_some());
+        for order in orders.iter().map(|stored| &stored.value) {
+            if order.is_v1() && has_hold(order) {
+                store::apply_as_system(tx, LineRef::first_of(order.id), Action::Upgrade).await?;
+            }
+        }
+        Ok(orders.get(ORDERS_PER_COMMIT - 1).map(|stored| stored.value.id))
+    }
+}

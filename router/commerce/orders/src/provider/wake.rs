@@ -1,0 +1,184 @@
+//! Resumes what waits for a seller: payouts, refunds that need their money, their credit, and their buyers' charges.
+
+use super::{MakeTransfers, credit::PayCredit, transfers::QUEUE};
+use crate::{
+    balances::{self, SellerBook},
+    records::LineRef,
+    sellers, store,
+};
+use async_trait::async_trait;
+use auction::{Currency, Id};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    jobs::{Job, JobAttempt, JobOutcome},
+    payout_accounts::PayoutAccount,
+    records::Page,
+    registry::Registry,
+    wallet::Wallet,
+};
+use commerce_types::{error::Result, ids::is_registered};
+use order_model::{
+    Action, Order,
+    ledger::{Account, Balances},
+};
+use serde::{Deserialize, Serialize};
+
+/// How often a due payout checks whether its seller can receive it, in case it missed the change.
+const RECHECK_MS: u64 = 3_600_000;
+/// More currencies than exist.
+const MAX_CURRENCIES: usize = 500;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.operation::<ReleasePayouts>().job::<ReleasePayouts>();
+    registry.operation::<ResumeOrder>().operation::<ResumeCredit>();
+    registry.job::<WakeSeller>();
+}
+
+/// Schedules [`release_payouts`] for the transaction's seller. Needs cluster version 7.
+pub(crate) fn wake_seller(tx: &mut Transaction<'_>) -> Result<()> {
+    tx.schedule(&WakeSeller {})
+}
+
+#[derive(Serialize, Deserialize)]
+struct WakeSeller {}
+
+#[async_trait]
+impl Job for WakeSeller {
+    const TYPE: &'static str = "balance.wake";
+
+    fn queue(&self) -> String {
+        QUEUE.into()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        release_payouts(cx, attempt.partition).await.map(|()| JobOutcome::Done)
+    }
+}
+
+/// Resumes everything that was waiting for a seller's payout account, their debt or the end of a hold.
+#[erased::boxed]
+pub async fn release_payouts(cx: &Context, seller: &Id) -> Result<()> {
+    let resume = |order| async move {
+        let seller = seller.clone();
+        cx.call(&ResumeOrder { seller, order }).await
+    };
+    sellers::for_each_open_order(cx, seller, resume).await?;
+    match balances::is_enabled(cx) && cx.ports.payments.cards().is_some() {
+        true => cx.call(&ResumeCredit(seller.clone())).await,
+        false => Ok(()),
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct ResumeOrder {
+    seller: Id,
+    order: u64,
+}
+
+/// Charges the buyer of lots that were won while their seller could not be paid.
+async fn resume_payment(tx: &mut Transaction<'_>, order: Order) -> Result<Order> {
+    let cx = tx.context();
+    let waiting = order.lines_where(|line| line.awaits_payout_account && line.state().is_unpaid());
+    let Some(line) = waiting.first().copied() else {
+        return Ok(order);
+    };
+    if PayoutAccount::ready_id(tx).await?.is_none() {
+        return Ok(order);
+    }
+    let (buyer, mut source) = (&order.lines[line].buyer, None);
+    // A second-chance offer is never charged automatically.
+    if order.lines[line].offer == 1 && is_registered(buyer) && super::can_charge_automatically(cx, &order, line) {
+        source = Wallet::of(cx, buyer).await?.charge_source();
+    }
+    let (at, period_ms) = (LineRef { order: order.id, line }, cx.options.payment_period_ms);
+    store::apply_as_system(tx, at, Action::ResumePayment { period_ms, source }).await
+}
+
+#[async_trait]
+impl Operation for ResumeOrder {
+    const NAME: &'static str = "order.resume";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let order = store::load(tx, self.order).await?;
+        let order = resume_payment(tx, order).await?;
+        let order = store::advance_money(tx, order).await?;
+        if order.transfers.iter().any(|made| made.status.is_active()) {
+            tx.schedule(&MakeTransfers { order: order.id })?;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct ResumeCredit(Id);
+
+#[async_trait]
+impl Operation for ResumeCredit {
+    const NAME: &'static str = "balance.resume_credit";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.0
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        for ledger in tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await? {
+            let book = tx.get::<SellerBook>(&ledger.name).await?;
+            let is_due = ledger.value.of(Account::Debt) > 0 || book.is_some_and(|book| book.payout.is_some());
+            if let Some(currency) = Currency::parse(&ledger.name).filter(|_| is_due) {
+                tx.schedule(&PayCredit { currency })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Requests an order's due payouts: a job, and the operation that it runs.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ReleasePayouts {
+    pub(crate) seller: Id,
+    pub(crate) order: u64,
+}
+
+#[async_trait]
+impl Operation for ReleasePayouts {
+    const NAME: &'static str = "order.release_payouts";
+    /// The time of the next payout.
+    type Output = Option<u64>;
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<u64>> {
+        let order = store::load(tx, self.order).await?;
+        Ok(store::advance_money(tx, order).await?.next_payout_ms())
+    }
+}
+
+#[async_trait]
+impl Job for ReleasePayouts {
+    const TYPE: &'static str = "order.release_payouts";
+
+    fn queue(&self) -> String {
+        QUEUE.into()
+    }
+
+    fn key(&self) -> String {
+        self.order.to_string()
+    }
+
+    async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
+        let started_ms = cx.now_ms();
+        Ok(match cx.call(self).await? {
+            None => JobOutcome::Done,
+            Some(due_ms) if due_ms > started_ms => JobOutcome::RunAt(due_ms),
+            Some(_) => JobOutcome::RunAt(started_ms + RECHECK_MS),
+        })
+    }
+}

@@ -1,0 +1,156 @@
+//! What staff do to a seller's balance: hold and release payouts, adjust it, and record what the seller has paid.
+
+use crate::{
+    balances::{self, Hold, PayoutStanding, SellerBook},
+    provider,
+    records::{SellerEntry, SellerEntryKind},
+};
+use async_trait::async_trait;
+use auction::{Currency, Id, money::MONEY_MAX};
+use commerce_core::{
+    context::{Operation, Transaction},
+    registry::Registry,
+    seller_status::SellerStatus,
+};
+use commerce_types::{
+    BALANCES_VERSION,
+    error::{Error, Result},
+    ids::short_hash,
+};
+use order_model::Money;
+use serde::{Deserialize, Serialize};
+
+/// Request ids that a seller's standing remembers.
+const REMEMBERED_REQUESTS: usize = 64;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.operation::<ChangeBalance>();
+}
+
+/// A decision about a seller's balance. Amounts are in minor units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BalanceChange {
+    /// Stops all payouts. Refunds continue.
+    Hold,
+    /// Ends the hold, and lets a banned seller be paid.
+    Release,
+    /// Ends the delay for new sellers, for the lots that open from now on.
+    Trust,
+    /// Credits the seller a positive amount, which repays their debt or is paid out. A negative one adds to their debt.
+    Adjust(Currency, i64),
+    /// The seller has paid this much of the commission on direct payments.
+    CommissionPaid(Currency, u64),
+    /// The seller has paid this much of their debt outside the provider.
+    DebtPaid(Currency, u64),
+}
+
+/// Applies a decision of the staff. The caller has authorized it.
+#[derive(Serialize, Deserialize)]
+pub struct ChangeBalance {
+    /// The seller.
+    pub seller: Id,
+    /// The operator.
+    pub by: Id,
+    /// The decision.
+    pub change: BalanceChange,
+    /// Why. The seller can read it.
+    pub reason: String,
+    /// Identifies the request across retries.
+    pub key: String,
+}
+
+fn checked(amount: u64, most: Money, what: &str) -> Result<Money> {
+    match Money::new(amount) {
+        amount if amount.is_zero() => Err(Error::invalid("amount", "must not be 0")),
+        amount if amount > most => Err(Error::invalid("amount", format!("must be at most {most}, {what}"))),
+        amount => Ok(amount),
+    }
+}
+
+impl ChangeBalance {
+    async fn post(&self, tx: &mut Transaction<'_>, currency: Currency) -> Result<()> {
+        let mut book = tx.get::<SellerBook>(currency.as_str()).await?.unwrap_or_default();
+        let (totals, largest) = (&mut book.totals, Money::new(MONEY_MAX));
+        let (kind, sum, amount) = match self.change {
+            BalanceChange::Adjust(_, amount) => {
+                let sum = if amount > 0 { &mut totals.credited } else { &mut totals.charged };
+                let amount = checked(amount.unsigned_abs(), largest, "the largest amount")?;
+                (SellerEntryKind::Adjustment, sum, amount)
+            }
+            BalanceChange::CommissionPaid(_, amount) => {
+                let owed = balances::summarize(tx).await?.of(currency).commission_owed;
+                let amount = checked(amount, owed, "the commission that is owed")?;
+                (SellerEntryKind::CommissionPaid, &mut totals.commission_paid, amount)
+            }
+            BalanceChange::DebtPaid(_, amount) => {
+                let amount = checked(amount, balances::debt(tx, currency).await?, "the seller's debt")?;
+                (SellerEntryKind::DebtPaid, &mut totals.debt_paid, amount)
+            }
+            BalanceChange::Hold | BalanceChange::Release | BalanceChange::Trust => return Ok(()),
+        };
+        *sum += amount;
+        let cause = SellerEntry {
+            kind,
+            by: Some(self.by.clone()),
+            reason: self.reason.clone(),
+        };
+        balances::save_book(tx, currency, book, cause, Vec::new()).await.map(drop)
+    }
+}
+
+#[async_trait]
+impl Operation for ChangeBalance {
+    const NAME: &'static str = "balance.change";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        if !balances::is_enabled(tx.context()) {
+            return Err(Error::NeedsVersion(BALANCES_VERSION));
+        }
+        if self.by == self.seller {
+            return Err(Error::Forbidden("another operator must change your own balance".into()));
+        }
+        let mut standing = PayoutStanding::read(tx).await?;
+        let request = short_hash(&format!("{} {}", self.by, self.key), 8);
+        let content = format!("{request}.{}", short_hash(&format!("{:?}", self.change), 4));
+        match standing.requests.iter().find(|known| known.starts_with(&request)) {
+            Some(known) if *known == content => return Ok(()),
+            Some(_) => return Err(Error::invalid("Idempotency-Key", "was used for another change")),
+            None => standing.requests.push(content),
+        }
+        let outdated = standing.requests.len().saturating_sub(REMEMBERED_REQUESTS);
+        standing.requests.drain(..outdated);
+        match self.change {
+            BalanceChange::Hold => {
+                let (by, reason, since_ms) = (self.by.clone(), self.reason.clone(), tx.now_ms());
+                (standing.hold, standing.is_ban_waived) = (Some(Hold { by, reason, since_ms }), false);
+            }
+            BalanceChange::Release => {
+                (standing.hold, standing.is_ban_waived) = (None, SellerStatus::refresh(tx).await?.is_banned);
+            }
+            BalanceChange::Trust => standing.is_trusted = true,
+            BalanceChange::Adjust(currency, _)
+            | BalanceChange::CommissionPaid(currency, _)
+            | BalanceChange::DebtPaid(currency, _) => self.post(tx, currency).await?,
+        }
+        tx.put("", &standing).await?;
+        provider::wake_seller(tx)
+    }
+}
+
+/// Follows a change of the seller's ban. Lifting it ends its waiver, and releases the payouts.
+pub async fn after_ban_change(tx: &mut Transaction<'_>, status: SellerStatus) -> Result<()> {
+    if status.is_banned || !balances::is_enabled(tx.context()) {
+        return Ok(());
+    }
+    let mut standing = PayoutStanding::read(tx).await?;
+    if std::mem::take(&mut standing.is_ban_waived) {
+        tx.put("", &standing).await?;
+    }
+    provider::wake_seller(tx)
+}

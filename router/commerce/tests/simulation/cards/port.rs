@@ -1,0 +1,247 @@
+//! The card processor, as a node reaches it.
+
+use super::processor::{Intent, Movement, Processor, payout_account};
+use crate::{market::KRW, mutants::Mutant, node::Node};
+use async_trait::async_trait;
+use auction::{Currency, Id, Money};
+use commerce::ports::{
+    CardProcessor,
+    cards::{
+        AttemptPage, CardSetup, ChargeAttempt, ChargeOutcome, ChargePage, ChargeRecord, ChargeRequest, ChargeSource,
+        DeclineReason, EventError, HostedPage, PaymentRef, PreparedCharge, ProcessorEvent, ProviderResult,
+    },
+    payments::PaymentError,
+};
+use commerce_types::{
+    activity::ChargeActivity,
+    platform::{BalanceCategory, BalanceEntry, CreditPayoutRecord, CreditPayoutRequest, ListingPage},
+};
+use std::{collections::BTreeSet, ops::Range};
+
+/// Small, so that a list has several pages.
+const PAGE_SIZE: usize = 2;
+
+/// One page of the intents since a time, and the cursor of the next.
+fn list_intents(
+    processor: &mut Processor,
+    since_ms: u64,
+    cursor: Option<&str>,
+) -> (Vec<(String, Intent)>, Option<String>) {
+    processor.list_calls += 1;
+    let is_listed = |(name, intent): &(&String, &Intent)| {
+        intent.created_ms >= since_ms && cursor.is_none_or(|cursor| name.as_str() > cursor)
+    };
+    let page = processor.intents.iter().filter(is_listed).take(PAGE_SIZE);
+    let page: Vec<_> = page.map(|(name, intent)| (name.clone(), intent.clone())).collect();
+    let next = page.get(PAGE_SIZE - 1).map(|(name, _)| name.clone());
+    (page, next)
+}
+
+impl Node {
+    pub(crate) async fn call_processor<T>(&self, serve: impl FnOnce(&mut Processor) -> T) -> ProviderResult<T> {
+        if self.world.state().processor.is_down {
+            return Err(PaymentError::Unavailable);
+        }
+        let response = self.call_service(|| self.world.with_processor(serve)).await;
+        response.ok_or(PaymentError::Unavailable)
+    }
+
+    fn has_mutant(&self, mutant: Mutant) -> bool {
+        self.world.config.mutant == Some(mutant)
+    }
+
+    fn charge_record(&self, hold: &str, intent: &Intent) -> Option<ChargeRecord> {
+        let mut activity = intent.activity.clone();
+        if self.has_mutant(Mutant::DisputeFeeUnread) {
+            activity.disputes.iter_mut().for_each(|dispute| dispute.fee = 0);
+        }
+        matches!(intent.outcome, ChargeOutcome::Paid(_)).then(|| ChargeRecord {
+            hold: hold.into(),
+            payment: intent.payment.clone(),
+            currency: KRW,
+            amount: intent.amount,
+            activity,
+        })
+    }
+}
+
+#[async_trait]
+impl CardProcessor for Node {
+    fn is_simulated(&self) -> bool {
+        true
+    }
+
+    fn check_amount(&self, _: Currency, _: Money) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn prepare_charge(&self, request: &ChargeRequest<'_>) -> ProviderResult<PreparedCharge> {
+        self.world.state().provider.is_new(request.key, format!("{request:?}"));
+        let prepare = |processor: &mut Processor| {
+            if processor.refuses_charges {
+                return Err(match self.has_mutant(Mutant::PlatformFaultDeclines) {
+                    true => PaymentError::Declined,
+                    false => PaymentError::Refused("this account cannot make live charges".into()),
+                });
+            }
+            let id = format!("intent-{}", processor.intents.len());
+            let intent = Intent {
+                payment: request.payment.clone(),
+                lots: request.lots.to_vec(),
+                created_ms: processor.now_ms,
+                amount: request.amount,
+                source: request.source.clone(),
+                outcome: ChargeOutcome::Pending,
+                activity: ChargeActivity::default(),
+                has_refused_reversal: false,
+            };
+            processor.intents.insert(id.clone(), intent);
+            let url = (*request.source == ChargeSource::PaymentPage).then(|| format!("https://pay.example/{id}"));
+            Ok(PreparedCharge { id, url })
+        };
+        self.call_processor(prepare).await?
+    }
+
+    async fn collect(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome> {
+        let outcome = |source: &ChargeSource| match source {
+            ChargeSource::PaymentPage => ChargeOutcome::Pending,
+            ChargeSource::SavedCard { card, .. } => match card.as_str() {
+                "good" => ChargeOutcome::Paid(charge.id.clone()),
+                "3ds" => ChargeOutcome::Failed(DeclineReason::AuthenticationRequired),
+                _ => ChargeOutcome::Failed(DeclineReason::Declined),
+            },
+        };
+        self.call_processor(|processor| processor.finish(&charge.id, outcome))
+            .await
+    }
+
+    async fn close_page(&self, charge: &PreparedCharge) -> ProviderResult<ChargeOutcome> {
+        let closed = ChargeOutcome::Failed(DeclineReason::Abandoned);
+        if self.has_mutant(Mutant::PageLeftOpen) {
+            return Ok(closed);
+        }
+        self.call_processor(|processor| processor.finish(&charge.id, |_| closed))
+            .await
+    }
+
+    async fn charge(&self, hold: &str) -> ProviderResult<Option<ChargeRecord>> {
+        self.call_processor(|processor| self.charge_record(hold, &processor.intents[hold]))
+            .await
+    }
+
+    async fn delete_customer(&self, _: &str) -> ProviderResult<()> {
+        self.call_processor(|_| ()).await
+    }
+
+    async fn remove_card(&self, _: &str) -> ProviderResult<()> {
+        self.call_processor(|_| ()).await
+    }
+
+    async fn create_customer(&self, _: &Id) -> ProviderResult<String> {
+        unreachable!("the workload stores wallets itself")
+    }
+
+    async fn start_card_setup(&self, _: &Id, _: &str, _: &str) -> ProviderResult<HostedPage> {
+        unreachable!("the workload stores wallets itself")
+    }
+
+    async fn card_setup(&self, _: &str) -> ProviderResult<CardSetup> {
+        unreachable!("the workload stores wallets itself")
+    }
+
+    async fn create_payout_account(&self, seller: &Id, _: &str) -> ProviderResult<String> {
+        self.call_processor(|_| payout_account(seller)).await
+    }
+
+    async fn onboarding_url(&self, account: &str, _: &str) -> ProviderResult<String> {
+        self.call_processor(|_| format!("https://pay.example/{account}")).await
+    }
+
+    async fn is_payout_account_ready(&self, account: &str) -> ProviderResult<bool> {
+        let exists = |processor: &mut Processor| processor.accounts.keys().any(|own| payout_account(own) == account);
+        Ok(self.call_processor(exists).await? || self.has_mutant(Mutant::AccountAssumedReady))
+    }
+
+    async fn read_event(&self, _: &str, _: &[u8]) -> Result<ProcessorEvent, EventError> {
+        unreachable!("only the router reads webhooks")
+    }
+
+    async fn charges(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ChargePage> {
+        let (page, next) = self
+            .call_processor(|processor| list_intents(processor, since_ms, cursor))
+            .await?;
+        let charges = page
+            .iter()
+            .filter_map(|(name, intent)| self.charge_record(name, intent));
+        let charges = charges.collect();
+        Ok(ChargePage { charges, next })
+    }
+
+    async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage> {
+        let (page, next) = self
+            .call_processor(|processor| list_intents(processor, since_ms, cursor))
+            .await?;
+        let attempt = |(id, intent): (String, Intent)| {
+            let is_paid = matches!(intent.outcome, ChargeOutcome::Paid(_));
+            (is_paid || intent.outcome == ChargeOutcome::Pending).then_some(ChargeAttempt {
+                id,
+                is_paid,
+                payment: intent.payment,
+                lots: intent.lots,
+            })
+        };
+        let attempts = page.into_iter().filter_map(attempt).collect();
+        Ok(AttemptPage { attempts, next })
+    }
+
+    async fn changed_payments(&self, since_ms: u64, _: Option<&str>) -> ProviderResult<ListingPage<PaymentRef>> {
+        self.call_processor(|processor| {
+            let changes = processor.changes.iter().filter(|(at_ms, _)| *at_ms >= since_ms);
+            let holds: BTreeSet<&String> = changes.map(|(_, hold)| hold).collect();
+            let items = holds.into_iter().map(|hold| processor.intents[hold].payment.clone());
+            let items = items.collect();
+            ListingPage { items, next: None }
+        })
+        .await
+    }
+
+    async fn pay_credit(&self, request: &CreditPayoutRequest<'_>) -> ProviderResult<String> {
+        self.call_processor(|processor| processor.pay_credit(request)).await?
+    }
+
+    async fn credit_payouts(&self, seller: &Id) -> ProviderResult<Vec<CreditPayoutRecord>> {
+        self.call_processor(|processor| {
+            let own = processor.credits.iter().filter(|(to, _)| to == seller);
+            own.map(|(_, made)| made.clone()).collect()
+        })
+        .await
+    }
+
+    async fn balance(&self) -> ProviderResult<Vec<(Currency, i64)>> {
+        self.call_processor(|processor| vec![(KRW, processor.sum(|_| true))])
+            .await
+    }
+
+    async fn balance_entries(
+        &self,
+        period_ms: Range<u64>,
+        _: Option<&str>,
+    ) -> ProviderResult<ListingPage<BalanceEntry>> {
+        let entry = |(number, movement): (usize, &Movement)| {
+            period_ms.contains(&movement.at_ms).then(|| BalanceEntry {
+                id: format!("entry-{number}"),
+                source: movement.hold.clone(),
+                category: BalanceCategory::Sale,
+                kind: format!("{:?}", movement.cause),
+                currency: KRW,
+                net: movement.net,
+                at_ms: movement.at_ms,
+            })
+        };
+        self.call_processor(|processor| {
+            let items = processor.movements.iter().enumerate().rev().filter_map(entry).collect();
+            ListingPage { items, next: None }
+        })
+        .await
+    }
+}

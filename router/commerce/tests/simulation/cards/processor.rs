@@ -1,0 +1,360 @@
+//! The card processor's own books. They follow Stripe's rules, and share no code with the order model.
+
+use auction::{Id, Money};
+use commerce::ports::{
+    cards::{ChargeOutcome, ChargeSource, ChargedLot, PaymentRef, ProviderResult},
+    payments::{PaymentError, TransferRequest},
+};
+use commerce_types::{
+    activity::{ChargeActivity, Chargeback, DisputeRecord, PayoutRecord, RefundRecord, RefundStatus, ReversalRecord},
+    platform::{CreditPayoutRecord, CreditPayoutRequest},
+};
+use std::collections::BTreeMap;
+
+pub(crate) const DISPUTE_FEE: Money = 1_500;
+/// How long a refusal is replayed under its key. It stands for Stripe's 24 hours.
+const KEY_LIFETIME_MS: u64 = 1_800_000;
+
+/// A prepared charge.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Intent {
+    pub(crate) payment: PaymentRef,
+    pub(crate) lots: Vec<ChargedLot>,
+    pub(crate) created_ms: u64,
+    pub(crate) amount: Money,
+    pub(crate) source: ChargeSource,
+    pub(crate) outcome: ChargeOutcome,
+    pub(crate) activity: ChargeActivity,
+    /// A reversal of one of its payouts was refused.
+    pub(crate) has_refused_reversal: bool,
+}
+
+/// Why the operator's balance has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    Charge,
+    Fee,
+    /// A refund that the site has asked for, or its return by the bank.
+    Refund,
+    DashboardRefund,
+    Payout,
+    Reversal,
+    DashboardReversal,
+    Chargeback,
+    Credit,
+}
+
+/// One change of the operator's balance.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Movement {
+    pub(crate) cause: Cause,
+    pub(crate) seller: Id,
+    /// The charge. Empty for a credit.
+    pub(crate) hold: String,
+    pub(crate) net: i64,
+    pub(crate) at_ms: u64,
+}
+
+/// A seller's account.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Account {
+    pub(crate) onboarded_ms: u64,
+    pub(crate) balance: Money,
+    /// It refuses payouts, although the site believes that it is ready.
+    pub(crate) is_restricted: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Processor {
+    pub(crate) now_ms: u64,
+    /// One that has succeeded is a charge, whose hold has the same name.
+    pub(crate) intents: BTreeMap<String, Intent>,
+    pub(crate) accounts: BTreeMap<Id, Account>,
+    pub(crate) credits: Vec<(Id, CreditPayoutRecord)>,
+    pub(crate) movements: Vec<Movement>,
+    /// When each charge's refunds, reversals or disputes changed.
+    pub(crate) changes: Vec<(u64, String)>,
+    /// The time and the arguments of the request that was refused under each key.
+    refusals: BTreeMap<String, (u64, String)>,
+    /// How many pages of its intents it has listed.
+    pub(crate) list_calls: u64,
+    /// It fails every call.
+    pub(crate) is_down: bool,
+    /// It refuses every charge because of the operator's account.
+    pub(crate) refuses_charges: bool,
+}
+
+pub(crate) fn payout_account(seller: &Id) -> String {
+    format!("account-{seller}")
+}
+
+impl Processor {
+    /// The intents that have succeeded.
+    pub(crate) fn charges(&self) -> impl Iterator<Item = (&String, &Intent)> {
+        let intents = self.intents.iter();
+        intents.filter(|(_, intent)| matches!(intent.outcome, ChargeOutcome::Paid(_)))
+    }
+
+    /// The sum of the selected changes of the operator's balance.
+    pub(crate) fn sum(&self, is_selected: impl Fn(&Movement) -> bool) -> i64 {
+        let selected = self.movements.iter().filter(|movement| is_selected(movement));
+        selected.map(|movement| movement.net).sum()
+    }
+
+    fn intent(&mut self, name: &str) -> &mut Intent {
+        self.intents.get_mut(name).unwrap()
+    }
+
+    fn book(&mut self, cause: Cause, hold: &str, net: i64) {
+        self.movements.push(Movement {
+            cause,
+            seller: self.intents[hold].payment.seller.clone(),
+            hold: hold.into(),
+            net,
+            at_ms: self.now_ms,
+        });
+    }
+
+    fn book_change(&mut self, cause: Cause, hold: &str, net: i64) -> String {
+        self.book(cause, hold, net);
+        self.changes.push((self.now_ms, hold.into()));
+        format!("object-{}", self.movements.len())
+    }
+
+    /// Gives an unfinished charge its outcome, and returns the outcome that it has afterwards.
+    pub(crate) fn finish(&mut self, name: &str, outcome: impl FnOnce(&ChargeSource) -> ChargeOutcome) -> ChargeOutcome {
+        let intent = self.intent(name);
+        if intent.outcome == ChargeOutcome::Pending {
+            intent.outcome = outcome(&intent.source);
+            if matches!(intent.outcome, ChargeOutcome::Paid(_)) {
+                let (amount, fee) = (intent.amount, intent.amount * 29 / 1_000 + 30);
+                intent.activity.fee = Some(fee);
+                self.book(Cause::Charge, name, amount as i64);
+                self.book(Cause::Fee, name, -(fee as i64));
+            }
+        }
+        self.intents[name].outcome.clone()
+    }
+
+    /// Refuses a request if it is not allowed, or was refused before under the same key.
+    fn admit(&mut self, key: &str, arguments: String, is_allowed: bool) -> ProviderResult<()> {
+        let refusal = Err(PaymentError::Refused("not allowed".into()));
+        let earlier = self.refusals.get(key);
+        match earlier.filter(|(at_ms, _)| self.now_ms < at_ms + KEY_LIFETIME_MS) {
+            Some((_, earlier)) if *earlier != arguments => Err(PaymentError::Unavailable),
+            Some(_) => refusal,
+            None if is_allowed => Ok(()),
+            None => {
+                self.refusals.insert(key.into(), (self.now_ms, arguments));
+                refusal
+            }
+        }
+    }
+
+    /// What can still be refunded. Nothing can during a chargeback.
+    pub(crate) fn refundable(&self, hold: &str) -> Money {
+        let Intent { amount, activity, .. } = &self.intents[hold];
+        let mut disputes = activity.disputes.iter();
+        match disputes.any(|dispute| dispute.status == Chargeback::Open && !dispute.is_refundable) {
+            true => 0,
+            false => amount.saturating_sub(activity.refunded() + activity.withdrawn()),
+        }
+    }
+
+    fn add_refund(&mut self, cause: Cause, hold: &str, (key, line): (&str, &str), amount: Money) -> String {
+        let id = self.book_change(cause, hold, -(amount as i64));
+        self.intent(hold).activity.refunds.push(RefundRecord {
+            id: id.clone(),
+            key: key.into(),
+            line: line.into(),
+            amount,
+            status: RefundStatus::Succeeded,
+        });
+        id
+    }
+
+    pub(crate) fn refund(&mut self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        let mut refunds = self.intents[request.hold].activity.refunds.iter();
+        if let Some(made) = refunds.find(|made| made.key == request.key) {
+            return match made.status {
+                RefundStatus::Failed => Err(PaymentError::Refused("the refund has failed".into())),
+                _ => Ok(made.id.clone()),
+            };
+        }
+        let is_allowed = request.amount <= self.refundable(request.hold);
+        self.admit(request.key, format!("{request:?}"), is_allowed)?;
+        Ok(self.add_refund(Cause::Refund, request.hold, (request.key, request.line), request.amount))
+    }
+
+    /// Refunds as much of `amount` as is possible.
+    pub(crate) fn refund_in_dashboard(&mut self, hold: &str, amount: Money) {
+        let amount = amount.min(self.refundable(hold));
+        if amount > 0 {
+            self.add_refund(Cause::DashboardRefund, hold, ("", ""), amount);
+        }
+    }
+
+    /// The bank returns a charge's latest refund.
+    pub(crate) fn fail_refund(&mut self, hold: &str) {
+        let mut refunds = self.intent(hold).activity.refunds.iter_mut();
+        if let Some(refund) = refunds.rfind(|refund| refund.status == RefundStatus::Succeeded) {
+            refund.status = RefundStatus::Failed;
+            let cause = if refund.key.is_empty() {
+                Cause::DashboardRefund
+            } else {
+                Cause::Refund
+            };
+            let amount = refund.amount as i64;
+            self.book_change(cause, hold, amount);
+        }
+    }
+
+    fn deposit(&mut self, seller: &Id, key: &str, destination: &str, amount: Money) -> ProviderResult<()> {
+        assert_eq!(destination, payout_account(seller));
+        let is_allowed = self.accounts.get(seller).is_some_and(|account| !account.is_restricted);
+        self.admit(key, amount.to_string(), is_allowed)?;
+        self.accounts.get_mut(seller).unwrap().balance += amount;
+        Ok(())
+    }
+
+    /// A lot has at most one payout from each charge.
+    pub(crate) fn pay_out(&mut self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        let (intent, amount) = (&self.intents[request.hold], request.amount - request.commission);
+        match intent.activity.payouts.iter().find(|made| made.line == request.line) {
+            _ if amount == 0 => return Ok(String::new()),
+            Some(made) if made.amount == amount => return Ok(made.id.clone()),
+            Some(_) => return Err(PaymentError::Unavailable),
+            None => {}
+        }
+        self.deposit(&intent.payment.seller.clone(), request.key, request.destination, amount)?;
+        self.book(Cause::Payout, request.hold, -(amount as i64));
+        let id = format!("object-{}", self.movements.len());
+        self.intent(request.hold).activity.payouts.push(PayoutRecord {
+            id: id.clone(),
+            line: request.line.into(),
+            amount,
+            reversals: Vec::new(),
+        });
+        Ok(id)
+    }
+
+    /// How much of a payout can be taken back, given what its seller still has.
+    fn reversible(&self, hold: &str, payout: usize) -> Money {
+        let intent = &self.intents[hold];
+        let payout = &intent.activity.payouts[payout];
+        let reversed: Money = payout.reversals.iter().map(|reversal| reversal.amount).sum();
+        (payout.amount - reversed).min(self.accounts[&intent.payment.seller].balance)
+    }
+
+    fn add_reversal(&mut self, cause: Cause, hold: &str, payout: usize, key: &str, amount: Money) -> String {
+        let (id, seller) = (
+            self.book_change(cause, hold, amount as i64),
+            &self.intents[hold].payment.seller,
+        );
+        self.accounts.get_mut(seller).unwrap().balance -= amount;
+        self.intent(hold).activity.payouts[payout]
+            .reversals
+            .push(ReversalRecord {
+                id: id.clone(),
+                key: key.into(),
+                amount,
+            });
+        id
+    }
+
+    pub(crate) fn reverse(&mut self, request: &TransferRequest<'_>) -> ProviderResult<String> {
+        let (hold, amount) = (request.hold, request.amount - request.commission);
+        let payouts = &self.intents[hold].activity.payouts;
+        let Some(payout) = payouts.iter().position(|made| made.line == request.line) else {
+            return Err(PaymentError::Refused("there is no such payout".into()));
+        };
+        if let Some(made) = payouts[payout].reversals.iter().find(|made| made.key == request.key) {
+            return Ok(made.id.clone());
+        }
+        let is_allowed = amount <= self.reversible(hold, payout);
+        self.intent(hold).has_refused_reversal |= !is_allowed;
+        self.admit(request.key, amount.to_string(), is_allowed)?;
+        Ok(self.add_reversal(Cause::Reversal, hold, payout, request.key, amount))
+    }
+
+    /// Reverses as much of `amount` of a charge's first payout as is possible.
+    pub(crate) fn reverse_in_dashboard(&mut self, hold: &str, amount: Money) {
+        let has_payout = !self.intents[hold].activity.payouts.is_empty();
+        let amount = if has_payout {
+            amount.min(self.reversible(hold, 0))
+        } else {
+            0
+        };
+        if amount > 0 {
+            self.add_reversal(Cause::DashboardReversal, hold, 0, "", amount);
+        }
+    }
+
+    pub(crate) fn pay_credit(&mut self, request: &CreditPayoutRequest<'_>) -> ProviderResult<String> {
+        if let Some((_, made)) = self.credits.iter().find(|(_, made)| made.key == request.key) {
+            return Ok(made.id.clone());
+        }
+        self.deposit(request.seller, request.key, request.destination, request.amount)?;
+        self.movements.push(Movement {
+            cause: Cause::Credit,
+            seller: request.seller.clone(),
+            hold: String::new(),
+            net: -(request.amount as i64),
+            at_ms: self.now_ms,
+        });
+        let made = CreditPayoutRecord {
+            id: format!("object-{}", self.movements.len()),
+            key: request.key.into(),
+            amount: request.amount,
+            currency: request.currency,
+        };
+        self.credits.push((request.seller.clone(), made.clone()));
+        Ok(made.id)
+    }
+
+    /// The seller's balance goes to their bank.
+    pub(crate) fn withdraw(&mut self, seller: &Id) {
+        self.accounts.entry(seller.clone()).and_modify(|own| own.balance = 0);
+    }
+
+    pub(crate) fn warn_of_fraud(&mut self, hold: &str) {
+        self.intent(hold).activity.has_fraud_warning = true;
+        self.changes.push((self.now_ms, hold.into()));
+    }
+
+    /// Opens a chargeback over an amount, even if that has been refunded, or an inquiry if the amount is 0. Returns
+    /// `false` if the charge has been disputed before.
+    pub(crate) fn open_dispute(&mut self, hold: &str, amount: Money) -> bool {
+        let Intent { activity, .. } = &self.intents[hold];
+        let is_closed_inquiry = |dispute: &DisputeRecord| dispute.is_refundable && dispute.status == Chargeback::Won;
+        if !activity.disputes.iter().all(is_closed_inquiry) {
+            return false;
+        }
+        let (withdrawn, fee) = (
+            amount.min(self.intents[hold].amount),
+            if amount > 0 { DISPUTE_FEE } else { 0 },
+        );
+        let id = self.book_change(Cause::Chargeback, hold, -(withdrawn as i64));
+        self.book(Cause::Fee, hold, -(fee as i64));
+        self.intent(hold).activity.disputes.push(DisputeRecord {
+            id,
+            status: Chargeback::Open,
+            withdrawn,
+            fee,
+            is_refundable: amount == 0,
+        });
+        true
+    }
+
+    /// Decides a charge's open dispute. Its fee is not returned.
+    pub(crate) fn decide_dispute(&mut self, hold: &str, status: Chargeback) {
+        let dispute = self.intent(hold).activity.disputes.last_mut().unwrap();
+        dispute.status = status;
+        let returned = if status == Chargeback::Won {
+            std::mem::take(&mut dispute.withdrawn)
+        } else {
+            0
+        };
+        self.book_change(Cause::Chargeback, hold, returned as i64);
+    }
+}
