@@ -83,6 +83,8 @@ pub enum Mutant {
     QueueUnbounded,
     /// An initial member that has lost its disk starts again under its old replica ids.
     LostReplicaReused,
+    /// A replica with a corrupt cold record never asks to be replaced.
+    DamageNotRepaired,
 }
 
 /// Injects a bug into every shard in this process.

@@ -14,7 +14,8 @@ mod regions;
 mod tests;
 
 pub use disaster::{
-    AcknowledgedWrite, CommandResult, Destruction, ExternalEffects, RESTORE_TOLERANCE, RestoredCluster, Violation,
+    AcknowledgedWrite, CommandResult, Destruction, ExternalEffects, RESTORE_TOLERANCE, RestoredCluster, RestoredCopy,
+    Violation,
 };
 pub use marketplace::{
     BookedOrder, ORDER_STATUSES, OrderAction, OrderState, OrderWebhook, ParcelState, Postings, ProxyBid,
@@ -502,6 +503,9 @@ pub enum Record {
     /// See [`ExternalEffects`].
     #[serde(rename = "effects")]
     ExternalEffects(ExternalEffects),
+    /// See [`RestoredCopy`].
+    #[serde(rename = "copy")]
+    RestoredCopy(RestoredCopy),
     /// See [`ReadinessProbe`].
     #[serde(rename = "ready")]
     ReadinessProbe(ReadinessProbe),

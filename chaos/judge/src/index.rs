@@ -102,6 +102,7 @@ pub(crate) struct DisasterRecords<'h> {
     pub(crate) restores: Vec<(&'h RestoredCluster, Location)>,
     pub(crate) commands: Vec<(&'h CommandResult, Location)>,
     pub(crate) effects: Option<&'h ExternalEffects>,
+    pub(crate) copies: Vec<(&'h crate::history::RestoredCopy, Location)>,
 }
 
 /// The records of a run with regions.
@@ -245,6 +246,7 @@ impl<'h> HistoryIndex<'h> {
             Record::RestoredCluster(restored) => self.disaster.restores.push((restored, at.location)),
             Record::CommandResult(command) => self.disaster.commands.push((command, at.location)),
             Record::ExternalEffects(effects) => self.disaster.effects = Some(effects),
+            Record::RestoredCopy(copy) => self.disaster.copies.push((copy, at.location)),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),
             Record::QuietPeriod(quiet) => self.regions.quiet = Some((quiet, at.location)),

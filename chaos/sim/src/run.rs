@@ -45,9 +45,8 @@ const SHARDS: u32 = 2;
 const EDGES: u64 = 2;
 /// Deadline for every node to have a cluster map and know the leaders.
 const BOOT_DEADLINE_MS: u64 = 10_000;
-/// Delay before the final scrub for bit rot. `RESTART_MS` is the downtime of the restart after it.
+/// Delay before the final scrub for bit rot.
 const SCRUB_DELAY_MS: u64 = 1_000;
-const RESTART_MS: u64 = 300;
 /// How long the workload continues after all faults have ended.
 const HEALED_MS: u64 = 2_000;
 /// Deadline for all commands to complete and all auctions to close, allowing for extensions and pauses.
@@ -290,10 +289,8 @@ impl Simulation {
         }
         self.nemesis.heal(&mut self.cluster)?;
         self.run_for(SCRUB_DELAY_MS)?;
-        if self.nemesis.scrub_again(&mut self.cluster) {
-            self.run_for(RESTART_MS)?;
-            self.nemesis.heal(&mut self.cluster)?;
-        }
+        // The replica with bit rot may not have been open for the first scrub.
+        crate::faults::nemesis::scrub(&self.cluster);
         self.run_for(HEALED_MS)?;
         *self.workload.stage.lock() = WorkloadStage::Draining;
         self.run_until(
@@ -302,6 +299,12 @@ impl Simulation {
             |simulation| {
                 simulation.workload.pending.load(Ordering::Relaxed) == 0 && simulation.workload.open().is_empty()
             },
+        )?;
+        crate::faults::nemesis::scrub(&self.cluster);
+        self.run_until(
+            MOVES_DEADLINE_MS,
+            "S12: waiting for the replica with bit rot to be replaced",
+            Simulation::is_repaired,
         )?;
         self.run_until(
             MOVES_DEADLINE_MS,
@@ -354,6 +357,11 @@ impl Simulation {
                 .invariants
                 .report(format!("S5: node {} failed to boot: {error}", node.0)),
         }
+    }
+
+    fn is_repaired(&self) -> bool {
+        let damaged = self.cluster.query_hosts(|_, host| host.damaged_replicas());
+        damaged.into_iter().flatten().all(|problems| problems.is_empty())
     }
 
     fn moves_finished(&self) -> bool {

@@ -284,9 +284,7 @@ async fn cold_corruption(test: &mut AlertTest) -> Result<()> {
     ensure!(own.export(&auction, true).await.is_err(), "a corrupt record was served");
     test.expect_firing("a flipped byte in a record", &["RushroomColdDamaged"])
         .await?;
-    test.cluster.stop(3, NODE_TIMEOUT).await?;
     test.start_timer();
-    restart(test, 3).await?;
     test.expect_resolved(&["RushroomColdDamaged"]).await?;
     own.export(&auction, true).await?;
     Ok(())

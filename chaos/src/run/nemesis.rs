@@ -3,6 +3,7 @@
 //! Every step looks for evidence that it took effect, such as dropped packets or a node that reports corruption. A
 //! fault that silently did nothing would make a pass meaningless.
 
+mod copy;
 mod disk;
 mod effect;
 mod environment;
@@ -151,6 +152,7 @@ impl Nemesis<'_> {
             Kind::Rebalance => operations::rebalance(testbed, self.auctions.hot_shard(), first()?).await,
             Kind::Decommission => operations::decommission(testbed, first()?).await,
             Kind::Backup => operations::back_up(testbed, id, self.backups).await,
+            Kind::RestoreBeside => Box::pin(copy::restore_beside(testbed, self.recorder, id, step)).await,
             Kind::RollingRestart => operations::rolling_restart(testbed).await,
             Kind::Roll => {
                 rolling_upgrade::restart_all(testbed, step.length, upgrade_to).await?;

@@ -113,6 +113,10 @@ impl Plan {
             "`hang-backup` needs a [disaster] section"
         );
         ensure!(
+            plan.disaster.is_some() || !has(&[FaultKind::RestoreBeside]),
+            "`restore-beside` needs a [disaster] section"
+        );
+        ensure!(
             plan.disaster.is_none()
                 || (plan.workload.relist && plan.payments.as_ref().is_some_and(|it| it.sellers > 1)),
             "[disaster] needs `relist`, and [payments] with at least two sellers"

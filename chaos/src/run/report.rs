@@ -31,7 +31,7 @@ const GUARANTEES: [(&str, &[&str]); 19] = [
     ("G15 The ledger balances", &["C20"]),
     ("G16 Webhooks are delivered", &["C20"]),
     ("G19 Card payments settle once", &["C21"]),
-    ("G20 A disaster loses at most 10 s", &["C22"]),
+    ("G20 A disaster loses at most 10 s", &["C22", "C28"]),
     ("G21 Overload is shed", &["C4", "C27"]),
 ];
 

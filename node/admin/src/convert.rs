@@ -1,7 +1,7 @@
 //! Conversions between the admin API's protobuf messages and the `placement` types.
 
-use placement::{ClusterMap, MapChange, NodeId, Plan, ShardId, roster::Roster};
-use proto::cluster::v1::{self as pb, change_request::Change as Pb};
+use placement::{ClusterMap, MapChange, ModeChange, NodeId, Plan, ShardId, roster::Roster};
+use proto::cluster::v1::{self as pb, change_request::Change as Pb, mode_change::Change as PbMode};
 use raft_store::codec::{DecodeError, ProtoCodec as _};
 use rushroom_rpc::roster::{decode_member, encode_member};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,6 +102,9 @@ pub fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, String)> {
         MapChange::ResumeRebalance => Pb::ResumeRebalance(pb::Empty {}),
         MapChange::Upgrade(to) => Pb::Upgrade(*to),
         MapChange::Restart(node) => Pb::Restart(node.0),
+        MapChange::Mode(change) => Pb::Mode(pb::ModeChange {
+            change: Some(encode_mode_change(change)?),
+        }),
         MapChange::MarkLost(_)
         | MapChange::Rejoin { .. }
         | MapChange::LeadershipTransferred { .. }
@@ -142,7 +145,42 @@ pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeErr
         Pb::ResumeRebalance(_) => MapChange::ResumeRebalance,
         Pb::Upgrade(to) => MapChange::Upgrade(to),
         Pb::Restart(node) => MapChange::Restart(NodeId(node)),
+        Pb::Mode(mode) => MapChange::Mode(decode_mode_change(mode.change.ok_or(DecodeError::Missing("mode"))?)),
     })
+}
+
+fn encode_mode_change(change: &ModeChange) -> Option<PbMode> {
+    Some(match change.clone() {
+        ModeChange::Checked(_) => return None,
+        ModeChange::StartFresh => PbMode::StartFresh(pb::Empty {}),
+        ModeChange::BeginRestore(url) => PbMode::BeginRestore(url),
+        ModeChange::FinishRestore => PbMode::FinishRestore(pb::Empty {}),
+        ModeChange::BeginDrill {
+            source_url,
+            owns_stores,
+        } => PbMode::BeginDrill(pb::BeginDrill {
+            source_url,
+            owns_stores,
+        }),
+        ModeChange::Promote => PbMode::Promote(pb::Empty {}),
+        ModeChange::Pause => PbMode::Pause(pb::Empty {}),
+        ModeChange::Resume => PbMode::Resume(pb::Empty {}),
+    })
+}
+
+fn decode_mode_change(proto: PbMode) -> ModeChange {
+    match proto {
+        PbMode::StartFresh(_) => ModeChange::StartFresh,
+        PbMode::BeginRestore(url) => ModeChange::BeginRestore(url),
+        PbMode::FinishRestore(_) => ModeChange::FinishRestore,
+        PbMode::BeginDrill(drill) => ModeChange::BeginDrill {
+            source_url: drill.source_url,
+            owns_stores: drill.owns_stores,
+        },
+        PbMode::Promote(_) => ModeChange::Promote,
+        PbMode::Pause(_) => ModeChange::Pause,
+        PbMode::Resume(_) => ModeChange::Resume,
+    }
 }
 
 pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {

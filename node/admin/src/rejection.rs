@@ -35,6 +35,8 @@ pub enum RejectionCode {
     OutsideWindow,
     OtherShard,
     OtherCluster,
+    SourceRunning,
+    WrongMode,
 }
 
 impl RejectionCode {
@@ -62,6 +64,8 @@ impl RejectionCode {
             RejectionCode::OutsideWindow => "outside_window",
             RejectionCode::OtherShard => "other_shard",
             RejectionCode::OtherCluster => "other_cluster",
+            RejectionCode::SourceRunning => "source_running",
+            RejectionCode::WrongMode => "wrong_mode",
         }
     }
 

@@ -120,15 +120,19 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
     let mut serving = http.serve(node.edge.clone(), config.node_roles, health, &mut node.tasks);
     tracing::info!(node = config.node_id, roles = %config.node_roles, "serving");
 
-    let failed = tokio::select! {
-        () = stop.received() => None,
-        why = membership.failed() => Some(why),
+    let (failed, former_peer) = tokio::select! {
+        () = stop.received() => (None, None),
+        why = membership.failed() => (Some(why), None),
+        peer = cluster::former_cluster(&membership) => (None, Some(peer)),
     };
     let limit = Duration::from_millis(config.node_drain_ms);
     let drained = tokio::time::timeout(limit, drain::drain(node, &mut serving, limit)).await;
     tracing::info!(in_time = drained.is_ok(), "stopped");
     serving.abort();
     exit_marker.end(failed.as_deref());
+    if let Some((host, peer)) = membership.host().zip(former_peer) {
+        return cluster::return_to_former_cluster(&config, host, peer).await;
+    }
     match (failed, membership.host()) {
         (None, _) => Ok(()),
         (Some(why), Some(host)) => Err(exit_error(&why, host.disk_failed())),

@@ -36,6 +36,10 @@ pub(super) fn host_options(
             config.initial_members()
         },
         joined_replica: joined,
+        initial_mode: match config.backup_url.as_str() {
+            "" => placement::ClusterMode::Live,
+            _ => placement::ClusterMode::Checking,
+        },
         connector: dial,
         ..raft_store::Options::default()
     };
@@ -157,6 +161,9 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
             commission_bps: config.orders_commission_bps,
             strike_lifetime_ms: config.bidders_strike_days * 86_400_000,
             payout_delay_ms: config.payments_payout_delay_days * 86_400_000,
+            new_seller_delay_ms: config.payments_new_seller_delay_days * 86_400_000,
+            ship_within_ms: config.orders_ship_days * 86_400_000,
+            complete_after_ms: config.orders_complete_days * 86_400_000,
             upload_quota_bytes: config.items_quota_bytes,
             ..router::OrderOptions::default()
         },

@@ -3,6 +3,7 @@
 use super::options::stripe_settings;
 use anyhow::{Context as _, Result};
 use archive::{Archive, Outbox};
+use egress::Egress;
 use router::RedisState;
 use router::payments::{Direct, Fake, Payments};
 use rushroom_admin::Forwarder;
@@ -33,6 +34,7 @@ impl OptionalServices {
         config: &Config,
         forwarder: Option<Forwarder>,
         media_backup: Option<Arc<Mirror>>,
+        egress: &Egress,
     ) -> Result<OptionalServices> {
         let mut stripe = None;
         let payments: Arc<dyn Payments> = match config.payments_provider {
@@ -40,25 +42,25 @@ impl OptionalServices {
             PaymentsProvider::Fake => Arc::new(Fake),
             PaymentsProvider::Stripe => {
                 let provider = Stripe::new(stripe_settings(config)).map_err(anyhow::Error::msg)?;
-                Arc::<Stripe>::clone(stripe.insert(Arc::new(provider)))
+                Arc::<Stripe>::clone(stripe.insert(Arc::new(provider.with_egress(egress.clone()))))
             }
         };
         let redis = match config.redis_url.as_str() {
             "" => RedisState::default(),
-            url => RedisState::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
+            url => RedisState::open_with(url, egress.clone()).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
         };
         let archive = match (config.archive_url.as_str(), forwarder) {
             ("", Some(forwarder)) => Ok(Archive::remote(forwarder)),
             ("", None) => {
                 Archive::embedded_with_cache(&config.node_dir.join("archive"), config.archive_cache_bytes as usize)
             }
-            (url, _) => Archive::cql_with_cache(url, config.archive_cql_cache_bytes as usize),
+            (url, _) => Archive::cql_with(url, config.archive_cql_cache_bytes as usize, egress.clone()),
         };
         let archive = archive.context("opening the archive (archive.url)")?;
         let outbox_dir = config.node_dir.join("notes");
         let outbox = Outbox::start(archive.clone(), &outbox_dir, config.archive_backlog as usize);
         Ok(OptionalServices {
-            item_media: open_item_media(config, media_backup)?,
+            item_media: open_item_media(config, media_backup, egress)?,
             redis,
             outbox: outbox.with_context(|| outbox_dir.display().to_string())?,
             archive,
@@ -68,11 +70,11 @@ impl OptionalServices {
     }
 }
 
-fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>) -> Result<Option<media_store::MediaStore>> {
+fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>, egress: &Egress) -> Result<Option<media_store::MediaStore>> {
     let Some(items) = config.item_media_location().context("node.dir")? else {
         return Ok(None);
     };
-    let store = location::open_item_media(&items.url, items.is_shared, config.items_free_bytes);
+    let store = location::open_item_media(&items.url, items.is_shared, config.items_free_bytes, egress);
     let mut store = store.context("opening items.store")?;
     if let Some(backup) = backup {
         store = store.with_backup(backup);

@@ -11,6 +11,7 @@ use super::options::{banned_words, edge_options, grpc_limits, media_options, web
 use super::services::{OptionalServices, scratch_dir};
 use admission::Controller;
 use anyhow::{Context as _, Result};
+use egress::{Effect, Egress};
 use erased::JoinSetExt as _;
 use placement::{NodeId, ShardId};
 use raft_store::{Connector, Host};
@@ -33,6 +34,7 @@ use rushroom_rpc::server::{self, ServerOptions};
 use rushroom_storage::media_backup::Collection;
 use rushroom_tasks::archiver::Archiver;
 use rushroom_tasks::media_backup::MediaBackup;
+use rushroom_tasks::run_state;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tasks::stream_sync::StreamSync;
 use rushroom_tasks::{edge_distance, join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
@@ -80,7 +82,8 @@ pub(super) async fn build(
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
     let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
     let mirror = media_backup.mirror(Collection::Recordings);
-    let recordings = RecordingAdapter::open(config, shards.peers.clone(), mirror)?;
+    let egress = Egress::following(membership.map());
+    let recordings = RecordingAdapter::open(config, shards.peers.clone(), mirror, &egress)?;
     let mut media = None;
     if config.node_roles.sfu {
         media = Some(start_media(config, tls.clone(), &membership, &shards, &recordings, &mut tasks).await?);
@@ -89,7 +92,11 @@ pub(super) async fn build(
         Membership::Shard(..) => None,
         Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
     };
-    let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items))?;
+    let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items), &egress)?;
+    if let Some(stripe) = services.stripe.clone() {
+        let watch_account = move || stripe.clone().watch_account();
+        tasks.spawn_boxed(async move { egress.while_allowed(Effect::PaymentRead, watch_account).await });
+    }
     let (host, peers, roster) = (membership.host().cloned(), shards.peers.clone(), membership.roster());
     let admission = start_admission(host.clone(), &mut tasks);
     let activity = ActivityMonitor::new(shards.me, host, media.clone(), peers, roster, admission.clone());
@@ -161,6 +168,9 @@ impl Parts<'_> {
         if let Some(own) = config.own_member() {
             tasks.spawn_boxed(join::update_address(own, self.tls.clone(), host.map()));
         }
+        if !config.backup_url.is_empty() {
+            tasks.spawn_boxed(run_state::check_backup_location(host.clone(), config.backup_url.clone()));
+        }
         let backup = BackupMonitor {
             status: rushroom_tasks::backup::start(config, host, tasks),
             host: host.clone(),
@@ -212,6 +222,7 @@ impl Parts<'_> {
         }
         tasks.spawn_boxed(self.activity.clone().run(edge.clone()));
         tasks.spawn_boxed(self.report_load(edge));
+        tasks.spawn_boxed(run_state::report(membership.map()));
     }
 
     fn server_options(&self, consensus: Handle) -> ServerOptions {

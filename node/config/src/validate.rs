@@ -214,6 +214,21 @@ const RULES: &[Rule] = &[
         message: "must be at most 500 bytes, which is Stripe's limit for metadata",
     },
     Rule {
+        keys: &["payments.new_seller_delay_days"],
+        is_valid: |c| c.payments_new_seller_delay_days <= 60,
+        message: "must be from 0 to 60",
+    },
+    Rule {
+        keys: &["orders.ship_days"],
+        is_valid: |c| (1..=90).contains(&c.orders_ship_days),
+        message: "must be from 1 to 90",
+    },
+    Rule {
+        keys: &["orders.complete_days"],
+        is_valid: |c| (1..=90).contains(&c.orders_complete_days),
+        message: "must be from 1 to 90",
+    },
+    Rule {
         keys: &["payments.payout_delay_days"],
         is_valid: |c| (1..=60).contains(&c.payments_payout_delay_days),
         message: "must be between 1 and 60",
@@ -567,6 +582,9 @@ mod tests {
             ("payments.stripe_payout_countries=US, CA", true, true),
             ("payments.stripe_payout_countries=USA", false, false),
             ("payments.payout_delay_days=0", false, false),
+            ("payments.new_seller_delay_days=0", true, true),
+            ("orders.ship_days=0", false, false),
+            ("orders.complete_days=91", false, false),
         ] {
             for (base, is_valid) in [
                 (VALID.into(), is_valid_with_test_key),

@@ -43,6 +43,10 @@ metric_table::declare! {
         "Log lines dropped because stderr was stalled, closed or full";
     ADMIN_CHANGES: Counter = "rushroom_node_admin_changes_total",
         "Cluster changes requested through this node, by whether they were forced and by outcome: done, shown (dry run) or a rejection code";
+    CLUSTER_MODE: Gauge = "rushroom_cluster_mode",
+        "1 for the cluster's mode, else 0: live, drill, or for a new cluster checking, waiting or restoring";
+    CLUSTER_PAUSED: Gauge = "rushroom_cluster_paused",
+        "1 while jobs and scheduled starts wait for `admin cluster resume`, else 0";
     BACKUP_ENABLED: Gauge = "rushroom_backup_enabled",
         "1 if this shard node runs continuous backup (backup.url), else 0";
     BACKUP_AGE: Gauge = "rushroom_backup_age_seconds",
@@ -218,6 +222,14 @@ pub fn node_status(uptime: std::time::Duration, ready: bool) {
 /// Reports how the previous process exited.
 pub fn last_exit(how: &'static str) {
     metrics::gauge!(LAST_EXIT, "how" => how).set(1.0);
+}
+
+/// Exports whether the cluster is in each mode, and whether it is paused.
+pub fn run_state(modes: &[(&'static str, bool)], is_paused: bool) {
+    for (mode, is_current) in modes {
+        metrics::gauge!(CLUSTER_MODE, "mode" => *mode).set(f64::from(u8::from(*is_current)));
+    }
+    metrics::gauge!(CLUSTER_PAUSED).set(f64::from(u8::from(is_paused)));
 }
 
 /// Counts an admin change request, by outcome.

@@ -2,7 +2,9 @@
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the node")]
 
+pub mod activity;
 pub mod backup;
+mod guarded;
 pub mod location;
 pub mod media_backup;
 pub mod recordings;

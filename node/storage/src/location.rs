@@ -1,6 +1,8 @@
 //! Opens object stores for backups, recordings and item media from a URL: an S3 bucket or a local directory.
 
+use super::guarded::Guarded;
 use super::s3_connector::S3Connector;
+use egress::Egress;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -88,12 +90,18 @@ pub fn has_free_space(dir: &std::path::Path, free: u64, more: u64) -> std::io::R
 
 /// Opens the store for item media. With S3, browsers can upload chunks directly to the bucket. `shared` means that all
 /// nodes use this location, and `free` is the free space that uploads must leave on a local disk.
-pub fn open_item_media(url: &str, shared: bool, free: u64) -> Result<media_store::MediaStore, OpenError> {
+pub fn open_item_media(
+    url: &str,
+    shared: bool,
+    free: u64,
+    egress: &Egress,
+) -> Result<media_store::MediaStore, OpenError> {
     let (s3, prefix) = match parse_location(url)? {
         // Use fsync, so that an acknowledged upload survives a crash.
         Location::Directory(dir) => {
             let at = std::path::PathBuf::from(url.trim_start_matches("file://"));
-            let store = media_store::MediaStore::new(Arc::new(dir.with_fsync(true)), Path::default(), None, shared);
+            let objects = guard_if_shared(Arc::new(dir.with_fsync(true)), shared, egress);
+            let store = media_store::MediaStore::new(objects, Path::default(), None, shared);
             return Ok(store.with_space_check(move |more| has_free_space(&at, free, more).unwrap_or(true)));
         }
         Location::Bucket(s3, prefix) => (s3, prefix),
@@ -105,7 +113,13 @@ pub fn open_item_media(url: &str, shared: bool, free: u64) -> Result<media_store
         ..RetryConfig::default()
     };
     let s3 = Arc::new(s3.with_retry(retry).build()?);
+    let s3 = Guarded::new(s3, egress);
     Ok(media_store::MediaStore::new(s3.clone(), prefix, Some(s3), shared))
+}
+
+/// A configured media store may be that of the site which this cluster is a copy of. One in `node.dir` cannot be.
+pub(crate) fn guard_if_shared(store: Arc<dyn ObjectStore>, shared: bool, egress: &Egress) -> Arc<dyn ObjectStore> {
+    if shared { Guarded::new(store, egress) } else { store }
 }
 
 /// Validates `url` without creating anything.

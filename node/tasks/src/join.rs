@@ -10,6 +10,8 @@
 //!
 //! Joining assigns no shards. The reconciler does that once the node responds.
 
+pub mod rebuild;
+
 use anyhow::{Context as _, Result, bail};
 use placement::{ClusterMap, Node, NodeId, ReplicaId};
 use proto::cluster::v1::{self as pb, admin_client::AdminClient, change_request::Change};
@@ -25,12 +27,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retry delay after no node accepted the address change.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member.
+/// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member
+/// that has not been rebuilt.
 #[erased::boxed]
 pub async fn ensure_joined(config: &Config, tls: Option<&Tls>) -> Result<Option<ReplicaId>> {
-    if config.cluster_join.is_empty() {
-        return Ok(None);
-    }
     let path = config.node_dir.join("raft").join("joined");
     match std::fs::read_to_string(&path) {
         Ok(text) => {
@@ -40,6 +40,7 @@ pub async fn ensure_joined(config: &Config, tls: Option<&Tls>) -> Result<Option<
                 .with_context(|| format!("reading {}", path.display()))?;
             return Ok(Some(ReplicaId(id)));
         }
+        Err(_) if config.cluster_join.is_empty() => return Ok(None),
         // An initial member that has data, and names a peer in case it loses that data.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound && path.with_file_name("format").exists() => {
             return Ok(None);

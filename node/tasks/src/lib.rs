@@ -12,6 +12,7 @@ pub mod media_backup;
 pub mod readiness;
 pub mod recording_retention;
 pub mod relay_peers;
+pub mod run_state;
 pub mod settings_monitor;
 pub mod stream_reaper;
 pub mod stream_sync;

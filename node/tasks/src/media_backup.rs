@@ -1,6 +1,7 @@
 //! This node's stores of item media and recordings, and their continuous backup (`storage::media_backup`).
 
 use anyhow::{Context as _, Result};
+use egress::{Effect, Egress};
 use erased::JoinSetExt as _;
 use futures_util::FutureExt as _;
 use placement::{ClusterMap, NodeId, NodeState};
@@ -59,9 +60,10 @@ impl MediaBackup {
     ) -> Result<MediaBackup> {
         let recipients = Recipients::parse(&config.backup_recipients).map_err(anyhow::Error::msg)?;
         let (me, retention) = (NodeId(config.node_id), Duration::from_secs(config.backup_retention_s));
+        let egress = Egress::following(map.clone());
         let (cluster, mut stores) = (Arc::new(Cluster { me, map, peers }), Vec::new());
         for collection in Collection::ALL {
-            let Some(store) = open_store(config, collection)? else {
+            let Some(store) = open_store(config, collection, &egress)? else {
                 continue;
             };
             if let Some(mirror) = store.mirror.clone() {
@@ -70,7 +72,11 @@ impl MediaBackup {
                     let (url, recipients) = (url.clone(), recipients.clone());
                     async move { spawn_blocking(move || CopyStore::open(&url, collection, recipients)).await? }.boxed()
                 };
-                tasks.spawn_boxed(async move { mirror.run(open, retention, &*cluster).await });
+                let egress = egress.clone();
+                tasks.spawn_boxed(async move {
+                    let run = || mirror.run(&open, retention, &*cluster);
+                    egress.while_allowed(Effect::Backup, run).await;
+                });
             }
             stores.push(store);
         }
@@ -111,7 +117,7 @@ fn age_ms(status: MirrorStatus) -> u64 {
     status.oldest_ms.map_or(0, |ms| wall_ms().saturating_sub(ms))
 }
 
-fn open_store(config: &Config, collection: Collection) -> Result<Option<NodeStore>> {
+fn open_store(config: &Config, collection: Collection, egress: &Egress) -> Result<Option<NodeStore>> {
     let (location, free_bytes, is_included) = match collection {
         Collection::Items => (config.item_media_location(), config.items_free_bytes, true),
         Collection::Recordings => (
@@ -125,6 +131,7 @@ fn open_store(config: &Config, collection: Collection) -> Result<Option<NodeStor
     };
     let live = LiveStore::open(&location.url, collection, location.is_shared, free_bytes);
     let live = live.with_context(|| format!("opening the store of {}", collection.label()))?;
+    let live = live.guarded_by(egress);
     let is_mirrored = is_included && !config.backup_url.is_empty();
     Ok(Some(NodeStore {
         mirror: is_mirrored.then(|| Arc::new(Mirror::new(live.clone()))),

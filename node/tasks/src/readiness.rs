@@ -67,9 +67,11 @@ impl Readiness {
         if let Some(problem) = host.and_then(raft_store::Host::admission_problem) {
             return Some(problem);
         }
+        let corruption = host.and_then(raft_store::Host::corrupt_replica);
         let problem = match host {
             _ if is_in_contact => return None,
             None => "no shard node is reachable, or none has a quorum; check cluster.join and this node's log",
+            Some(_) if corruption.is_some() => return corruption,
             Some(host) if host.ready() => {
                 "this node cannot reach the leader or a quorum of its shards; check the network and the certificates"
             }
@@ -81,6 +83,14 @@ impl Readiness {
     pub fn state(&self) -> ReadinessState {
         let mut state = self.settings.state();
         state.reasons.extend(self.contact_problem());
+        let run_state = self.membership.map().borrow().run_state.clone();
+        // A waiting node is ready, so that a load balancer shows its maintenance page. `/readyz` is public, so it omits
+        // the location.
+        let list = match run_state.mode {
+            placement::ClusterMode::Checking => &mut state.reasons,
+            _ => &mut state.warnings,
+        };
+        list.extend(super::run_state::notices(&run_state, "URL"));
         let host = self.membership.host();
         if state.reasons.is_empty() && !self.settings.has_compared() {
             state
@@ -96,6 +106,9 @@ impl Readiness {
             };
             list.push(problem.description().to_owned());
         }
+        state
+            .warnings
+            .extend(host.into_iter().flat_map(raft_store::Host::damaged_replicas));
         state.warnings.extend(self.edge.warnings());
         state
     }

@@ -138,8 +138,7 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
     replace_all_nodes(&mut cluster).await;
     assert!(!any_file_contains(&dir.path().join("backup"), "secret-lot"));
     let node = &cluster.nodes[0];
-    // The new cluster's own backup is more recent, but empty.
-    assert_ne!(wait_until_backed_up(node, url).await["cluster"], old["cluster"]);
+    assert_eq!(admin_json(node, &["status"])["run_state"]["mode"], "waiting");
     admin_json(node, &["backup", "verify", url, "--identity", key_file]);
 
     let restore = ["restore", "--all", "--from", url, "--identity", key_file];

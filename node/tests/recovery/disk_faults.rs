@@ -10,7 +10,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, wait_for_readyz};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
@@ -304,6 +304,26 @@ async fn a_full_disk_refuses_bids_until_space_is_freed() {
         "the refused bid must succeed on retry"
     );
     assert_archives_recover(&cluster, &seller).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_restarts_on_a_full_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start_with_disk(DEMO, 4_194_304, Some(shim(dir.path()))).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
+    start_auction(&cluster, &api_as(&cluster, 0, &seller)).await;
+    cluster.kill(&[2]);
+    let full = cluster.nodes[2].home.join("full");
+    std::fs::write(&full, "").unwrap();
+    cluster.spawn(2);
+    wait_for_readyz(&cluster.nodes[2], 503, "its reserve in use").await;
+    // The bid commits only if the node with the full disk acknowledges it.
+    cluster.kill(&[1]);
+    let bidder = api_as(&cluster, 0, &bidders[0]).pinned(0);
+    assert!(bidder.bid("lot", 1_000, "while-full").await.unwrap().ok);
+    std::fs::remove_file(full).unwrap();
+    wait_for_readyz(&cluster.nodes[2], 200, "").await;
     cluster.assert_no_panic();
 }
 

@@ -3,6 +3,7 @@
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
 use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, wait_for_readyz};
 use client::{Api, Session};
+use local_cluster::Signal;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
@@ -168,6 +169,100 @@ async fn a_joined_node_on_an_empty_disk_is_rebuilt_under_its_id() {
     cluster.assert_no_panic();
 }
 
+/// Flips a bit in the header of a stopped node's WAL, which makes all of it unusable.
+fn corrupt_wal(node: &Node) {
+    let segment = node.home.join("data/raft/wal/wal-0000000000000001.seg");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    bytes[20] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+}
+
+/// The number of Raft directories that have been set aside under this prefix.
+fn set_aside(node: &Node, prefix: &str) -> usize {
+    let entries = std::fs::read_dir(node.home.join("data")).unwrap().flatten();
+    entries
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
+        .count()
+}
+
+async fn wait_until(what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_corrupt_wal_is_rebuilt_without_a_command() {
+    let mut cluster = Cluster::start("").await;
+    let api = cluster.api(0);
+    let mut bidding = Bidding::start(&api).await;
+    admin_json(&cluster.nodes[0], &["pause"]);
+    cluster.kill(&[2]);
+    corrupt_wal(&cluster.nodes[2]);
+    cluster.spawn(2);
+    wait_for_readyz(&cluster.nodes[2], 503, "").await;
+    bidding.bid_on_all(&api).await;
+    assert_eq!(
+        set_aside(&cluster.nodes[2], "raft.corrupt-"),
+        1,
+        "it is not rebuilt yet"
+    );
+
+    admin_json(&cluster.nodes[0], &["rebalance", "resume"]);
+    wait_until_rebuilt(&mut cluster).await;
+    wait_until("the corrupt data is deleted", || {
+        set_aside(&cluster.nodes[2], "raft.") == 0
+    })
+    .await;
+    cluster.kill(&[1]);
+    bidding.bid_on_all(&api).await;
+    bidding.assert_no_bid_lost(&api).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn corrupt_nodes_keep_their_files_while_no_quorum_has_the_data() {
+    let mut cluster = Cluster::start("").await;
+    let api = cluster.api(0);
+    let bidding = Bidding::start(&api).await;
+    cluster.kill(&[0, 1, 2]);
+    cluster.nodes[1..].iter().for_each(corrupt_wal);
+    (0..3).for_each(|index| cluster.spawn(index));
+    for node in &cluster.nodes[1..] {
+        wait_until("it says why it waits", || {
+            node.read_log().contains("has no running quorum")
+        })
+        .await;
+        assert_eq!(set_aside(node, "raft."), 0);
+    }
+    assert_fails_with(&reset(&cluster.nodes[1]), "stop the node first");
+    cluster.nodes[1].signal(Signal::TERM).unwrap();
+    let (status, log) = cluster.wait_for_exit(1).await;
+    assert!(
+        !status.success() && log.contains("the data directory is unchanged"),
+        "{log}"
+    );
+
+    // Flipping the bit back gives the cluster its quorum, and the waiting node goes on.
+    corrupt_wal(&cluster.nodes[1]);
+    wait_until_rebuilt(&mut cluster).await;
+    bidding.assert_no_bid_lost(&api).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_node_with_a_corrupt_wal_stops_and_keeps_its_files() {
+    let mut cluster = Cluster::single_node("").await;
+    cluster.kill(&[0]);
+    corrupt_wal(&cluster.nodes[0]);
+    cluster.spawn(0);
+    let (status, log) = cluster.wait_for_exit(0).await;
+    assert!(!status.success() && log.contains("restore a backup"), "{log}");
+    assert_eq!(set_aside(&cluster.nodes[0], "raft."), 0);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_a_corrupt_wal_is_rebuilt_after_a_reset() {
     let mut cluster = Cluster::start("").await;
@@ -175,36 +270,67 @@ async fn a_node_with_a_corrupt_wal_is_rebuilt_after_a_reset() {
     let mut bidding = Bidding::start(&api).await;
     assert_fails_with(&reset(&cluster.nodes[2]), "stop the node first");
     cluster.kill(&[2]);
-    let segment = cluster.nodes[2].home.join("data/raft/wal/wal-0000000000000001.seg");
-    let mut bytes = std::fs::read(&segment).unwrap();
-    bytes[20] ^= 1;
-    std::fs::write(&segment, bytes).unwrap();
-
-    cluster.spawn(2);
-    let (status, log) = cluster.wait_for_exit(2).await;
-    assert!(!status.success() && log.contains("run `rushroom node reset`"), "{log}");
+    corrupt_wal(&cluster.nodes[2]);
     let output = reset(&cluster.nodes[2]);
     assert!(output.status.success(), "{output:?}");
     wait_until_rebuilt(&mut cluster).await;
     cluster.kill(&[1]);
     bidding.bid_on_all(&api).await;
     bidding.assert_no_bid_lost(&api).await;
+    assert_eq!(set_aside(&cluster.nodes[2], "raft.old-"), 1, "a reset deletes nothing");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_only_initial_member_stays_out_of_its_old_cluster_until_it_is_told_to_join() {
+/// Three nodes that began as the first one, which is stopped.
+async fn grown_cluster() -> (Cluster, Api, Bidding) {
     let mut cluster = Cluster::single_node("").await;
     cluster.join(2, "b").await;
     cluster.join(3, "c").await;
     admin_json(&cluster.nodes[0], &["rebalance", "--wait"]);
     let others = cluster.api(1).pinned(1);
-    let mut bidding = Bidding::start(&others).await;
+    let bidding = Bidding::start(&others).await;
+    cluster.kill(&[0]);
+    (cluster, others, bidding)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_initial_member_rejoins_after_corruption_and_after_losing_its_disk() {
+    let (mut cluster, others, mut bidding) = grown_cluster().await;
+    corrupt_wal(&cluster.nodes[0]);
+    wait_until_rebuilt(&mut cluster).await;
+
     cluster.kill(&[0]);
     wipe(&cluster.nodes[0]);
-
     cluster.spawn(0);
-    wait_for_readyz(&cluster.nodes[0], 503, "another cluster treats it as a member").await;
     bidding.bid_on_all(&others).await;
+    wait_until("it has rejoined", || {
+        cluster.nodes[0].home.join("data/raft/joined").exists()
+    })
+    .await;
+    wait_until_rebuilt(&mut cluster).await;
+    cluster.kill(&[2]);
+    bidding.bid_on_all(&others).await;
+    bidding.assert_no_bid_lost(&cluster.api(0).pinned(0)).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_initial_member_keeps_its_own_data_until_it_is_told_to_join() {
+    let (mut cluster, others, mut bidding) = grown_cluster().await;
+    cluster.kill(&[1, 2]);
+    wipe(&cluster.nodes[0]);
+    cluster.spawn(0);
+    wait_for_readyz(&cluster.nodes[0], 200, "").await;
+    let alone = cluster.api(0).pinned(0);
+    let own = Bidding::start(&alone).await;
+    (1..3).for_each(|index| cluster.spawn(index));
+    wait_for_readyz(&cluster.nodes[0], 503, "another cluster treats it as a member").await;
+    wait_for_readyz(&cluster.nodes[1], 200, "").await;
+    bidding.bid_on_all(&others).await;
+    // The old cluster polls every node for this.
+    admin_json(&cluster.nodes[1], &["cluster", "version"]);
+    own.assert_no_bid_lost(&alone).await;
+    assert_eq!(set_aside(&cluster.nodes[0], "raft."), 0);
+
     cluster.kill(&[0]);
     assert_fails_with(&reset(&cluster.nodes[0]), "set cluster.join");
     let join = format!("[cluster]\njoin = '{}'", cluster.nodes[1].grpc);

@@ -3,7 +3,7 @@
 //! Each rejection has a code for scripts and a message for operators. Some can be forced by giving a reason, which is
 //! recorded.
 
-use crate::{Node, NodeId, Override, RecoverySource, RegionPolicy, ReplicaId, ShardId};
+use crate::{ClusterMode, ModeChange, Node, NodeId, Override, RecoverySource, RegionPolicy, ReplicaId, ShardId};
 use std::fmt;
 
 /// Maximum node weight. Above it, small shares would be lost to rounding.
@@ -85,6 +85,8 @@ pub enum MapChange {
     },
     /// Lifts the fence and makes the restored replica the shard's only one. Sent by the node, not by an operator.
     FinishRecovery(ShardId),
+    /// Changes what the cluster may do, around a restore.
+    Mode(ModeChange),
 }
 
 impl fmt::Display for MapChange {
@@ -136,6 +138,7 @@ impl fmt::Display for MapChange {
                 )
             }
             MapChange::FinishRecovery(shard) => write!(f, "shard {}: recovery finished", shard.0),
+            MapChange::Mode(change) => write!(f, "{change}"),
         }
     }
 }
@@ -229,6 +232,8 @@ pub enum ChangeRejection {
     NoReason,
     /// A leadership transfer is not possible now, or timed out.
     TransferFailed(ShardId, String),
+    /// The change does not apply to a cluster in this mode.
+    WrongMode(ClusterMode),
     /// The plan was made for another version of the map.
     StalePlan {
         /// The plan's base version.
@@ -271,6 +276,7 @@ impl ChangeRejection {
             ChangeRejection::WeightTooHigh(_) => "too_heavy",
             ChangeRejection::NoReason => "no_reason",
             ChangeRejection::TransferFailed(..) => "not_now",
+            ChangeRejection::WrongMode(_) => "wrong_mode",
             ChangeRejection::StalePlan { .. } => "stale",
         }
     }
@@ -351,6 +357,7 @@ impl fmt::Display for ChangeRejection {
                 write!(f, "a live auction of shard {} closes in {in_ms} ms", shard.0)
             }
             ChangeRejection::TooLong { field, max } => write!(f, "the {field} is longer than {max} characters"),
+            ChangeRejection::WrongMode(mode) => write!(f, "this does not apply in the mode `{}`", mode.as_str()),
             ChangeRejection::NoReason => f.write_str("forcing a change requires a reason"),
             ChangeRejection::WeightTooHigh(weight) => write!(f, "weight {weight} exceeds the maximum of {WEIGHT_MAX}"),
             ChangeRejection::StalePlan { base, current } => write!(

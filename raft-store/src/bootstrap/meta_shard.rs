@@ -20,7 +20,7 @@ use crate::{
     state::replicated_log::ReplicatedLog,
     types::{ApplyResponse, MetaCommand, Payload, ReplicaNode},
 };
-use placement::{ClusterMap, Node, NodeId, Placement, ReplicaId, ShardId, place};
+use placement::{ClusterMap, ClusterMode, Node, NodeId, Placement, ReplicaId, ShardId, place};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Maximum number of initial members, all of which vote in shard 0.
@@ -54,7 +54,13 @@ pub(crate) fn initial_map(initial_members: &[Node], shards: u32) -> ClusterMap {
 }
 
 /// Proposes the first map whenever this node leads shard 0. Returns once a map exists.
-pub(crate) async fn store_initial_map(meta: Arc<Group>, initial_members: Vec<Node>, shards: u32, version: u32) {
+pub(crate) async fn store_initial_map(
+    meta: Arc<Group>,
+    initial_members: Vec<Node>,
+    shards: u32,
+    version: u32,
+    mode: ClusterMode,
+) {
     let mut leadership = meta.leadership();
     let mut map = meta.replica.map.subscribe();
     loop {
@@ -65,6 +71,7 @@ pub(crate) async fn store_initial_map(meta: Arc<Group>, initial_members: Vec<Nod
         if latest.leading {
             let mut first = Box::new(initial_map(&initial_members, shards));
             first.rebalance.cluster_version = version;
+            first.run_state.mode = mode;
             let command = MetaCommand::StoreMap {
                 expected: 0,
                 map: first,

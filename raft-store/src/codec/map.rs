@@ -3,7 +3,8 @@
 use super::{DecodeError, ProtoCodec, required};
 use crate::types::MetaCommand;
 use placement::{
-    ClusterMap, LeaderRegions, Node, NodeId, Placement, RebalanceState, RegionPolicy, ReplicaId, ShardId, Survival,
+    ClusterMap, ClusterMode, LeaderRegions, Node, NodeId, Placement, RebalanceState, RegionPolicy, ReplicaId, RunState,
+    ShardId, Survival,
 };
 use proto::log::v1::{self as pb, meta_command::Command as Pb};
 
@@ -69,6 +70,43 @@ impl ProtoCodec for RegionPolicy {
     }
 }
 
+impl ProtoCodec for RunState {
+    type Proto = pb::RunState;
+
+    fn to_proto(&self) -> pb::RunState {
+        let mode = match self.mode {
+            ClusterMode::Live => pb::ClusterMode::Live,
+            ClusterMode::Checking => pb::ClusterMode::Checking,
+            ClusterMode::Waiting => pb::ClusterMode::Waiting,
+            ClusterMode::Restoring => pb::ClusterMode::Restoring,
+            ClusterMode::Drill => pb::ClusterMode::Drill,
+        };
+        pb::RunState {
+            mode: mode.into(),
+            paused: self.is_paused,
+            owns_stores: self.owns_stores,
+            source_url: self.source_url.clone(),
+        }
+    }
+
+    fn from_proto(proto: pb::RunState) -> Result<RunState, DecodeError> {
+        let mode = match pb::ClusterMode::try_from(proto.mode) {
+            Ok(pb::ClusterMode::Live) => ClusterMode::Live,
+            Ok(pb::ClusterMode::Checking) => ClusterMode::Checking,
+            Ok(pb::ClusterMode::Waiting) => ClusterMode::Waiting,
+            Ok(pb::ClusterMode::Restoring) => ClusterMode::Restoring,
+            Ok(pb::ClusterMode::Drill) => ClusterMode::Drill,
+            Err(_) => return Err(DecodeError::Invalid("run_state.mode")),
+        };
+        Ok(RunState {
+            mode,
+            is_paused: proto.paused,
+            owns_stores: proto.owns_stores,
+            source_url: proto.source_url,
+        })
+    }
+}
+
 impl ProtoCodec for ClusterMap {
     type Proto = pb::ClusterMap;
 
@@ -98,6 +136,7 @@ impl ProtoCodec for ClusterMap {
             cluster_id: self.cluster_id,
             region_policy: self.region_policy.as_ref().map(ProtoCodec::to_proto),
             market_shards: market_shards.collect(),
+            run_state: (self.run_state != RunState::default()).then(|| self.run_state.to_proto()),
         }
     }
 
@@ -132,6 +171,7 @@ impl ProtoCodec for ClusterMap {
             cluster_id: proto.cluster_id,
             region_policy: proto.region_policy.map(RegionPolicy::from_proto).transpose()?,
             market_shards: market_shards.collect(),
+            run_state: RunState::from_proto(proto.run_state.unwrap_or_default())?,
         })
     }
 }

@@ -121,6 +121,8 @@ pub(crate) struct GroupContext {
     pub(crate) leadership_changes: watch::Sender<u64>,
     /// Incremented on each leadership change, and when a job is written in a group that this node leads.
     pub(crate) job_changes: watch::Sender<u64>,
+    /// Whether scheduled auctions wait, because of the cluster's `RunState`.
+    pub(crate) holds_starts: Arc<std::sync::atomic::AtomicBool>,
     /// Incremented whenever a quiesced replica wakes.
     pub(crate) wakeups: watch::Sender<u64>,
     /// Incremented whenever a corrupt cold record stops a replica.
@@ -136,6 +138,7 @@ pub(crate) struct Group {
     pub(crate) replica: Arc<AppliedReplica>,
     pub(crate) quiescence: Arc<Quiescence>,
     backup_progress: Arc<BackupProgress>,
+    holds_starts: Arc<std::sync::atomic::AtomicBool>,
     snapshot_file: SnapshotFile,
     /// The directory for incoming snapshots, which must leave `low_water_bytes` bytes free.
     pub(crate) snapshots: SnapshotDir,
@@ -225,6 +228,7 @@ impl Group {
             replica,
             quiescence,
             backup_progress: context.backup_progress.clone(),
+            holds_starts: context.holds_starts.clone(),
             snapshot_file: file,
             snapshots: context.snapshots.clone(),
             low_water_bytes: context.low_water_bytes,
@@ -451,6 +455,10 @@ impl ReplicatedLog for Group {
 
     fn edge_round_trip_ms(&self) -> u64 {
         self.peers.edge_round_trip_ms.load(Ordering::Relaxed)
+    }
+
+    fn holds_starts(&self) -> bool {
+        self.holds_starts.load(Ordering::Acquire)
     }
 
     fn find_cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {

@@ -89,7 +89,7 @@ impl Host {
     pub(super) fn move_client(&self) -> MoveClient {
         MoveClient {
             me: self.node(),
-            handler: Arc::new(HostHandle(Arc::downgrade(&self.inner))),
+            handler: Arc::new(super::repair::OperatorHandle(HostHandle(Arc::downgrade(&self.inner)))),
             peers: self.inner.context.peers.clone(),
         }
     }

@@ -7,14 +7,16 @@ use super::{ChangeError, ChangeRequest, Host, HostInner, replicas::HostHandle};
 use crate::{
     bootstrap::{self, Action, Bootstrap, DiskState},
     config::millis,
+    group::AccessError,
     rebalance::rpc::{AdmissionHandler, request_rejoin},
     storage::run_blocking,
     transport::peers::TrafficClass,
 };
 use futures_util::future::{BoxFuture, join_all};
-use placement::{ChangeRejection, MapChange, Node, NodeId, ReplicaId};
+use placement::{ChangeRejection, MapChange, Node, NodeId, ReplicaId, ShardId};
 use proto::cluster::v1 as pb;
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
+use tokio::sync::watch;
 use tonic::Status;
 
 /// Pause between polls of the peers. It is short because it delays the first start of a cluster.
@@ -31,6 +33,8 @@ pub(super) struct AdmissionState {
     /// The last node that polled this one as a member of its cluster. It may be the only peer that is left, if the
     /// other initial members have been replaced.
     last_caller: Option<NodeId>,
+    /// The address from which another cluster last polled this node, if it is a cluster of its own.
+    foreign_caller: watch::Sender<Option<String>>,
     /// Why the node is not admitted yet.
     waiting_for: Option<WaitingFor>,
 }
@@ -56,6 +60,7 @@ impl AdmissionState {
         AdmissionState {
             disk,
             last_caller: None,
+            foreign_caller: watch::channel(None).0,
             waiting_for: None,
         }
     }
@@ -73,6 +78,37 @@ impl Host {
         waiting_for
             .map(|reason| reason.to_string())
             .or_else(|| self.inner.registry.foreign_cluster())
+    }
+
+    /// Resolves with the address of a node whose cluster counts this node as a member, while this node is an unused
+    /// cluster of its own. That happens to a cluster's only initial member after it has lost its disk.
+    #[erased::boxed]
+    pub async fn former_cluster(&self) -> String {
+        let mut callers = self.inner.admission.lock().foreign_caller.subscribe();
+        // The host owns the sender.
+        while callers.changed().await.is_ok() {
+            let map = self.inner.map.borrow().clone();
+            // A replica that does not lead yet may still be replaying its data.
+            let leads = |shard: &ShardId| {
+                self.group(*shard)
+                    .is_some_and(|group| group.current_leadership().leading)
+            };
+            let is_replayed = map.epoch > 0 && map.placement.keys().all(leads);
+            let caller = callers.borrow_and_update().clone();
+            if let Some(caller) = caller.filter(|_| is_replayed && !self.has_user_data()) {
+                return caller;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Whether a local replica has an auction or an account. Records do not count, because a new cluster writes some.
+    #[must_use]
+    pub fn has_user_data(&self) -> bool {
+        self.inner.replicas().iter().any(|local| {
+            let state = local.group.replica.state.read();
+            state.shard.count().0 > 0 || state.accounts.iter().next().is_some()
+        })
     }
 
     async fn readmit(
@@ -144,7 +180,8 @@ pub(super) async fn admit(inner: &Arc<HostInner>, me: &Node, disk_id: u64) -> io
         roster.clone(),
     );
     run_blocking(move || bootstrap::store_roster(&disk, &dir, &stored)).await?;
-    *inner.admission.lock() = AdmissionState::new(DiskState::Member(roster));
+    let mut admission = inner.admission.lock();
+    (admission.disk, admission.waiting_for) = (DiskState::Member(roster), None);
     Ok(replica)
 }
 
@@ -228,11 +265,16 @@ impl AdmissionHandler for HostHandle {
 
     fn check_member(&self, request: pb::ObserveRequest) -> Result<(), Status> {
         let inner = self.host()?.inner;
+        let is_addressed = NodeId(request.target) == inner.options.node && !request.caller_grpc.is_empty();
+        let fence = inner.registry.check_fence();
         let mut admission = inner.admission.lock();
         if matches!(admission.disk, DiskState::Member(_)) {
-            return Ok(());
+            if is_addressed && matches!(fence, Err(AccessError::OtherCluster)) {
+                admission.foreign_caller.send_replace(Some(request.caller_grpc));
+            }
+            return Ok(fence?);
         }
-        if NodeId(request.target) == inner.options.node && !request.caller_grpc.is_empty() {
+        if is_addressed {
             let caller = NodeId(request.caller);
             inner.context.peers.set_addresses([(caller, request.caller_grpc)]);
             admission.last_caller = Some(caller);

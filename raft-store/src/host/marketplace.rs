@@ -329,9 +329,17 @@ impl Host {
         })
     }
 
-    /// A corrupt snapshot file takes its replica offline, so that another one leads and it is rebuilt.
+    /// A corrupt snapshot file takes its replica offline, so that another one leads and it is rebuilt. A shard's only
+    /// replica keeps serving what it can read.
     fn report_failed_read(&self, group: &Group, error: &io::Error) {
         tracing::error!(shard = group.shard.0, %error, "cannot read records from the snapshot file");
+        let map = self.inner.map.borrow().clone();
+        if map.replicas_of(group.shard).len() == 1 {
+            return tracing::error!(
+                shard = group.shard.0,
+                "the shard has no other replica; if the error persists, restore it from a backup"
+            );
+        }
         group.replica.note_corruption(error);
         if group.replica.corruption.get().is_some() {
             self.inner.context.corruptions.send_modify(|count| *count += 1);

@@ -20,6 +20,7 @@ mod marketplace;
 mod open;
 mod options;
 mod pinned;
+mod repair;
 mod replicas;
 mod restore;
 mod types;
@@ -41,7 +42,10 @@ use crate::{
     liveness::NodeLiveness,
     proposer::{ProposerHandle, rounds::Rounds},
     server::RaftService,
-    state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
+    state::{
+        backlog_audit::EpochBacklog,
+        replicated_log::{Leadership, ReplicatedLog},
+    },
     storage::{env::IoEnv, log_store::RecoveredLog, run_blocking},
     transport::{peers::MESSAGE_MAX, runtime},
 };
@@ -87,6 +91,7 @@ struct HostInner {
     registry: GroupRegistry,
     liveness: Arc<NodeLiveness>,
     health: Arc<NodeHealth>,
+    repairs: Arc<repair::Repairs>,
     rounds: Arc<Rounds>,
     map: watch::Sender<Arc<ClusterMap>>,
     /// The map version that `replicas` reflects, or `u64::MAX` before the first map.
@@ -269,7 +274,12 @@ impl Host {
                 Ok(Some(verdict)) => return Reply::Verdict(verdict),
                 Ok(None) => {}
                 // Do not log it: a replica that cannot read the cold record either could not apply it.
-                Err(_) => return Reply::NotExecuted,
+                Err(_) => {
+                    self.inner.repairs.wake.notify_one();
+                    let Leadership { leader, term, .. } = local.group.current_leadership();
+                    let hint = leader.filter(|node| *node != self.node()).map(|node| node.0);
+                    return hint.map_or(Reply::NotExecuted, |_| Reply::NotLeader { hint, term });
+                }
             }
         }
         match local.as_ref().and_then(|local| local.proposer.as_ref()) {
@@ -345,7 +355,12 @@ impl Host {
                     return Ok(view);
                 }
                 read_barrier(group).await?;
-                found(view().await?)
+                // The caller retries here until another replica leads.
+                found(view().await.inspect_err(|error| {
+                    if *error == ReadError::Corrupt {
+                        self.inner.repairs.wake.notify_one();
+                    }
+                })?)
             }
             ReadConsistency::AtLeast(0) => found(view().await?),
             ReadConsistency::AtLeast(seq) => read_at_least(group, auction, seq).await,

@@ -13,7 +13,7 @@
 use super::{
     Host, HostInner, Options,
     admission::{self, AdmissionState},
-    health_monitor,
+    health_monitor, repair,
     replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
 };
 use crate::{
@@ -72,23 +72,11 @@ const INITIALIZE_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError> {
     validate_options(&options)?;
-    let (lock, wal, recovered) = match &env.disk {
-        AnyDisk::Os => {
-            let options = options.clone();
-            let opened = spawn_blocking(move || open_disk(&options)).await;
-            let (lock, wal, recovered) = opened.map_err(|error| OpenError::Raft(error.to_string()))??;
-            (Some(lock), wal, recovered)
-        }
-        #[cfg(feature = "sim")]
-        AnyDisk::Sim(disk) => {
-            let open =
-                |visit: &mut RecordVisitor<'_>| Wal::open_as_task(disk.clone(), &options.dir, options.wal, visit);
-            let (wal, recovered) = recover_wal(open)?;
-            (None, wal, recovered)
-        }
-    };
+    let (lock, wal, recovered) = open_wal(&options, &env).await?;
     let (snapshots, cold) = data_dirs(&options, &env);
-    let admission = disk_state(&options, &snapshots.disk, &recovered).await?;
+    // After an error the caller may move the directory, so nothing must keep writing to it.
+    let admission = disk_state(&options, &snapshots.disk, &recovered).await;
+    let admission = admission.inspect_err(|_| wal.close())?;
     let peers = Arc::new(PeerConnections::new(options.raft.clone(), options.connector.clone()));
     peers.set_addresses(options.initial_members.iter().map(|node| (node.id, node.grpc.clone())));
     let failed = watch::channel(None).0;
@@ -109,6 +97,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         started_at: tokio::time::Instant::now(),
         leadership_changes: watch::channel(0).0,
         job_changes: watch::channel(0).0,
+        holds_starts: Arc::default(),
         wakeups: watch::channel(0).0,
         corruptions: watch::channel(0).0,
     };
@@ -125,6 +114,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         registry,
         liveness: Arc::new(liveness),
         health,
+        repairs: Arc::default(),
         map: watch::channel(Arc::new(ClusterMap::default())).0,
         reconciled_version: AtomicU64::new(u64::MAX),
         move_blockers: watch::channel(BTreeMap::new()).0,
@@ -133,8 +123,37 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         recovery_lock: tokio::sync::Mutex::new(()),
         _lock: lock,
     });
-    start(&inner).await?;
-    Ok(Host { inner })
+    start_or_halt(Host { inner }).await
+}
+
+/// Locks the data directory, unless the disk is simulated, and recovers the WAL.
+async fn open_wal(
+    options: &Options,
+    env: &IoEnv,
+) -> Result<(Option<File>, Wal, HashMap<u32, RecoveredLog>), OpenError> {
+    match &env.disk {
+        AnyDisk::Os => {
+            let options = options.clone();
+            let opened = spawn_blocking(move || open_disk(&options)).await;
+            let (lock, wal, recovered) = opened.map_err(|error| OpenError::Raft(error.to_string()))??;
+            Ok((Some(lock), wal, recovered))
+        }
+        #[cfg(feature = "sim")]
+        AnyDisk::Sim(disk) => {
+            let open =
+                |visit: &mut RecordVisitor<'_>| Wal::open_as_task(disk.clone(), &options.dir, options.wal, visit);
+            let (wal, recovered) = recover_wal(open)?;
+            Ok((None, wal, recovered))
+        }
+    }
+}
+
+async fn start_or_halt(host: Host) -> Result<Host, OpenError> {
+    let started = start(&host.inner).await;
+    if started.is_err() {
+        host.halt().await;
+    }
+    started.map(|()| host)
 }
 
 fn skew_options(options: &Options) -> skew::SkewOptions {
@@ -362,6 +381,7 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
         })
     }));
     tasks.spawn_boxed(health_monitor::run(Arc::downgrade(inner)));
+    tasks.spawn_boxed(repair::run(Arc::downgrade(inner), inner.repairs.clone()));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     let (maps, leadership_changes) = (inner.map.subscribe(), inner.context.leadership_changes.subscribe());
@@ -440,6 +460,7 @@ async fn open_meta(inner: &Arc<HostInner>, me: u64, members: BTreeMap<u64, Repli
             options.initial_members.clone(),
             options.shards,
             options.initial_cluster_version,
+            options.initial_mode,
         ));
     }
     let blockers = inner.move_blockers.clone();
@@ -486,6 +507,8 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 return;
             }
             inner.context.cluster_version.adopt(version);
+            let holds_starts = map.run_state.is_paused || !map.run_state.mode.admits_users();
+            inner.context.holds_starts.store(holds_starts, Ordering::Release);
             inner
                 .context
                 .peers

@@ -27,6 +27,8 @@ pub struct Options {
     pub initial_members: Vec<Node>,
     /// The cluster version at bootstrap, by default the newest. Tests of upgrades start lower.
     pub initial_cluster_version: u32,
+    /// The cluster's mode at bootstrap. Any but the default needs cluster version 7.
+    pub initial_mode: placement::ClusterMode,
     /// The write-ahead log.
     pub wal: wal::WalOptions,
     /// Thresholds for detecting a stalled WAL disk.
@@ -66,6 +68,7 @@ impl Default for Options {
             initial_members: Vec::new(),
             // A new cluster has no old data, and an initial member with an older build stops itself.
             initial_cluster_version: MAX_CLUSTER_VERSION,
+            initial_mode: placement::ClusterMode::Live,
             wal: wal::WalOptions::default(),
             disk_stall: DiskStallOptions::default(),
             raft: RaftOptions::default(),

@@ -8,7 +8,7 @@
 //! Removal writes a tombstone to the WAL (a creation record with replica id 0), so it survives a crash. Replica ids are
 //! never reused: a later replica of the shard on this node has a new one.
 
-use super::{HostInner, LocalReplica, open::open_replica};
+use super::{HostInner, LocalReplica, open::open_replica, repair::remedy};
 use crate::{
     error::GroupOpError,
     group::GroupOpenError,
@@ -61,6 +61,8 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             // The move that replaced a corrupt replica was rolled back. The old replica's data is gone, and it must not
             // restart empty. Keeping the newer replica on disk prevents that.
             Some(older) if older < ReplicaId(local.group.id) => close_replica(inner, &local).await,
+            // The successor of a damaged replica keeps its cold files until it has every record.
+            Some(_) if local.group.replica.cold.damage().is_some() => close_replica(inner, &local).await,
             _ => remove_replica(inner, &local).await?,
         }
     }
@@ -79,14 +81,14 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
         let corruption = inner.wal_corruption(shard, replica);
         if let Some(reason) = corruption {
             // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
-            tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's WAL records are corrupt; it stays closed until it is rebuilt from its peers");
+            tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is corrupt, so it stays closed. {}", remedy(map, shard));
             continue;
         }
         match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
             Ok(_) => {}
             Err(GroupOpenError::Fatal(reason)) => return Err(ReplicaSetError::Open(reason)),
             Err(GroupOpenError::Corrupt(reason, closed_log)) => {
-                tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
+                tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is missing or corrupt, so it stays closed. {}", remedy(map, shard));
                 inner
                     .closed_logs
                     .lock()
@@ -139,7 +141,8 @@ pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
         let Some(reason) = group.replica.corruption.get() else {
             continue;
         };
-        tracing::error!(shard = group.shard.0, replica = group.id, %reason, "a replica's stored data is corrupt; it is closed until it is rebuilt from its peers");
+        let remedy = remedy(&inner.map.borrow(), group.shard);
+        tracing::error!(shard = group.shard.0, replica = group.id, %reason, "a replica cannot continue, because its stored data is corrupt. {remedy}");
         stop_replica(inner, &local).await;
         let closed_log = group.log.to_recovered(group.id).mark_corrupt(reason);
         inner.closed_logs.lock().insert(group.shard.0, closed_log);
@@ -288,7 +291,7 @@ impl HostInner {
         });
         let closed = closed.collect();
         drop(closed_log);
-        NodeReport {
+        let mut report = NodeReport {
             closed,
             backup: self.context.backup_progress.all(),
             map_version: version,
@@ -303,7 +306,9 @@ impl HostInner {
                 .iter()
                 .map(|local| (local.group.shard, local.group.log.last_term_and_index()))
                 .collect(),
-        }
+        };
+        self.repairs.amend(&mut report);
+        report
     }
 
     /// The initial membership of a group. Empty unless the shard still has its bootstrap placement.

@@ -385,10 +385,14 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     wait_until("the host is ready", || host.ready()).await;
     assert_eq!(host.events(ONE, &lots[1], 0, 9).await, Err(ReadError::Corrupt));
     close(host).await;
-    // The replica is marked corrupt, so it stays closed and keeps its files.
+    // The only replica stays open, serves everything else, and names the way out.
     let host = open(dir.path()).await;
-    wait_until("there is a map", || host.map().borrow().epoch > 0).await;
-    assert!(status(&host, ONE).is_none());
+    wait_until("the host is ready", || host.ready()).await;
+    assert!(host.events(ONE, &lots[2], 0, 9).await.is_ok());
+    let problems = host.damaged_replicas().concat();
+    for part in ["record 1", "only replica", "--shard 1 --give-up-unreadable"] {
+        assert!(problems.contains(part), "{problems}");
+    }
     let kept = cold_files(dir.path());
 
     let reason = Some("the others burnt");
@@ -428,6 +432,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     });
     assert!(audit, "the audit names it: {:?}", map.rebalance.audit_log);
     assert_second_auction_lost(&host, &lots).await;
+    assert_eq!(host.damaged_replicas(), [""; 0]);
     wait_until("the auctions are cold again", || {
         status(&host, ONE).is_some_and(|group| group.cold == 2)
     })
@@ -477,6 +482,8 @@ async fn corrupt_snapshot_closes_only_that_replica() {
         Err(ReadError::NoLocalReplica)
     );
     assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
+    let problem = host.corrupt_replica().unwrap();
+    assert!(problem.contains("shard 1 is offline") && problem.contains("only replica"));
     close(host).await;
 }
 

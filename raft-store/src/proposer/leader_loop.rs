@@ -249,6 +249,7 @@ impl<'a> LeaderLoop<'a> {
             let mut leader = shared.leader.lock();
             let leader = leader.as_mut()?;
             leader.set_admission_level(shared.admission_level());
+            leader.hold_starts(shared.log.holds_starts());
             leader.set_allowance(allowance_ms);
             let queued_in = shared.queued_in_round.load(Ordering::Relaxed);
             let linger_until = leader

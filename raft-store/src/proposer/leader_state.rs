@@ -152,6 +152,7 @@ pub struct LeaderState<W> {
     paused_until: u64,
     in_grace_period: bool,
     admission_level: AdmissionLevel,
+    holds_starts: bool,
     #[cfg(test)]
     pub(crate) mutant: Option<sim::LeaderMutant>,
     /// Commands that are timestamped but not yet queued, under the injected bug `DecodeGap`.
@@ -197,6 +198,7 @@ impl<W> LeaderState<W> {
             paused_until: 0,
             in_grace_period: true,
             admission_level: AdmissionLevel::All,
+            holds_starts: false,
             #[cfg(test)]
             mutant: None,
             #[cfg(test)]
@@ -293,6 +295,11 @@ impl<W> LeaderState<W> {
     /// Sets which kinds of command are admitted.
     pub fn set_admission_level(&mut self, admission_level: AdmissionLevel) {
         self.admission_level = admission_level;
+    }
+
+    /// Sets whether scheduled auctions wait although they are due.
+    pub fn hold_starts(&mut self, holds_starts: bool) {
+        self.holds_starts = holds_starts;
     }
 
     /// Submits a command. Returns the waiter with its reply if that is immediate, and otherwise keeps it.
@@ -427,8 +434,8 @@ impl<W> LeaderState<W> {
     /// Queues scheduled starts. They follow wall time, and are proposed *as long as* they are due and not applied.
     fn enqueue_scheduled_starts(&mut self, at: ShardTime, wall_ms: u64, shard: &Shard) {
         let mut capacity = self.options.queue.max_batch;
-        if self.admission_level == AdmissionLevel::NoBids {
-            // Bids are being rejected, so delay starts until disk space is available.
+        // While a full disk makes the shard reject bids, starts wait too.
+        if self.holds_starts || self.admission_level == AdmissionLevel::NoBids {
             return;
         }
         for (auction, start_wall_ms, version) in shard.scheduled() {

@@ -155,8 +155,12 @@ pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> Result<(), DataDir
 }
 
 /// Durably records `version` in the data directory. Must precede any write that uses that version.
+///
+/// A version that is already recorded needs no write, so that a node can restart on a full disk.
 pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::Result<()> {
-    if version <= 1 {
+    let recorded = disk.read(&dir.join("format")).ok();
+    let recorded = recorded.and_then(|bytes| String::from_utf8_lossy(&bytes).trim().parse().ok());
+    if version <= recorded.unwrap_or(1) {
         return Ok(());
     }
     replace_file(disk, dir, "format", format!("{version}\n").as_bytes())
@@ -177,6 +181,18 @@ mod tests {
             assert_eq!(checked.is_ok(), fits, "{version}: {checked:?}");
             assert!(fits || checked.unwrap_err().to_string().starts_with("[version_newer]"));
         }
+    }
+
+    #[test]
+    fn a_recorded_version_is_neither_written_again_nor_lowered() {
+        let dir = tempfile::tempdir().unwrap();
+        mark_data_dir(&OsDisk, dir.path(), 5).unwrap();
+        // Every write fails from here on.
+        std::fs::create_dir(dir.path().join("format.tmp")).unwrap();
+        for (version, is_recorded) in [(4, true), (5, true), (6, false)] {
+            assert_eq!(mark_data_dir(&OsDisk, dir.path(), version).is_ok(), is_recorded);
+        }
+        assert_eq!(std::fs::read(dir.path().join("format")).unwrap(), b"5\n");
     }
 
     #[test]

@@ -85,6 +85,11 @@ pub trait ReplicatedLog: Send + Sync + 'static {
         0
     }
 
+    /// Whether scheduled auctions must not start, as after `restore --pause`.
+    fn holds_starts(&self) -> bool {
+        false
+    }
+
     /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
     /// hold the state lock.
     fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {

@@ -6,9 +6,9 @@ use auction::{
     Action, AuctionId, AuctionView, Event, EventKind, FeedItem, FeedPosition, Outcome, Phase, Reason, Reply, verify,
 };
 use futures_util::StreamExt;
-use placement::{NodeId, ShardId};
+use placement::{MapChange, MoveStep, NodeId, ReplicaId, ShardId};
 use raft_store::{Host, RaftOptions, ReadConsistency, ReadError, RecoveryError, RestoreSource};
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{os::unix::fs::FileExt, path::PathBuf, sync::Arc, time::Duration};
 
 const SHARD: ShardId = ShardId(1);
 const BIDS: u64 = 4;
@@ -299,71 +299,127 @@ async fn cold_transfer_resumes_after_sender_crash() {
     assert_unchanged(&cluster, &known).await;
 }
 
-/// Bit rot in one replica's cold records. Corrupt data is never served, and once detected, the replica is replaced at
-/// its next start.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replica_with_corrupt_cold_records_is_replaced() {
+/// Three nodes whose snapshots refer to cold records, and all 60 auctions.
+async fn cluster_with_cold_snapshots() -> (TestCluster, AuctionHistories) {
     let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     finish(&cluster, 0, 40).await;
     paged_out(&cluster, &[1, 2, 3], 40).await;
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
+    let is_covered = |c: &TestCluster| (1..=3).all(|node| snapshot_index(c, node) > 260);
     cluster
-        .wait_until("a snapshot refers to cold records", |c| snapshot_index(c, 3) > 260)
+        .wait_until("the snapshots refer to cold records", is_covered)
         .await;
     let known = all(host(&cluster, 1), 60).await;
-    // Flip a bit in the middle of a record while the node runs.
-    let path = records(&cluster, 3, "cold").unwrap();
-    let mut bytes = std::fs::read(&path).unwrap();
-    bytes[16 + 2_000] ^= 1;
-    std::fs::write(&path, &bytes).unwrap();
-    let read = host(&cluster, 3)
-        .read(SHARD, &name(0), ReadConsistency::AtLeast(0))
-        .await;
-    assert_eq!(read, Err(ReadError::Corrupt), "never served");
-    let events = host(&cluster, 3).events(SHARD, &name(0), 0, 9).await;
-    assert_eq!(events, Err(ReadError::Corrupt));
-    let feed = host(&cluster, 3).subscribe(SHARD, &name(0), None).await;
-    assert_eq!(
-        feed.err(),
-        Some(ReadError::Corrupt),
-        "the auction exists but is corrupt"
-    );
-    let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
-    let epoch = cluster.map().epoch;
-    let reply = host(&cluster, 3).submit(SHARD, epoch, late).await;
-    assert_eq!(
-        reply,
-        Reply::NotExecuted,
-        "a command on a corrupt record is not logged, so the node keeps running"
-    );
-    assert_eq!(
-        read_and_verify(host(&cluster, 2), &name(0)).await,
-        known[0],
-        "another replica has the record"
-    );
-    assert_final_verdicts(&cluster, &name(1)).await;
+    (cluster, known)
+}
 
-    let before = cluster.map().assigned_replica(SHARD, NodeId(3)).unwrap();
+/// Flips a bit in the description of an auction's record while the node runs, and returns the file.
+fn corrupt_record(cluster: &TestCluster, node: u64, auction: usize) -> PathBuf {
+    let path = records(cluster, node, "cold").unwrap();
+    let (bytes, name) = (std::fs::read(&path).unwrap(), name(auction));
+    let id = name.as_str().as_bytes();
+    let at = bytes.windows(id.len()).position(|some| some == id).unwrap() + 2_000;
+    let file = std::fs::File::options().write(true).open(&path).unwrap();
+    file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
+    path
+}
+
+async fn assert_corrupt(cluster: &TestCluster, node: u64, auction: usize) {
+    let events = host(cluster, node).events(SHARD, &name(auction), 0, 9).await;
+    assert_eq!(events, Err(ReadError::Corrupt), "never served");
+}
+
+fn replica_on(cluster: &TestCluster, node: u64) -> ReplicaId {
+    cluster.map().assigned_replica(SHARD, NodeId(node)).unwrap()
+}
+
+async fn wait_until_repaired(cluster: &TestCluster, known: &AuctionHistories) {
+    let is_intact = |c: &TestCluster| c.running.values().all(|node| node.host.damaged_replicas().is_empty());
+    let is_repaired = |c: &TestCluster| is_intact(c) && c.map().rebalance.moves.is_empty();
+    cluster.wait_until("no replica is damaged", is_repaired).await;
+    cluster.wait_for_three_replicas(SHARD).await;
+    paged_out(cluster, &[1, 2, 3], 60).await;
+    assert_unchanged(cluster, known).await;
+}
+
+/// Bit rot on the leader. With moves paused, it only gives up the leadership. Then it is replaced, without a restart.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_with_corrupt_cold_records_is_replaced() {
+    let (cluster, known) = cluster_with_cold_snapshots().await;
+    cluster.change_map(MapChange::PauseRebalance).await;
+    let node = cluster.leader_of(SHARD).unwrap();
+    let (damaged, before) = (host(&cluster, node), replica_on(&cluster, node));
+    let path = corrupt_record(&cluster, node, 0);
+    let read = damaged.read(SHARD, &name(0), ReadConsistency::Linearizable).await;
+    assert_eq!(read, Err(ReadError::Corrupt), "never served");
+    assert_corrupt(&cluster, node, 0).await;
+    let feed = damaged.subscribe(SHARD, &name(0), None).await;
+    assert_eq!(feed.err(), Some(ReadError::Corrupt), "it exists but is corrupt");
+
+    let follows =
+        |(shard, _, leader): &(_, _, Option<NodeId>)| *shard == SHARD && leader.is_some_and(|id| id.0 != node);
+    let has_stepped_down = |_: &TestCluster| damaged.leaders().iter().any(follows);
+    cluster.wait_until("another replica leads", has_stepped_down).await;
+    let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
+    let reply = damaged.submit(SHARD, cluster.map().epoch, late).await;
+    assert!(matches!(reply, Reply::NotLeader { hint: Some(_), .. }), "{reply:?}");
+    assert_final_verdicts(&cluster, &name(0)).await;
+    assert_eq!(read_and_verify(damaged, &name(1)).await, known[1], "it stays open");
+    let problem = damaged.damaged_replicas().concat();
+    assert!(problem.contains("rebalance resume"), "{problem}");
+
+    cluster.move_breakpoint.set(SHARD, MoveStep::Planned);
+    cluster.change_map(MapChange::ResumeRebalance).await;
+    let is_empty = |c: &TestCluster| damaged.digest(SHARD).is_some() && cold(c, node) == 0;
+    cluster.wait_until("an empty replica has opened", is_empty).await;
+    assert!(replica_on(&cluster, node) > before);
+    assert!(path.exists(), "the old records stay until the new replica has them");
+    cluster.move_breakpoint.clear();
+    wait_until_repaired(&cluster, &known).await;
+    cluster.wait_until("the old file is deleted", |_| !path.exists()).await;
+}
+
+/// No replica can rebuild another alone, but each record has two good copies.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_replicas_with_different_corrupt_records_repair_each_other() {
+    let (cluster, known) = cluster_with_cold_snapshots().await;
+    for node in 1..=3 {
+        corrupt_record(&cluster, node, 5 * node as usize);
+        assert_corrupt(&cluster, node, 5 * node as usize).await;
+    }
+    let is_last_one_replaced = |c: &TestCluster| {
+        let serving = (1..=3).filter(|node| cold(c, *node) > 0).count();
+        assert!(serving >= 2, "two replicas were given up at once");
+        (1..=3).all(|node| host(c, node).damaged_replicas().is_empty())
+    };
+    cluster.wait_until("all are replaced", is_last_one_replaced).await;
+    wait_until_repaired(&cluster, &known).await;
+}
+
+/// While a peer is down, the shard needs the damaged replica for its quorum, also after a restart.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_replica_keeps_voting_while_a_peer_is_down() {
+    let (mut cluster, known) = cluster_with_cold_snapshots().await;
+    let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
     cluster.crash(3).await;
+    let before = replica_on(&cluster, 1);
+    corrupt_record(&cluster, 1, 0);
+    assert_corrupt(&cluster, 1, 0).await;
+    cluster.crash(1).await;
+    cluster.start(1).await;
+    // Longer than two rounds of the repair task.
+    for n in 1..=25 {
+        assert_eq!(bid(&cluster, SHARD, &live, n).await.outcome, Ok(()));
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(replica_on(&cluster, 1), before);
+    assert_eq!(host(&cluster, 1).damaged_replicas().len(), 1, "the mark is durable");
     cluster.start(3).await;
-    cluster
-        .wait_until("the node has a new replica", |c| {
-            let now = c.map().assigned_replica(SHARD, NodeId(3));
-            now.is_some_and(|replica| replica != before) && host(c, 3).ready()
-        })
-        .await;
-    cluster.wait_for_agreement(SHARD).await;
-    paged_out(&cluster, &[1, 2, 3], 60).await;
-    assert_unchanged(&cluster, &known).await;
-    let own = format!(
-        "shard-0001-{:x}.cold",
-        cluster.map().assigned_replica(SHARD, NodeId(3)).unwrap().0
-    );
-    // The old file goes with the next snapshot that refers to the records, whether received or local.
-    let newer = |c: &TestCluster| records(c, 3, "cold").is_some_and(|path| path.ends_with(&own));
-    cluster.wait_until("the old replica's files are deleted", newer).await;
+    wait_until_repaired(&cluster, &known).await;
+    let view = host(&cluster, 1).read(SHARD, &live, ReadConsistency::AtLeast(0)).await;
+    assert_eq!(view.unwrap().bids, 25);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -428,7 +484,7 @@ async fn restore_and_unsafe_recovery_keep_cold_auctions() {
     assert_eq!(view.phase, Phase::Closed(Outcome::Cancelled));
 }
 
-/// The only survivor with an acknowledged bid is closed because of a corrupt cold record. Unsafe recovery must still
+/// The only survivor with an acknowledged bid is closed because its cold index is corrupt. Unsafe recovery must still
 /// compare its log, and refuse a survivor with a shorter one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
@@ -455,15 +511,11 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     );
     cluster.crash(gone).await;
     let over = read_and_verify(host(&cluster, offline), &name(0)).await;
-    let path = records(&cluster, offline, "cold").unwrap();
-    let mut bytes = std::fs::read(&path).unwrap();
-    bytes[16 + 2_000] ^= 1;
-    std::fs::write(&path, &bytes).unwrap();
-    let read = host(&cluster, offline)
-        .read(SHARD, &name(0), ReadConsistency::AtLeast(0))
-        .await;
-    assert_eq!(read, Err(ReadError::Corrupt));
     cluster.crash(offline).await;
+    let path = records(&cluster, offline, "cidx").unwrap();
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[128 + 30] ^= 1;
+    std::fs::write(&path, &bytes).unwrap();
     cluster.start(open).await;
     cluster.start(offline).await;
     cluster
@@ -489,7 +541,7 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     let recovered = recovered.unwrap();
     assert!(
         recovered.lost.is_empty(),
-        "the corrupt record is kept in both replicas' files: {:?}",
+        "the record is found without its index entry: {:?}",
         recovered.lost
     );
     assert_eq!(read_and_verify(host(&cluster, offline), &name(0)).await, over);

@@ -89,11 +89,12 @@ pub(crate) struct Cql {
     tls: Option<Arc<ClientConfig>>,
     cache: Arc<ReadCache>,
     cache_bytes: usize,
+    egress: egress::Egress,
     conn: tokio::sync::Mutex<(Option<Arc<Connection>>, Option<(Instant, ArchiveError)>)>,
 }
 
 impl Cql {
-    pub(crate) fn new(url: &str, cache_bytes: usize) -> Result<Cql, ArchiveError> {
+    pub(crate) fn new(url: &str, cache_bytes: usize, egress: egress::Egress) -> Result<Cql, ArchiveError> {
         const URL_SYNTAX: &str = "expected cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], where OPTION is replicas=N, datacenter=NAME or ca=FILE";
         let address = parse(url).ok_or_else(|| ArchiveError::Unavailable(URL_SYNTAX.into()))?;
         Ok(Cql {
@@ -101,6 +102,7 @@ impl Cql {
             address,
             cache: Arc::new(ReadCache::new(cache_bytes)),
             cache_bytes,
+            egress,
             conn: tokio::sync::Mutex::default(),
         })
     }
@@ -108,6 +110,8 @@ impl Cql {
     /// Returns the connection, establishing it on first use. Concurrent callers wait for that attempt or get the last
     /// failure.
     async fn conn(&self) -> Result<Arc<Connection>, ArchiveError> {
+        // Reads too, because connecting may migrate the schema.
+        self.egress.admit(egress::Effect::SharedStore).await.map_err(failed)?;
         let mut state = self.conn.lock().await;
         if let Some(conn) = &state.0 {
             return Ok(conn.clone());

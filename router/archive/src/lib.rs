@@ -197,15 +197,16 @@ impl Archive {
     /// # Errors
     /// Fails if the URL is invalid or its CA file cannot be read.
     pub fn cql(url: &str) -> Result<Archive, ArchiveError> {
-        Archive::cql_with_cache(url, CQL_CACHE_BYTES)
+        Archive::cql_with(url, CQL_CACHE_BYTES, egress::Egress::unrestricted())
     }
 
-    /// [`Archive::cql`] with about `cache_bytes` of cached list rows and summaries.
+    /// [`Archive::cql`] with about `cache_bytes` of cached list rows and summaries. The archive is unavailable while
+    /// `egress` allows no use of shared stores.
     ///
     /// # Errors
     /// When the URL is invalid or its CA file cannot be read.
-    pub fn cql_with_cache(url: &str, cache_bytes: usize) -> Result<Archive, ArchiveError> {
-        let store = Arc::new(cql::Cql::new(url, cache_bytes)?);
+    pub fn cql_with(url: &str, cache_bytes: usize, egress: egress::Egress) -> Result<Archive, ArchiveError> {
+        let store = Arc::new(cql::Cql::new(url, cache_bytes, egress)?);
         Ok(Archive::with_store(store, true, Arc::default()))
     }
 

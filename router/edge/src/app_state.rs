@@ -4,6 +4,7 @@
 
 use admission::Controller;
 use commerce::{Commerce, ports::Payments};
+use egress::{Effect, Egress};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use router_accounts::{AccountsState, export::ExportState, my_auctions::MyAuctionsState};
@@ -147,6 +148,7 @@ macro_rules! wire {
 /// The services that several features share.
 pub(crate) struct Services {
     pub(crate) admission: Controller,
+    map: watch::Receiver<Arc<placement::ClusterMap>>,
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) limits: Arc<RateLimits>,
@@ -210,8 +212,9 @@ impl Services {
             routes, limits;
             port: ports.accounts.clone(), names: Cache::new(capacity.names),
             index_queue: IndexQueue::new(capacity.index_updates));
-        let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
-        let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone()));
+        let egress = Egress::following(ports.map.map());
+        let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options, egress.clone()));
+        let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone(), egress));
         let cluster = wire!(RoutedCluster from ports(records, orders, accounts):
             routes; marked_shards: Mutex::default());
         let records = Arc::new(RecordStore {
@@ -228,6 +231,7 @@ impl Services {
         let tokens = Arc::new(Tokens::new(&options));
         Services {
             admission: ports.admission.clone(),
+            map: ports.map.map(),
             authorizer: wire!(Authorizer from ports(accounts): options, routes, tokens; api_tokens: verifier),
             tokens,
             providers: Arc::new(login::providers(&options.providers)),
@@ -415,12 +419,17 @@ impl AppState {
     /// Spawns the tasks that run for the lifetime of the edge. They hold weak references, and end when it is dropped.
     pub(crate) fn spawn_background_tasks(&self) {
         let services = &self.services;
+        let egress = Egress::following(services.map.clone());
         let push_interval = Duration::from_millis(services.options.intervals.push_poll_ms);
         erased::spawn(push::run(Arc::downgrade(&services.push), push_interval));
         if let Some(store) = self.item_media.store.clone() {
             erased::spawn(lost::run(Arc::downgrade(&self.item_media), store.clone()));
             // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
-            erased::spawn(async move { store.presign("none", 0).await });
+            let egress = egress.clone();
+            erased::spawn(async move {
+                egress.allowed(Effect::SharedStore).await;
+                store.presign("none", 0).await
+            });
             erased::spawn(worker::run(Arc::downgrade(&self.item_media)));
         }
         let bans_interval = Duration::from_millis(services.options.intervals.guest_bans_poll_ms);
@@ -437,7 +446,7 @@ impl AppState {
             Arc::downgrade(&services.commerce),
             sweep_interval,
         ));
-        let jobs = services.commerce.run_jobs(services.admission.clone());
+        let jobs = run_jobs(services.commerce.clone(), services.admission.clone(), services.map.clone());
         let mut draining = services.draining.subscribe();
         erased::spawn(async move {
             // Jobs continue while the edge drains. The channel closes when it is dropped.
@@ -446,13 +455,24 @@ impl AppState {
         });
         if !services.legacy_orders.webhooks.config.endpoints.is_empty() {
             let interval = Duration::from_millis(services.legacy_orders.webhooks.config.poll_ms);
-            erased::spawn(webhooks::delivery::run(
-                Arc::downgrade(&services.legacy_orders.webhooks),
-                interval,
-            ));
+            let webhooks = Arc::downgrade(&services.legacy_orders.webhooks);
+            let deliver = move || webhooks::delivery::run(webhooks.clone(), interval);
+            erased::spawn(async move { egress.while_allowed(Effect::Message, deliver).await });
         }
         if services.redis.is_configured() {
             erased::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
+        }
+    }
+}
+
+/// Starts the job runner again whenever the cluster's run state changes, because that holds or releases queues.
+async fn run_jobs(commerce: Arc<Commerce>, admission: Controller, mut map: watch::Receiver<Arc<placement::ClusterMap>>) {
+    loop {
+        let state = map.borrow().run_state.clone();
+        let changed = async { map.wait_for(|map| map.run_state != state).await.is_ok() };
+        tokio::select! {
+            () = commerce.run_jobs(admission.clone()) => return,
+            true = changed => {}
         }
     }
 }

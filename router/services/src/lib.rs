@@ -8,6 +8,7 @@ pub mod audit;
 pub mod chat;
 pub mod fulfillment;
 pub mod history;
+pub mod message_client;
 pub mod push;
 pub mod redis_state;
 mod routes;

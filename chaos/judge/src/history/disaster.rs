@@ -96,3 +96,23 @@ pub struct ExternalEffects {
     /// Each distinct webhook delivery: (id, its type and data).
     pub webhooks: Vec<(String, String)>,
 }
+
+/// What a second cluster did, which had the settings of the running one and was restored from its backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RestoredCopy {
+    /// The error code of a sign-in before the restore. It is empty after a success, like the next two.
+    pub sign_in: String,
+    /// The error code of a plain `restore`.
+    pub restore: String,
+    /// The error code of `cluster promote`.
+    pub promote: String,
+    /// The copy's mode after `restore --drill`, and after a restart.
+    pub modes: Vec<String>,
+    /// Whether its home page said that it is a drill.
+    pub has_banner: bool,
+    /// The number of auctions that closed in the copy, each of which would send webhooks.
+    pub closes: u64,
+    /// Its requests to the payment provider and the webhook receiver, and its writes to the media store and the backup.
+    pub effects: Vec<String>,
+}

@@ -42,6 +42,7 @@ fn every_record_type_keeps_its_tag() {
         "restore",
         "cmd",
         "effects",
+        "copy",
         "ready",
         "cut",
         "end",

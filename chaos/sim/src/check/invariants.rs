@@ -1,4 +1,4 @@
-//! The invariants of a simulation: the history checkers C1-C14, and S1-S11, which need access to the nodes' internals.
+//! The invariants of a simulation: the history checkers C1-C14, and S1-S12, which need access to the nodes' internals.
 //!
 //! The G numbers refer to `docs/guarantees.md`.
 //!
@@ -18,6 +18,7 @@
 //! | S9 | no timestamp is clamped when it is applied | G3 |
 //! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
 //! | S11 | every created auction stays readable on every replica (`late_retries`) | G1 |
+//! | S12 | a replica with a corrupt cold record is replaced without a restart | liveness |
 //!
 //! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `hot_auction`
 //! checks them. Here a close is late only if a viewer provably receives it after more than 250 ms plus `eps_ms` (350)

@@ -109,6 +109,14 @@ const MUTANTS: &[MutantCase] = &[
         setting: MutantSetting::Random,
     },
     MutantCase {
+        name: "damage-not-repaired",
+        description: "a replica with a corrupt cold record is never replaced",
+        enable: raft!(DamageNotRepaired),
+        max_seeds: 20,
+        harmless: false,
+        setting: MutantSetting::Random,
+    },
+    MutantCase {
         name: "snapshot-forgets",
         description: "a snapshot omits the idempotency table",
         enable: raft!(SnapshotOmitsIds),

@@ -13,7 +13,6 @@ use crate::{
     world::{cluster::Cluster, node::host_name},
 };
 use client::SeededRng;
-use futures_util::FutureExt;
 use judge::history::{FaultEvent, Record};
 use std::time::Duration;
 
@@ -79,8 +78,8 @@ enum Fault {
     FsyncError {
         at: usize,
     },
-    /// Bit rot: corrupts one byte in the cold store. When the fault ends, the node is scrubbed and restarted. The
-    /// corrupt replica then stays offline and is replaced.
+    /// Bit rot: corrupts one byte in the cold store. When the fault ends, the node is scrubbed. The corrupt replica must
+    /// then be replaced without a restart (S12).
     BitRot {
         at: usize,
     },
@@ -170,8 +169,6 @@ pub(crate) struct Nemesis {
     active: Vec<ActiveFault>,
     /// When to attempt bit rot, if at all. At most once in a run: a shard tolerates only one corrupt replica.
     rot_at_ms: Option<u64>,
-    /// The machine that had bit rot.
-    rotted: Option<usize>,
     /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one replica.
     disk_loss: Option<DiskLossPlan>,
     /// The deposed leader, and when to kill it.
@@ -203,7 +200,6 @@ impl Nemesis {
             next_ms: first_ms,
             active: Vec::new(),
             rot_at_ms: has_rot.then_some(first_ms),
-            rotted: None,
             disk_loss: loses_disk.then_some(DiskLossPlan::Isolate { from_ms: first_ms }),
             deposed: None,
             injected: 0,
@@ -256,7 +252,7 @@ impl Nemesis {
         }
         let at = self.rng.below(cluster.booted as u64) as usize;
         if cluster.machines[at].spec.disk.corrupt_cold_record() {
-            (self.rot_at_ms, self.rotted) = (None, Some(at));
+            self.rot_at_ms = None;
             self.start(cluster, Fault::BitRot { at });
         } else {
             self.rot_at_ms = Some(now + ROT_RETRY_MS);
@@ -327,18 +323,9 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Scrubs the machine that had bit rot again, since the replica may not have been open for the first scrub, and
-    /// kills it until the next `heal`. Call it once all machines are up. Returns false if there was no bit rot.
-    pub(crate) fn scrub_again(&mut self, cluster: &mut Cluster) -> bool {
-        let Some(at) = self.rotted.take() else { return false };
-        scrub(cluster, at);
-        self.start(cluster, Fault::Kill { at, power: false });
-        true
-    }
-
     fn stop_due(&mut self, cluster: &mut Cluster, due: impl Fn(&ActiveFault) -> bool) -> Result<(), String> {
         let taken = |at: usize| self.active.iter().any(|active| active.fault.stops_process(at));
-        // Do not end bit rot, which restarts the machine, while another fault has it down or frozen.
+        // Do not end bit rot, which scrubs the machine, while another fault has it down or frozen.
         let due = |active: &ActiveFault| due(active) && !matches!(active.fault, Fault::BitRot { at } if taken(at));
         let all = self.active.iter().map(due).collect::<Vec<_>>();
         let mut due = all.into_iter();
@@ -496,11 +483,7 @@ impl Nemesis {
                 cluster.kill(at, true);
                 cluster.restart(at, true).map_err(boot_error)?;
             }
-            Fault::BitRot { at } => {
-                scrub(cluster, at);
-                cluster.kill(at, false);
-                cluster.restart(at, false).map_err(boot_error)?;
-            }
+            Fault::BitRot { .. } => scrub(cluster),
         }
         Ok(())
     }
@@ -528,22 +511,9 @@ impl Nemesis {
     }
 }
 
-/// Scrubs a node: reads every finished auction, so that it detects any corruption.
-fn scrub(cluster: &Cluster, at: usize) {
-    let name = cluster.machines[at].spec.node;
-    cluster.query_hosts(|node, host| {
-        for shard in host
-            .status()
-            .into_iter()
-            .filter(|_| node == name)
-            .map(|group| group.shard)
-        {
-            for auction in host.list_finished(shard, None, usize::MAX).unwrap_or_default() {
-                // The simulated disk responds immediately, so a single poll completes the read.
-                let _ = host.events(shard, &auction, 0, usize::MAX).now_or_never();
-            }
-        }
-    });
+/// Makes every node read all its cold records, so that it detects any corruption.
+pub(crate) fn scrub(cluster: &Cluster) {
+    cluster.query_hosts(|_, host| host.scrub_cold_stores());
 }
 
 /// A machine that reports itself as the leader of an auction shard.

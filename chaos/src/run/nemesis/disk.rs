@@ -4,7 +4,7 @@ use super::{Effect, process};
 use crate::run::{
     plan::FaultKind,
     schedule::Step,
-    testbed::{Testbed, sandbox, storage},
+    testbed::{Testbed, storage},
 };
 use anyhow::{Context as _, Result, ensure};
 use client::SeededRng;
@@ -12,7 +12,6 @@ use local_cluster::Node;
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
-    process::Command,
 };
 
 /// Smaller files are left alone, so that a flip cannot hit the last WAL batch and pass for a torn write.
@@ -44,7 +43,7 @@ pub(super) async fn wipe(testbed: &Testbed, step: &Step, id: u64) -> Result<Effe
     ))
 }
 
-/// Flips a bit while the node is down. If the node then refuses to start, it is reset, as the manual says.
+/// Flips a bit while the node is down. The node must then become ready without an operator's command.
 pub(super) async fn corrupt(testbed: &Testbed, step: &Step, id: u64) -> Result<Effect> {
     testbed.with(id, Node::kill)?;
     let (dir, extension) = match step.kind {
@@ -54,25 +53,16 @@ pub(super) async fn corrupt(testbed: &Testbed, step: &Step, id: u64) -> Result<E
     let flipped = flip_bit(&testbed.home(id).join(dir), extension, &mut SeededRng::new(step.seed))?;
     tokio::time::sleep(step.length).await;
     let log_offset = testbed.read_log(id)?.len();
-    let started = testbed.restart(id).await;
+    testbed.restart(id).await?;
     let Some(place) = flipped else {
-        return started.map(|()| Effect::Missing(format!("the node has no .{extension} file yet")));
+        return Ok(Effect::Missing(format!("the node has no .{extension} file yet")));
     };
     let log = testbed.read_log(id)?.split_off(log_offset).to_lowercase();
     let is_detected = ["corrupt", "checksum"].iter().any(|word| log.contains(word));
-    let outcome = match started {
-        Ok(()) if is_detected => "reported it and started",
-        Ok(()) => "did not report it",
-        Err(error) if !is_detected || testbed.is_running(id)? => return Err(error),
-        Err(_) => {
-            let mut reset = Command::new(&*testbed.binary.borrow());
-            reset
-                .args(["node", "reset", "--config"])
-                .arg(testbed.home(id).join("node.toml"));
-            sandbox::run(&mut reset, "")?;
-            testbed.restart(id).await?;
-            "refused to start until it was reset"
-        }
+    let outcome = match is_detected {
+        true if log.contains("rejoined the cluster") => "set its data aside and was rebuilt",
+        true => "reported it and started",
+        false => "did not report it",
     };
     Ok(Effect::new(is_detected, format!("flipped {place}; the node {outcome}")))
 }

@@ -104,6 +104,8 @@ fault_kinds! {
     Decommission = "decommission",
     /// Back up all shards. The backup is restored and compared after the run.
     Backup = "backup",
+    /// Restore the continuous backup into a second cluster, which runs as a drill for `for_ms` before and after a restart.
+    RestoreBeside = "restore-beside",
     /// Restart all shard nodes with `admin rolling-restart`.
     RollingRestart = "rolling-restart",
     /// SIGTERM each shard node in turn and restart it with `RUSHROOM_NEXT_BIN`, waiting `for_ms` after each.

@@ -157,7 +157,8 @@ impl NodeAdmin {
         let leaders = shards
             .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
             .collect();
-        let mut warnings = self.settings.cluster_warnings(&map);
+        let mut warnings = rushroom_tasks::run_state::notices(&map.run_state, &map.run_state.source_url);
+        warnings.extend(self.settings.cluster_warnings(&map));
         warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
         ClusterOverview {
             may_be_stale,

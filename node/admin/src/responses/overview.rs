@@ -53,6 +53,10 @@ pub fn overview(overview: &ClusterOverview) -> api::ClusterOverview {
         moves: moves.collect(),
         roster: roster(&overview.roster),
         backup: Some(backup_health(&overview.backup)),
+        run_state: Some(api::RunState {
+            mode: map.run_state.mode.as_str().to_owned(),
+            paused: map.run_state.is_paused,
+        }),
         fenced: fenced.collect(),
         region_policy: region_policy(map),
         blocked: blocked.collect(),

@@ -109,7 +109,7 @@ pub(crate) enum AdminCommand {
     /// Show or set the regions that lead and replicate the shards.
     #[command(subcommand)]
     Regions(RegionsCommand),
-    /// Show or upgrade the cluster version.
+    /// Show or upgrade the cluster version, or open the cluster after a restore.
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Back up shards to an object store, or list and verify existing backups.
@@ -175,6 +175,8 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         flags: ChangeArgs,
     },
+    #[command(flatten)]
+    Mode(super::restore::ModeCommand),
 }
 
 #[derive(Subcommand, Debug)]
@@ -401,9 +403,20 @@ pub(crate) struct RestoreArgs {
     /// Do not repeat the erasures and bans of newer backups. Use it only if their key is lost.
     #[arg(long)]
     pub(crate) skip_revocations: bool,
-    /// Bring live auctions back paused, so that none closes before its bidders have returned.
+    /// Bring live auctions back paused, so that none closes before its bidders have returned. Also hold the cluster's
+    /// jobs, payments, messages and scheduled starts until `cluster resume`.
     #[arg(long)]
     pub(crate) pause: bool,
+    /// Rehearse: the cluster makes no payment, sends no message, and changes neither the backup nor a shared store,
+    /// until `cluster promote`. The source may keep running.
+    #[arg(long, conflicts_with_all = ["shard", "media"])]
+    pub(crate) drill: bool,
+    /// Let the drill use items.store, media.record_to, archive.url and redis.url in full. None may be the source's.
+    #[arg(long, requires = "drill", conflicts_with_all = ["shard", "media"])]
+    pub(crate) own_stores: bool,
+    /// Do not check that the backup's cluster has stopped. The reason is recorded in the audit log.
+    #[arg(long, value_name = "REASON", conflicts_with_all = ["drill", "media"])]
+    pub(crate) allow_running_source: Option<String>,
     /// The backup's name, from `backup list`. By default, the shard's newest backup.
     #[arg(long)]
     pub(crate) name: Option<String>,

@@ -120,6 +120,10 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         map.rebalance.target.len(),
         backup(&o.backup),
     );
+    if map.run_state != placement::RunState::default() {
+        let paused = if map.run_state.is_paused { ", paused" } else { "" };
+        out.insert_str(0, &format!("mode: {}{paused}\n", map.run_state.mode.as_str()));
+    }
     for (shard, fence) in &map.rebalance.fenced {
         let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
         let _ = writeln!(

@@ -115,8 +115,26 @@ pub(super) fn after_add_host(dir: &Path, inventory: &Inventory, host: &Host, war
         "It serves clients as soon as it starts"
     };
     let warnings = warning_lines(warnings) + &warning_lines(&durability_warnings(inventory));
-    let dir = dir.display();
-    format!("Added a host to {dir}:\n\n{steps}\n{effect}; see `rushroom admin status`.\n{warnings}")
+    let (dir, note) = (dir.display(), first_host_note(inventory).unwrap_or_default());
+    format!("Added a host to {dir}:\n\n{steps}\n{effect}; see `rushroom admin status`.\n{note}{warnings}")
+}
+
+/// For a cluster that began as one host, whose config therefore names no peer.
+fn first_host_note(inventory: &Inventory) -> Option<String> {
+    let shard_hosts = inventory.hosts.iter().filter(|host| host.has_role("shard"));
+    let (initial, joined): (Vec<&Host>, Vec<&Host>) = shard_hosts.partition(|host| host.is_initial_member);
+    let ([first], [_, ..]) = (&initial[..], &joined[..]) else {
+        return None;
+    };
+    let peers: Vec<String> = joined.iter().map(|host| host.grpc()).collect();
+    Some(format!(
+        "If {} loses its disk, it starts as an empty cluster until the others reach it, and then rejoins them. To rule \
+         out that interval, replace cluster.initial_members in its config by these settings once this host has joined:\n\n    \
+         cluster.join = \"{}\"\n    grpc.advertise = \"{}\"\n\n",
+        first.name,
+        peers.join(","),
+        first.grpc()
+    ))
 }
 
 pub(super) fn after_renew(dir: &Path, inventory: &Inventory) -> String {

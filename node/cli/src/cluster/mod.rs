@@ -305,6 +305,29 @@ mod tests {
     }
 
     #[test]
+    fn add_host_tells_how_to_give_a_lone_first_host_its_peers() {
+        #[derive(Parser)]
+        struct Setup {
+            #[command(subcommand)]
+            command: SetupCommand,
+        }
+        for (hosts, has_note) in [("192.0.2.1", true), ("192.0.2.1,192.0.2.2", false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let setup = |line: &str| {
+                let line = format!("cluster {line} --dir {}", dir.path().display());
+                run(Setup::parse_from(line.split(' ')).command).unwrap()
+            };
+            setup(&format!("init --hosts {hosts}"));
+            let output = setup("add-host 192.0.2.9");
+            assert_eq!(
+                output.contains("cluster.join = \"192.0.2.9:8081\""),
+                has_note,
+                "{output}"
+            );
+        }
+    }
+
+    #[test]
     fn init_refuses_regions_that_do_not_match_the_hosts() {
         for (flags, cause) in [
             ("--regions eu,us", "--regions lists 2 regions for 3 hosts"),

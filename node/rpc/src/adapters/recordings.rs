@@ -47,13 +47,19 @@ pub struct RecordingAdapter {
 
 impl RecordingAdapter {
     /// Opens the store if this node records, or if `media.record_to` is set.
-    pub fn open(config: &Config, peers: Arc<PeerPool>, backup: Option<Arc<Mirror>>) -> Result<RecordingAdapter> {
+    pub fn open(
+        config: &Config,
+        peers: Arc<PeerPool>,
+        backup: Option<Arc<Mirror>>,
+        egress: &egress::Egress,
+    ) -> Result<RecordingAdapter> {
         let location = config.recordings_location().context("node.dir")?;
         let store = location.map(|location| RecordingStorage::open(&location.url, config.media_record_free_bytes));
         let store = store.transpose().context("opening media.record_to")?;
+        let shared = !config.media_record_to.is_empty();
         Ok(RecordingAdapter {
-            store: store.map(|store| Arc::new(store.with_backup(backup))),
-            shared: !config.media_record_to.is_empty(),
+            store: store.map(|store| Arc::new(store.guarded_by(egress, shared).with_backup(backup))),
+            shared,
             peers,
             remote_reads: Arc::new(Semaphore::new(REMOTE_READS_MAX)),
         })

@@ -44,6 +44,13 @@ impl LiveStore {
         })
     }
 
+    /// Refuses the changes of a shared store that `egress` does not allow.
+    #[must_use]
+    pub fn guarded_by(mut self, egress: &egress::Egress) -> LiveStore {
+        self.tree.store = crate::location::guard_if_shared(self.tree.store, self.is_shared, egress);
+        self
+    }
+
     /// Records a deletion where it outlasts a restart and an outage of the backup store.
     pub(super) async fn record_deletion(&self, directory: &str) -> Result<()> {
         self.tree.child(JOURNAL).write(directory, Bytes::new()).await

@@ -45,6 +45,12 @@ impl RecordingStorage {
         })
     }
 
+    /// Refuses the changes of a shared location that `egress` does not allow.
+    pub fn guarded_by(self, egress: &egress::Egress, is_shared: bool) -> RecordingStorage {
+        let store = location::guard_if_shared(self.store, is_shared, egress);
+        RecordingStorage { store, ..self }
+    }
+
     /// Reports all changes to `backup`.
     pub fn with_backup(self, backup: Option<Arc<Mirror>>) -> RecordingStorage {
         RecordingStorage { backup, ..self }

@@ -56,7 +56,8 @@ pub fn start(config: &Config, host: &Host, tasks: &mut JoinSet<()>) -> watch::Re
         errors: Mutex::default(),
         status,
     };
-    tasks.spawn_boxed(backup.run());
+    let egress = egress::Egress::following(host.map());
+    tasks.spawn_boxed(async move { egress.while_allowed(egress::Effect::Backup, || backup.run()).await });
     receiver
 }
 
@@ -84,7 +85,7 @@ struct ContinuousBackup {
 }
 
 impl ContinuousBackup {
-    async fn run(self) {
+    async fn run(&self) {
         let store = loop {
             match self.open().await {
                 Ok(Some(store)) => break store,

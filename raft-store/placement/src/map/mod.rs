@@ -3,10 +3,12 @@
 pub(crate) mod overrides;
 pub(crate) mod rebalance_state;
 pub(crate) mod region_policy;
+pub(crate) mod run_state;
 
 use crate::{NodeId, ReplicaId, ShardId, rank::shard_of};
 use rebalance_state::{NodeState, RebalanceState};
 use region_policy::RegionPolicy;
+use run_state::RunState;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A node's entry in the cluster map.
@@ -56,6 +58,8 @@ pub struct ClusterMap {
     pub region_policy: Option<RegionPolicy>,
     /// The shards whose home is each market. Empty unless the policy has markets.
     pub market_shards: BTreeMap<String, BTreeSet<ShardId>>,
+    /// Whether the cluster may act on the outside world.
+    pub run_state: RunState,
 }
 
 impl ClusterMap {

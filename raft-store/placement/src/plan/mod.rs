@@ -96,7 +96,7 @@ pub fn plan(
     }
     let affects_edges =
         next.placement != map.placement || next.nodes != map.nodes || next.region_policy != map.region_policy;
-    next.epoch += u64::from(affects_edges);
+    next.epoch += u64::from(affects_edges || next.run_state != map.run_state);
     let leaders = (1..=next.shards).map(ShardId).filter_map(|shard| {
         let target = next
             .rebalance
@@ -190,6 +190,10 @@ fn apply_change(
         }
         MapChange::BeginRecovery { shard, node, from } => return recovery::fence(next, *shard, *node, *from, now_ms),
         MapChange::FinishRecovery(shard) => recovery::finish(next, *shard).map_err(unforceable)?,
+        MapChange::Mode(change) => {
+            next.run_state = change.apply(map).map_err(unforceable)?;
+            Scope::Nothing
+        }
     };
     Ok(scope)
 }

@@ -146,7 +146,12 @@ impl ReconcilePass<'_> {
                 continue;
             };
             let group = self.observed.groups.get(shard);
-            let ready = group.is_some_and(|group| !group.is_changing() && group.is_voter(corrupt.1));
+            // The move discards the replica's log, and a leader without a quorum could never finish it.
+            let ready = group.is_some_and(|group| {
+                !group.is_changing()
+                    && group.is_voter(corrupt.1)
+                    && self.has_running_quorum(*shard, &group.all_voters())
+            });
             if ready && !self.is_at_move_limit(*shard, corrupt.0) && !self.map.rebalance.moves.contains_key(shard) {
                 let fresh = self.map.allocate_replica_id();
                 let reason = "its replica is corrupt".to_owned();

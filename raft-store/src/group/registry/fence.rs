@@ -3,6 +3,7 @@
 //! Such a node has no peer in its config, so it cannot tell a lost disk from a first start. It bootstraps a new cluster
 //! with the same replica ids as before. If the old cluster had grown, its other nodes still address those ids. A
 //! cluster of one node has no peers, so any Raft message that arrives must come from another cluster, and is refused.
+//! While the new cluster is unused, the node gives it up and rejoins the old one (`Host::former_cluster`).
 
 use super::{AccessError, GroupRegistry};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -17,8 +18,9 @@ use tokio::time::Instant;
 /// How long the node reports the problem after it has refused a message.
 const REPORT_FOR: Duration = Duration::from_secs(10);
 
-const FOREIGN_CLUSTER: &str = "this node is a cluster of its own, but another cluster treats it as a member. If it has lost its \
-    data, stop it, replace cluster.initial_members by cluster.join in its config, run `rushroom node reset`, and start it again";
+const FOREIGN_CLUSTER: &str = "this node is a cluster of its own, but another cluster treats it as a member. It rejoins that \
+    cluster by itself unless it has auctions or accounts of its own. To abandon those, stop it, replace cluster.initial_members \
+    by cluster.join in its config, run `rushroom node reset`, and start it again";
 
 #[derive(Default)]
 pub(super) struct Fence {

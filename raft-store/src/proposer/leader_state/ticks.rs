@@ -141,7 +141,7 @@ impl<W> LeaderState<W> {
 
     fn next_start_poll(&self, mono: u64, wall_ms: u64, shard: &Shard) -> Option<u64> {
         let (_, start_wall_ms, _) = shard.scheduled().next()?;
-        if self.admission_level == AdmissionLevel::NoBids {
+        if self.holds_starts || self.admission_level == AdmissionLevel::NoBids {
             return Some(mono + WALL_POLL_MS);
         }
         // The wall clock can step, so check it periodically.

@@ -381,7 +381,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             file.install(&snapshot.0, applied, || cold.remove_predecessors())?;
             Ok(state)
         })
-        .await?;
+        .await
+        .inspect_err(|error| {
+            if self.replica.cold.damage().is_some() {
+                self.replica.note_corruption(error);
+            }
+        })?;
         self.applied = applied;
         self.membership = membership;
         let index = state.applied;

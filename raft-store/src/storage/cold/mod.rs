@@ -21,8 +21,7 @@
 //!
 //! **Corruption.** Startup verifies every index entry below F, and that their digests add up to the sum in the
 //! snapshot. Each part of a record has a checksum that is verified on read. A corrupt record is never served
-//! (`[cold_damaged]`). The replica is marked as corrupt, stays offline after its next restart and is replaced under a
-//! new id.
+//! (`[cold_damaged]`). The store is marked (`damage`), and the replica is replaced under a new id when that is safe.
 //!
 //! A failed write is rolled back and retried later. After a failed fsync the contents on disk are unknown, so the store
 //! is read-only until restart. Auctions then stay in memory, and bidding is unaffected.
@@ -30,16 +29,14 @@
 //! `group::pager` decides when to page out. Single auctions cannot be deleted.
 
 mod cache;
+mod damage;
 mod record;
 pub(crate) mod salvage;
 #[cfg(test)]
 mod tests;
 mod uncommitted_tail;
 
-use crate::{
-    metrics,
-    storage::disk::{AnyDisk, Disk, DiskFile, read_exact_at},
-};
+use crate::storage::disk::{AnyDisk, Disk, DiskFile, read_exact_at};
 use auction::{AuctionId, AuctionSnapshot, AuctionView, ColdSummary, DigestSum, Event, FinalizedAuction};
 use bytes::Bytes;
 use cache::AuctionCache;
@@ -49,7 +46,7 @@ use std::{
     io,
     ops::Bound,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 const MAGIC: [u8; 8] = *b"RUSHCOLD";
@@ -170,6 +167,7 @@ pub(crate) struct ColdStore<D: Disk = AnyDisk> {
     inner: Mutex<ColdState<D::File>>,
     /// Serializes writers.
     writing: Mutex<()>,
+    damage: OnceLock<String>,
     /// The number of index lookups.
     #[cfg(test)]
     pub(crate) index_lookups: std::sync::atomic::AtomicUsize,
@@ -243,7 +241,7 @@ where
     /// replacement of a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
     pub(crate) fn open(disk: D, dir: &Path, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore<D>> {
         let name = |extension: &str| dir.join(format!("{}{extension}", own_prefix(group, replica)));
-        let store = ColdStore {
+        let mut store = ColdStore {
             records: name("cold"),
             index: name("cidx"),
             dir: dir.to_owned(),
@@ -261,12 +259,13 @@ where
                 sync_error: None,
             }),
             writing: Mutex::new(()),
+            damage: OnceLock::new(),
             #[cfg(test)]
             index_lookups: std::sync::atomic::AtomicUsize::default(),
         };
         if cold.count > 0 {
-            store.recover(cold)?;
-            remove_other_replicas(&store.disk, dir, group, replica)?;
+            store.recover_marked(cold)?;
+            store.remove_predecessors();
         } else if let Ok(files) = store.open_existing_files() {
             let mut inner = store.inner.lock();
             (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
@@ -526,8 +525,11 @@ where
 
     /// Deletes the files of earlier replicas, once this store has all records that its snapshot refers to. Blocks.
     pub(crate) fn remove_predecessors(&self) {
-        // Best effort: the next startup tries again.
-        let _ = remove_other_replicas(&self.disk, &self.dir, self.group, self.replica);
+        // They may hold the only good copy of a record that is corrupt here.
+        if self.damage().is_none() {
+            // Best effort: the next startup tries again.
+            let _ = remove_other_replicas(&self.disk, &self.dir, self.group, self.replica);
+        }
     }
 
     /// Renames the files of earlier replicas to `lost-NNNN-*`, which nothing reads or deletes. After an unsafe recovery
@@ -543,13 +545,6 @@ where
             }
         }
         self.disk.sync_dir(&self.dir)
-    }
-
-    /// Marks the replica as corrupt by renaming its index, so that it stays offline after the next restart. Blocks.
-    fn mark_corrupt(&self) {
-        // Best effort: otherwise the corruption is detected again at the next read of that record.
-        let _ = self.disk.rename(&self.index, &self.index.with_extension("damaged"));
-        let _ = self.disk.sync_dir(&self.dir);
     }
 
     // Reads. `below` is the state's cold count; records from there on are invisible.
@@ -586,32 +581,6 @@ where
     fn readable_files(&self) -> io::Result<Arc<ColdFiles<D::File>>> {
         let files = self.inner.lock().files.clone();
         files.ok_or_else(|| io::ErrorKind::NotFound.into())
-    }
-
-    fn corrupt_record(&self, number: u64, message: impl std::fmt::Display) -> io::Error {
-        self.report_corruption(corruption_error(format!(
-            "{}: record {number}: {message}",
-            self.records.display()
-        )))
-    }
-
-    fn report_corruption(&self, error: io::Error) -> io::Error {
-        metrics::cold_corrupt();
-        #[cfg(feature = "sim")]
-        crate::testing::count_cold_access("damaged");
-        tracing::error!(%error, "corrupt cold store; this replica will be rebuilt after the next restart");
-        self.mark_corrupt();
-        error
-    }
-
-    /// Treats EIO and a truncated file as corruption. Otherwise the same error would recur after every restart.
-    fn classify_read_error(&self, number: u64, error: io::Error) -> io::Error {
-        let bad_sector = error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error());
-        if bad_sector || error.kind() == io::ErrorKind::UnexpectedEof {
-            self.corrupt_record(number, error)
-        } else {
-            error
-        }
     }
 
     /// Reads up to `len` bytes at offset `from` in a record. Blocks.

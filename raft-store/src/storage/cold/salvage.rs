@@ -95,7 +95,7 @@ impl ReplicaFiles {
     fn open(cold_dir: &ColdDir, stem: &str) -> ReplicaFiles {
         let open = |extension: &str| cold_dir.disk.open(&cold_dir.dir.join(format!("{stem}.{extension}")));
         let index = open("cidx").or_else(|error| match error.kind() {
-            // `ColdStore::mark_corrupt` renames the index of a corrupt replica.
+            // `damage` renames the index of a corrupt store.
             io::ErrorKind::NotFound => open("damaged"),
             _ => Err(error),
         });

@@ -18,8 +18,8 @@ pub use activity::{ActivitySample, ClusterActivity, NodeActivity, ShardActivity,
 pub use consistency::{ConsistencyPage, ConsistencyViolation, ViolationOutcome};
 pub use overview::{
     ActiveMove, BackupHealth, BlockedShard, ClusterOverview, FinishedMove, MapAuditEntry, MapNode, NodeLoad, NodeState,
-    PlacementConstraint, PlacementOverride, RecoveryFence, RegionPolicy, ReplicaMove, RosterEntry, ShardPlacement,
-    SurvivalGoal,
+    PlacementConstraint, PlacementOverride, RecoveryFence, RegionPolicy, ReplicaMove, RosterEntry, RunState,
+    ShardPlacement, SurvivalGoal,
 };
 pub use placement::{
     ChangePlan, LeaderTransferResult, PlacementCandidate, PlacementExplanation, PlannedLeader, PlannedMove,

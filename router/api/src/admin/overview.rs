@@ -32,6 +32,9 @@ pub struct ClusterOverview {
     /// The state of continuous backup. Absent from release 0.2.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupHealth>,
+    /// Whether the cluster is the live site. Absent from releases up to 0.3.0, whose clusters always are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run_state: Option<RunState>,
     /// Shards that are offline for a restore or unsafe recovery.
     #[serde(rename = "sealed")]
     pub fenced: Vec<RecoveryFence>,
@@ -46,6 +49,16 @@ pub struct ClusterOverview {
     pub history: Vec<FinishedMove>,
     /// Recent changes of the map, oldest first.
     pub audit: Vec<MapAuditEntry>,
+}
+
+/// Whether a cluster may act on the outside world.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RunState {
+    /// `live`, `drill`, or for a new cluster `checking` (its backup location), `waiting` or `restoring`.
+    pub mode: String,
+    /// Whether jobs and scheduled starts wait for `rushroom admin cluster resume`.
+    pub paused: bool,
 }
 
 /// A shard node in the cluster map. Its counts of replicas and leaders leave out the meta shard.

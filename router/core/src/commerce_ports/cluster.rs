@@ -1,5 +1,6 @@
 //! The shards as `commerce` sees them, through the edge's routing and retries.
 
+use super::held_jobs::is_held;
 use crate::{
     ports::{Accounts, Freshness, Orders, Records},
     routing::{RouteError, ShardRouter, account_effect},
@@ -12,7 +13,7 @@ use commerce_types::error::{Error, Result};
 use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
-    outbox::{MARKER_KIND, shard_partition},
+    outbox::{MARKER_KIND, queue_and_type, shard_partition},
     record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey, Selection},
 };
 use parking_lot::Mutex;
@@ -88,7 +89,12 @@ impl Cluster for RoutedCluster {
     }
 
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
-        self.records.due_jobs(now_ms, limit)
+        let mut due = self.records.due_jobs(now_ms, limit);
+        // Read after the jobs, so that the map is at least as new as the replicas that they come from.
+        let map = self.routes.map();
+        due.jobs
+            .retain(|job| !is_held(&map.run_state, queue_and_type(&job.name).0));
+        due
     }
 
     fn job_changes(&self) -> watch::Receiver<u64> {

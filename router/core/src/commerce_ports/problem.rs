@@ -27,7 +27,9 @@ impl From<Error> for Problem {
             Error::Stale(_) => Problem::reason(Reason::Stale),
             Error::Invalid { .. } => Problem::reason(Reason::Invalid),
             Error::Limit(_) => Problem::reason(Reason::Limit),
-            Error::NeedsVersion(_) | Error::NewerFormat(_) | Error::Corrupt(_) => Problem::edge(EdgeCode::Unavailable),
+            Error::NeedsVersion(_) | Error::NewerFormat(_) | Error::Corrupt(_) | Error::Unbalanced(_) => {
+                Problem::edge(EdgeCode::Unavailable)
+            }
             Error::Unavailable(_) => Problem {
                 retry_after_s: Some(1),
                 ..Problem::edge(EdgeCode::Unavailable)

@@ -94,7 +94,7 @@ fn refusal(busy: Busy) -> Response {
     response
 }
 
-fn is_navigation(request: &Request) -> bool {
+pub(super) fn is_navigation(request: &Request) -> bool {
     let accepted = request.headers().get(header::ACCEPT);
     request.method() == Method::GET && accepted.is_some_and(|types| types.as_bytes().starts_with(b"text/html"))
 }

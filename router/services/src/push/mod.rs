@@ -256,6 +256,7 @@ async fn deliver(state: &Weak<PushService>, notification: Notification) {
                 return;
             }
             SendOutcome::Refused => return metrics::push("refused"),
+            SendOutcome::Withheld => return,
             SendOutcome::Retry => {}
         }
     }

@@ -5,11 +5,13 @@
 //! The VAPID key is derived from the cluster secret and is the same on every node. A subscription is bound to the key
 //! that it was created with, so old keys keep signing for their subscriptions after a rotation.
 
+use crate::message_client::MessageClient;
 use arc_swap::ArcSwap;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use egress::Egress;
 use marketplace::account::PushSubscription;
 use reqwest::{StatusCode, Url};
-use router_auth::login::client::{HttpClient, describe_failure};
+use router_auth::login::client::describe_failure;
 use router_core::{
     options::{Options, Secret},
     util::time::wall_ms,
@@ -44,11 +46,14 @@ pub enum SendOutcome {
     /// The service rejected the request, usually because of the VAPID key or contact.
     Refused,
     Retry,
+    /// The cluster may send no messages.
+    Withheld,
 }
 
 pub struct PushSender {
     /// Created on first use, because most nodes never send. Holds `None` if creation failed.
-    http: OnceLock<Option<HttpClient>>,
+    http: OnceLock<Option<MessageClient>>,
+    egress: Egress,
     /// Public and private keys, newest first.
     keys: ArcSwap<Vec<(String, SigningKey)>>,
     services: Vec<String>,
@@ -56,9 +61,10 @@ pub struct PushSender {
 }
 
 impl PushSender {
-    pub fn new(options: &Options) -> PushSender {
+    pub fn new(options: &Options, egress: Egress) -> PushSender {
         PushSender {
             http: OnceLock::new(),
+            egress,
             keys: ArcSwap::from_pointee(options.secrets().iter().filter_map(key).collect()),
             services: options.push.services.clone(),
             contact: options.push.contact.clone(),
@@ -98,7 +104,8 @@ impl PushSender {
 
     #[erased::boxed]
     pub async fn send(&self, to: &PushSubscription, text: &[u8]) -> SendOutcome {
-        let http = self.http.get_or_init(|| HttpClient::new(REQUEST_TIMEOUT).ok());
+        let create = || MessageClient::new(REQUEST_TIMEOUT, self.egress.clone()).ok();
+        let http = self.http.get_or_init(create);
         // This node's fault must not end the subscription.
         let Some(http) = http else { return SendOutcome::Retry };
         let (Some(url), Some((key, auth))) = (self.allowed_url(&to.endpoint), subscription_keys(to)) else {
@@ -113,8 +120,11 @@ impl PushSender {
         };
         let aud = url.origin().ascii_serialization();
         let token = vapid_token(signer, &aud, &self.contact, wall_ms() / 1_000);
-        let request = http.post(url.as_str()).body(ciphertext);
+        let Ok(request) = http.post(url.as_str()) else {
+            return SendOutcome::Withheld;
+        };
         let response = request
+            .body(ciphertext)
             .header("content-encoding", "aes128gcm")
             .header("content-type", "application/octet-stream")
             .header("ttl", MESSAGE_TTL_S)
@@ -182,9 +192,13 @@ fn vapid_token(signer: &SigningKey, aud: &str, contact: &str, now_s: u64) -> Str
 mod tests {
     use super::*;
 
+    fn sender_with(options: &Options) -> PushSender {
+        PushSender::new(options, Egress::unrestricted())
+    }
+
     #[test]
     fn only_allowed_services_are_contacted() {
-        let post = PushSender::new(&Options {
+        let post = sender_with(&Options {
             push: router_core::options::PushOptions::allowing([
                 "push.example",
                 "*.notify.example",
@@ -214,7 +228,7 @@ mod tests {
     #[test]
     fn allowing_fcm_allows_its_pre_release_host() {
         for (service, expected) in [("fcm.googleapis.com", true), ("push.example", false)] {
-            let sender = PushSender::new(&Options {
+            let sender = sender_with(&Options {
                 push: router_core::options::PushOptions::allowing([service]),
                 ..Options::default()
             });

@@ -16,6 +16,7 @@ pub mod revocations;
 
 use auction::{AuctionId, Id};
 use connection::RedisConnection;
+use egress::{Effect, Egress, Withheld};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::NodeId;
@@ -85,6 +86,7 @@ pub type ChatWrite = (AuctionId, Vec<ChatMessage>);
 
 struct Inner {
     connection: RedisConnection,
+    egress: Egress,
     /// The last error, while Redis is failing.
     last_error: Mutex<Option<String>>,
     /// Counts recoveries.
@@ -112,10 +114,19 @@ impl RedisState {
     /// # Errors
     /// If a URL is invalid.
     pub fn open(urls: &str) -> Result<RedisState, String> {
+        RedisState::open_with(urls, Egress::unrestricted())
+    }
+
+    /// Like [`RedisState::open`]. Redis counts as unavailable while `egress` allows no use of shared stores.
+    ///
+    /// # Errors
+    /// If a URL is invalid.
+    pub fn open_with(urls: &str, egress: Egress) -> Result<RedisState, String> {
         let (chat_writes, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let connection = RedisConnection::open(urls).map_err(|_| INVALID_URL)?;
         let inner = Arc::new(Inner {
             connection,
+            egress,
             last_error: Mutex::new(None),
             recoveries: watch::Sender::new(0),
             chat_writes,
@@ -339,6 +350,13 @@ impl Inner {
 
     /// Runs a request with a timeout and tracks Redis's health. Only transitions are logged.
     async fn request<T>(&self, what: &'static str, response: impl Future<Output = RedisResult<T>>) -> Option<T> {
+        if let Err(withheld) = self.egress.check(Effect::SharedStore) {
+            // The first later response then counts as a recovery, after which everything is written again.
+            if withheld != Withheld::Undecided {
+                *self.last_error.lock() = Some(withheld.to_string());
+            }
+            return None;
+        }
         let response = match time::timeout(RESPONSE_TIMEOUT, response).await {
             Ok(response) => response.map_err(|error| {
                 self.connection.on_error(&error);

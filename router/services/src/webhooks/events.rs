@@ -61,6 +61,7 @@ pub(super) fn order_events(view: &AuctionView, lot: &Lot, now_ms: u64) -> Vec<We
         amount_due: None,
         combined: fulfillment.combined.clone(),
         sequence: None,
+        held_by: None,
     };
     let is_paid = matches!(status, LineState::Paid | LineState::Shipped | LineState::Delivered);
     let once = |has_happened: bool| has_happened.then_some(0);

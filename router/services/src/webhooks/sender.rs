@@ -1,10 +1,12 @@
 //! Signs webhooks and sends them over HTTP. `commerce` decides what to send, and when to retry.
 
 use super::endpoint::WebhookEndpoint;
+use crate::message_client::MessageClient;
 use async_trait::async_trait;
 use commerce::ports::{DeliveryResult, Endpoint, WebhookSender};
+use egress::Egress;
 use reqwest::{Response, StatusCode, header::RETRY_AFTER};
-use router_auth::login::client::{HttpClient, describe_failure};
+use router_auth::login::client::describe_failure;
 use router_core::util::time::wall_ms;
 use std::time::Duration;
 
@@ -15,15 +17,15 @@ const MAX_RETRY_AFTER_S: u64 = 86_400;
 pub struct HttpWebhookSender {
     endpoints: Vec<WebhookEndpoint>,
     /// The client, or why there is none.
-    http: Result<HttpClient, String>,
+    http: Result<MessageClient, String>,
 }
 
 impl HttpWebhookSender {
-    pub fn new(endpoints: Vec<WebhookEndpoint>) -> HttpWebhookSender {
+    pub fn new(endpoints: Vec<WebhookEndpoint>, egress: Egress) -> HttpWebhookSender {
         // Loading the CA certificates takes a while, and warns if there are none.
         let http = match endpoints.is_empty() {
             true => Err("no endpoint is configured".to_owned()),
-            false => HttpClient::new(REQUEST_TIMEOUT).map_err(describe_failure),
+            false => MessageClient::new(REQUEST_TIMEOUT, egress).map_err(describe_failure),
         };
         HttpWebhookSender { endpoints, http }
     }
@@ -31,7 +33,7 @@ impl HttpWebhookSender {
     /// A warning for `/readyz` if an `https://` endpoint is configured that this node cannot verify.
     pub fn warning(&self) -> Option<String> {
         let needs_them = self.endpoints.iter().any(|endpoint| endpoint.url.scheme() == "https");
-        let has_them = self.http.as_ref().is_ok_and(|http| http.has_ca_certificates);
+        let has_them = self.http.as_ref().is_ok_and(MessageClient::has_ca_certificates);
         let warning = "this machine has no CA certificates: https webhooks fail; install ca-certificates and restart";
         (needs_them && !has_them).then(|| warning.to_owned())
     }
@@ -43,6 +45,7 @@ impl HttpWebhookSender {
         let (http, timestamp_s) = (self.http.as_ref().map_err(String::clone)?, wall_ms() / 1_000);
         let request = http
             .post(endpoint.url.as_str())
+            .map_err(|withheld| withheld.to_string())?
             .header("content-type", "application/json")
             .header("webhook-id", event_id)
             .header("webhook-timestamp", timestamp_s)

@@ -22,6 +22,10 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_millis(300);
 const MANIFEST: &str = "/manifest.webmanifest";
 /// The icon of notifications, and of the Home Screen on iOS.
 const ICON: &str = "/icon-192.png";
+/// Part of the page and not of the app, so that every route shows it, even if the app does not load.
+const DRILL_BANNER: &str = r#"<body><p class="drill-banner" role="status">
+<span lang="en">Restore drill: this is a copy. No payment or message is sent.</span>
+<span lang="ko">복구 훈련용 사본입니다. 결제와 알림은 전송되지 않습니다.</span></p>"#;
 
 /// The settings, or the defaults if this node cannot get them in time.
 #[erased::boxed]
@@ -55,11 +59,15 @@ pub fn serve(state: &SiteState, site: &Site, path: &str, headers: &HeaderMap) ->
 /// Serves the app's page, with `tags` in place of its `<title>`.
 pub fn page(state: &SiteState, site: &Site, tags: Option<&str>, headers: &HeaderMap) -> Response {
     let is_branded = *site != Site::default();
-    if !is_branded && tags.is_none() {
+    let is_drill = state.routes.map().run_state.mode == placement::ClusterMode::Drill;
+    if !is_branded && !is_drill && tags.is_none() {
         return state.web_app.page("/", headers);
     }
     let (name, mut html) = (escape(&site.settings.name), state.web_app.text("/index.html"));
     let mut head = tags.map_or_else(|| format!("<title>{name}</title>"), String::from);
+    if is_drill {
+        html = html.replacen("<body>", DRILL_BANNER, 1);
+    }
     if is_branded {
         let summary = SiteSummary::of(state, site);
         let json = escape(&serde_json::to_string(&summary).unwrap_or_default());

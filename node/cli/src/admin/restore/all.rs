@@ -8,7 +8,7 @@
 //! rather than empty. A shard that fails to install does not stop the others.
 
 use super::prepare::{PreparedRestore, PreparedShard};
-use super::{follow_up, format_time, grpc_address, media, request_header, send, target_node};
+use super::{follow_up, format_time, grpc_address, media, mode, request_header, send, target_node};
 use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::client::NodeClient;
 use crate::admin::tables;
@@ -38,7 +38,7 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     let map = client.overview().await?.map;
     print_stderr(&format!("verifying the backups of {} shards", map.shards));
     let shards: Vec<ShardId> = (1..=map.shards).map(ShardId).collect();
-    let prepared = PreparedRestore::new(request, &shards, &map).await?;
+    let prepared = mode::prepare_guarded(request, &shards, &map).await?;
     if prepared.at_ms.is_none() {
         print_stderr("warning: these backups are not from one moment, so the check after the restore may make repairs");
     }
@@ -57,7 +57,14 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     if can_fence && !request.dry_run {
         restore.fence_all(true).await?;
     }
+    let changes_mode = mode::is_involved(request, &map);
+    if changes_mode {
+        mode::begin(client, request, &args.who).await?;
+    }
     let media = media::run(client, request, &restore.prepared.identities, restore.prepared.at_ms).await?;
+    if changes_mode {
+        mode::pause(client, request, &args.who).await?;
+    }
     if can_fence && !request.dry_run {
         restore.fence_all(false).await?;
     }
@@ -67,6 +74,7 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     } else if request.dry_run {
         (ExitCode::SUCCESS, json!({}))
     } else {
+        mode::finish(client, &args.who).await?;
         let oldest_ms = restore.prepared.shards.iter().map(|shard| shard.taken_ms).min();
         follow_up(client, oldest_ms.unwrap_or(0), args).await
     };

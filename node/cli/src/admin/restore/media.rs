@@ -63,12 +63,19 @@ pub(super) async fn run(
     if present.is_empty() {
         return Ok(report);
     }
+    let state = client.overview().await?.map.run_state;
+    let skips_shared = state.mode == placement::ClusterMode::Drill && !state.owns_stores;
     let nodes = NodeStores::discover(client).await?;
     report["skipped_nodes"] = json!(nodes.warn_of_skipped("is not restored"));
     for (collection, copies) in &present {
         let (stores, mut total) = (nodes.of(*collection, |_| true), TransferStats::default());
         for store in &stores {
             if !store.info.shared && request.on.is_some_and(|node| node != store.node.0) {
+                continue;
+            }
+            if store.info.shared && skips_shared {
+                let label = store.label(*collection);
+                print_stderr(&format!("a drill only reads the {label}, and copies none (see --own-stores)"));
                 continue;
             }
             let progress = Progress::new(store.label(*collection), "restored", request.dry_run);

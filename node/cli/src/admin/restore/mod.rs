@@ -11,13 +11,17 @@
 //! Neither command waits for the other replicas. The reconciler rebuilds them, as it does after any replica loss.
 
 mod all;
+mod guard;
 mod media;
+mod mode;
 mod prepare;
 mod source;
 mod unsafe_recover;
 
 pub(super) use all::all_shards;
 pub(super) use media::only_media;
+pub(crate) use mode::ModeCommand;
+pub(super) use mode::run as set_mode;
 pub(super) use unsafe_recover::recover;
 
 use super::args::{AdminArgs, RestoreArgs};
@@ -28,7 +32,6 @@ use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use placement::{NodeId, ShardId};
-use prepare::PreparedRestore;
 use proto::cluster::v1 as pb;
 use router::ports::admin_api::LostAuctions;
 use rushroom_admin::convert::ClusterOverview;
@@ -78,7 +81,7 @@ pub(super) async fn one_shard(
             shard.0, overview.map.shards
         )));
     }
-    let prepared = PreparedRestore::new(request, &[shard], &overview.map).await?;
+    let prepared = mode::prepare_guarded(request, &[shard], &overview.map).await?;
     let (backup, node) = (&prepared.shards[0], target_node(&overview, shard, request.on)?);
     let (auctions, index) = (backup.auctions, backup.index);
     let age = tables::ago(backup.taken_ms, rushroom_storage::wall_clock::wall_ms());
@@ -98,10 +101,22 @@ pub(super) async fn one_shard(
         return Ok(ExitCode::SUCCESS);
     }
     let head = request_header(shard, request.force.as_deref(), args);
+    if mode::is_involved(request, &overview.map) {
+        // A refused restore must leave the run state as it is.
+        let mut check = head.clone();
+        (check.fence_only, check.dry_run) = (true, true);
+        let reply = send(client, &overview, node, check, None).await?;
+        if !reply.refused.is_empty() {
+            return report(shard, node, &reply, Value::Null, args);
+        }
+        mode::begin(client, request, &args.who).await?;
+        mode::pause(client, request, &args.who).await?;
+    }
     let reply = send(client, &overview, node, head, Some(prepared.body(backup)?)).await?;
     if !reply.refused.is_empty() {
         return report(shard, node, &reply, Value::Null, args);
     }
+    mode::finish(client, &args.who).await?;
     let (code, follow_up) = follow_up(client, backup.taken_ms, args).await;
     report(shard, node, &reply, follow_up, args)?;
     Ok(code)
@@ -125,7 +140,8 @@ async fn follow_up(client: &NodeClient, restored_to_ms: u64, args: &AdminArgs) -
         ExitCode::from(EXIT_NEEDS_ATTENTION)
     };
     let payments = reconciled.unwrap_or_else(|error| failed("admin payments reconcile", error));
-    (code, json!({"check": check, "payments": payments}))
+    let run_state = client.overview().await.ok().map(|overview| mode::report(&overview.map));
+    (code, json!({"check": check, "payments": payments, "run_state": run_state}))
 }
 
 /// Picks the target node: `named` if given, else a live node with a replica, else any live node that accepts shards.

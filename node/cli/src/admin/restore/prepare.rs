@@ -42,6 +42,8 @@ pub(super) struct PreparedRestore {
     pub(super) shards: Vec<PreparedShard>,
     /// The moment of all shards. `None` if they were backed up one after another.
     pub(super) at_ms: Option<u64>,
+    /// The cluster whose continuous backup they come from.
+    pub(super) source: Option<rushroom_storage::backup::ClusterId>,
     pub(super) reapplied: Reapplied,
     pub(super) paused: u64,
     pub(super) identities: Identities,
@@ -57,6 +59,10 @@ impl PreparedRestore {
         let mut prepared = PreparedRestore {
             shards: Vec::new(),
             at_ms: moment_of(&store, &source).await?,
+            source: match &source {
+                Source::Continuous { store, .. } => Some(store.cluster),
+                Source::Manual(_) => None,
+            },
             reapplied: Reapplied::default(),
             paused: 0,
             identities,

@@ -102,3 +102,20 @@ fn a_node_that_returns_with_its_previous_disk_keeps_its_replicas() {
     assert!(cluster.map.rebalance.meta_learners.is_empty() && cluster.map.rebalance.moves.is_empty());
     assert_eq!(cluster.map.placement, placement);
 }
+
+/// A quiesced leader keeps its role after it has lost its followers, and may lack entries that they have.
+#[test]
+fn a_corrupt_replica_keeps_its_log_while_its_shard_has_no_quorum() {
+    let mut cluster = SimCluster::new(0);
+    cluster.poll();
+    let (map, mut observed, _) = cluster.polls.pop().unwrap();
+    let shard = ShardId(1);
+    let leader = observed.groups[&shard].leader;
+    let followers = (1..=3).map(NodeId).filter(|node| *node != leader);
+    for (follower, is_replaced) in followers.zip([true, false]) {
+        observed.open_replicas.get_mut(&follower).unwrap().remove(&shard);
+        let next = reconcile_once(&map, &observed, &cluster.limits).map;
+        let moves = next.is_some_and(|next| next.rebalance.moves.contains_key(&shard));
+        assert_eq!(moves, is_replaced);
+    }
+}

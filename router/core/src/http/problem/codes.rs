@@ -33,6 +33,7 @@ codes! {
     Timeout = GATEWAY_TIMEOUT, "timeout", "No response yet. Retry with the same idempotency key.", "아직 응답이 없습니다. 같은 요청을 다시 보내 주세요.", "The request timed out and may or may not have been applied.", Retry;
     Unavailable = SERVICE_UNAVAILABLE, "unavailable", "This is not available right now. Please try again.", "지금은 사용할 수 없습니다. 잠시 후 다시 시도해 주세요.", "No node could serve the request, and it was not applied.", Retry;
     DiskFull = SERVICE_UNAVAILABLE, "disk_full", "The server is out of disk space. Please try again later.", "저장 공간이 부족합니다. 잠시 후 다시 시도해 주세요.", "The responsible node's disk is full, and the request was not applied.", Retry;
+    AwaitingRestore = SERVICE_UNAVAILABLE, "awaiting_restore", "The site is down for maintenance. Please try again later.", "사이트 점검 중입니다. 잠시 후 다시 시도해 주세요.", "The cluster is empty, and waits for an operator to restore the site or to start afresh. The request was not applied.", Retry;
     Busy = SERVICE_UNAVAILABLE, "busy", "The site is very busy. Your request was not processed: send it again shortly.", "지금 접속이 몰리고 있습니다. 아직 처리되지 않았으니 잠시 후 다시 보내 주세요.", "The request was shed under load and had no effect. Retry after `retry_after_ms`.", Retry;
     NoSuchPath = NOT_FOUND, "no_such_path", "This path does not exist.", "요청한 주소가 없습니다.", "No operation has this path.", FixRequest;
     Method = METHOD_NOT_ALLOWED, "method", "This method is not allowed.", "허용되지 않는 방식입니다.", "The path exists but does not support this method.", FixRequest;

@@ -1,0 +1,215 @@
+//! The cluster's run state around a restore, and the commands that change it: `start-fresh`, `promote` and `resume`.
+
+use super::guard::SourceWatch;
+use super::prepare::PreparedRestore;
+use crate::admin::args::{AdminArgs, RestoreArgs};
+use crate::admin::client::{NodeClient, RequestError};
+use crate::{print_stderr, print_stdout};
+use anyhow::{Context as _, Result, ensure};
+use clap::{Args, Subcommand};
+use futures_util::future::join_all;
+use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, RUN_STATE_VERSION, ShardId};
+use proto::cluster::v1 as pb;
+use rushroom_admin::convert::encode_change;
+use rushroom_admin::rejection::{self, RejectionCode};
+use rushroom_storage::backup::{BackupStore, ClusterId};
+use rushroom_tasks::run_state::notices;
+use serde_json::{Value, json};
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// How long a change waits for a reachable node to learn of it.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum ModeCommand {
+    /// Open a new cluster as an empty site, although its backup location holds another. That backup is kept.
+    StartFresh,
+    /// Make a restore drill the live site. It then charges cards, sends webhooks and takes backups.
+    Promote(PromoteArgs),
+    /// Release the jobs and scheduled starts that `restore --pause` holds. Paused auctions stay paused.
+    Resume,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct PromoteArgs {
+    /// The source's backup location, if it has another URL here than where the drill was restored.
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
+    /// Do not check that the source has stopped. The reason is recorded in the audit log.
+    #[arg(long, value_name = "REASON")]
+    allow_running_source: Option<String>,
+}
+
+/// Commits a change, and waits until the reachable nodes act on it.
+async fn change(client: &NodeClient, change: ModeChange, who: &str, reason: Option<&str>) -> Result<()> {
+    let (change, who) = encode_change(&MapChange::Mode(change), who).context("only a node makes this change")?;
+    let request = pb::ChangeRequest {
+        change: Some(change),
+        who,
+        force: reason.map(str::to_owned),
+        ..pb::ChangeRequest::default()
+    };
+    let reply = client.change(request).await?;
+    if let Some(refused) = &reply.refused {
+        return Err(RequestError::Rejected(rejection::decode(refused)).into());
+    }
+    let (epoch, roster) = (reply.map.map_or(0, |map| map.epoch), client.overview().await?.roster);
+    let waits = roster.members.values().map(async |member| {
+        let learned = async {
+            let node = client.connect_to(&member.grpc).await?;
+            while node.status().await?.map_epoch < epoch {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            Ok::<(), RequestError>(())
+        };
+        if tokio::time::timeout(SPREAD_TIMEOUT, learned).await.is_err() {
+            print_stderr(&format!("warning: node {} has an outdated cluster map", member.id.0));
+        }
+    });
+    join_all(waits).await;
+    Ok(())
+}
+
+/// Builds the shards to restore. Unless the result is a drill, it also makes sure that the site runs nowhere else.
+pub(super) async fn prepare_guarded(
+    request: &RestoreArgs,
+    shards: &[ShardId],
+    target: &ClusterMap,
+) -> Result<PreparedRestore> {
+    const ADVICE: &str = "Stop all of its nodes, or rehearse with --all --drill";
+    check_request(request, target)?;
+    let prepare = PreparedRestore::new(request, shards, target);
+    let is_drill = request.drill || target.run_state.mode == ClusterMode::Drill;
+    if is_drill || request.dry_run || request.allow_running_source.is_some() {
+        return prepare.await;
+    }
+    let own = ClusterId(target.cluster_id);
+    let watch = SourceWatch::start(BackupStore::open(&request.from)?, own).await?;
+    let prepared = match own {
+        // A cluster without a backup cannot be its own source, so it need not know the source to refuse.
+        ClusterId(0) => tokio::try_join!(prepare, watch.until_quiet(ADVICE))?.0,
+        _ => prepare.await?,
+    };
+    // Rewinding a cluster to its own backup makes no copy.
+    if prepared.source != Some(own) {
+        watch.until_quiet(ADVICE).await?;
+    }
+    Ok(prepared)
+}
+
+fn check_request(request: &RestoreArgs, target: &ClusterMap) -> Result<()> {
+    let version = target.cluster_version();
+    ensure!(
+        !request.drill || version >= RUN_STATE_VERSION,
+        RejectionCode::NeedsVersion.because(format!(
+            "a drill needs cluster version {RUN_STATE_VERSION}, but this cluster is at {version}; start a new one"
+        ))
+    );
+    // One wrong --node would otherwise replace production.
+    ensure!(
+        !(request.drill && request.force.is_some() && target.run_state.mode == ClusterMode::Live),
+        RejectionCode::WrongMode.because("this cluster is live, and a drill never replaces a live site; start a new one")
+    );
+    if request.pause && version < RUN_STATE_VERSION {
+        print_stderr(&format!(
+            "warning: below cluster version {RUN_STATE_VERSION}, --pause holds neither jobs nor scheduled starts"
+        ));
+    }
+    Ok(())
+}
+
+/// Whether this restore changes the run state, or has something to record in the audit log.
+pub(super) fn is_involved(request: &RestoreArgs, target: &ClusterMap) -> bool {
+    let has_options = request.drill || request.pause || request.allow_running_source.is_some();
+    let has_state = target.cluster_version() >= RUN_STATE_VERSION;
+    has_state && !request.dry_run && (has_options || target.run_state.mode != ClusterMode::Live)
+}
+
+/// The first step that changes the cluster. It precedes the copying of media.
+pub(super) async fn begin(client: &NodeClient, request: &RestoreArgs, who: &str) -> Result<()> {
+    let source_url = request.from.clone();
+    let first = match request.drill {
+        true => ModeChange::BeginDrill {
+            source_url,
+            owns_stores: request.own_stores,
+        },
+        false => ModeChange::BeginRestore(source_url),
+    };
+    change(client, first, who, request.allow_running_source.as_deref()).await
+}
+
+/// The last step before a shard is taken offline.
+pub(super) async fn pause(client: &NodeClient, request: &RestoreArgs, who: &str) -> Result<()> {
+    match request.pause {
+        true => change(client, ModeChange::Pause, who, None).await,
+        false => Ok(()),
+    }
+}
+
+/// Opens a cluster that waited for its restore, unless a shard is still offline.
+pub(super) async fn finish(client: &NodeClient, who: &str) -> Result<()> {
+    let map = client.overview().await?.map;
+    if map.run_state.mode == ClusterMode::Restoring && map.rebalance.fenced.is_empty() {
+        let finished = change(client, ModeChange::FinishRestore, who, None).await;
+        finished.context("the shards are restored, but the cluster is closed until `admin cluster promote`")?;
+    }
+    Ok(())
+}
+
+/// Prints what the state means on stderr, and returns it for the JSON output.
+pub(super) fn report(map: &ClusterMap) -> Value {
+    let state = &map.run_state;
+    for notice in notices(state, &state.source_url) {
+        print_stderr(&format!("note: {notice}"));
+    }
+    json!({"mode": state.mode.as_str(), "paused": state.is_paused})
+}
+
+pub(crate) async fn run(client: &NodeClient, command: &ModeCommand, args: &AdminArgs) -> Result<ExitCode> {
+    let before = client.overview().await?.map;
+    let (wanted, reason) = match command {
+        ModeCommand::StartFresh => (ModeChange::StartFresh, None),
+        ModeCommand::Resume => (ModeChange::Resume, None),
+        ModeCommand::Promote(request) => {
+            check_promotion(request, &before).await?;
+            (ModeChange::Promote, request.allow_running_source.as_deref())
+        }
+    };
+    change(client, wanted.clone(), &args.who, reason).await?;
+    if before.run_state.mode == ClusterMode::Drill && wanted == ModeChange::Promote && !before.run_state.owns_stores {
+        print_stderr("next: if items.store or media.record_to is set, copy what it lacks with `admin restore --media`");
+    }
+    let after = client.overview().await?.map;
+    if wanted != ModeChange::StartFresh && after.run_state == placement::RunState::default() {
+        print_stderr("next: to see the charges made after the restored moment, run `admin payments reconcile`");
+    }
+    let state = report(&after);
+    print_stdout(&match args.json {
+        true => format!("{:#}\n", json!({"run_state": state})),
+        false => format!("{wanted}\n"),
+    })
+}
+
+async fn check_promotion(request: &PromoteArgs, map: &ClusterMap) -> Result<()> {
+    let state = &map.run_state;
+    ensure!(
+        !matches!(state.mode, ClusterMode::Live | ClusterMode::Checking),
+        RejectionCode::WrongMode.because(format!("this cluster is {}, and not a drill", state.mode.as_str()))
+    );
+    if request.allow_running_source.is_some() {
+        return Ok(());
+    }
+    let url = request.from.as_ref().unwrap_or(&state.source_url);
+    let store = BackupStore::open(url)?;
+    // Nobody writes to a mistyped location, or to a directory that is not mounted here.
+    ensure!(
+        store.holds_a_site().await?,
+        RejectionCode::BackupMissing.because(format!(
+            "{url} holds no backup, so it cannot show that the source has stopped; name the location with --from"
+        ))
+    );
+    let watch = SourceWatch::start(store, ClusterId(map.cluster_id)).await?;
+    watch.until_quiet("Stop all of its nodes first").await
+}
