@@ -6,6 +6,7 @@
 //!   service                dispatches forwarded operations, and starts the job runner
 //!   check                  audits and repairs the invariants that span partitions
 //!   lifecycle, accounts    pass what happens to auctions and accounts on to the features
+//!   statements             sum a period of the ledgers
 //!   reconcile              compares the orders with the card processor
 //!   processor              card setups, seller onboarding and events of a card processor
 //!   commerce-orders        orders, on top of `order-model`
@@ -20,6 +21,7 @@ mod lifecycle;
 pub mod processor;
 pub mod reconcile;
 mod service;
+pub mod statements;
 
 pub use commerce_core::{
     bidders, context,

@@ -1,6 +1,6 @@
 //! One node's commerce service: all features, put together.
 
-use crate::{accounts, check, lifecycle, processor, reconcile};
+use crate::{accounts, check, lifecycle, processor, reconcile, statements};
 use bytes::Bytes;
 use commerce_core::{
     bidders,
@@ -38,6 +38,7 @@ fn registry() -> Registry {
     orders::register(&mut registry);
     processor::register(&mut registry);
     reconcile::register(&mut registry);
+    statements::register(&mut registry);
     accounts::register(&mut registry);
     webhooks::register(&mut registry);
     check::register(&mut registry);
@@ -85,7 +86,10 @@ impl Commerce {
     /// Runs jobs until the future is dropped.
     pub fn run_jobs(&self, admission: admission::Controller) -> BoxFuture<'static, ()> {
         let (runner, cx) = (self.runner.clone(), self.cx.clone());
-        Box::pin(async { _ = tokio::join!(runner.run(admission), shows::poll_until_upgrade(cx.clone()), orders::migration::ledgers::start_after_upgrade(cx)) })
+        Box::pin(async {
+            let migration = orders::migration::ledgers::start_after_upgrade(cx.clone());
+            tokio::join!(runner.run(admission), shows::poll_until_upgrade(cx), migration);
+        })
     }
 
     /// The number of jobs that keep failing on this node, by queue.

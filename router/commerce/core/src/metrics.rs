@@ -13,6 +13,8 @@ metric_table::declare! {
         "Webhook attempts by outcome: delivered, failed (will be retried), dropped";
     FAILING_PAYMENT_JOBS: Gauge = "rushroom_commerce_failing_payment_jobs",
         "Jobs on this node whose last six or more runs failed, by queue: charges, transfers (payouts, refunds, reversals), processor (saved cards, payout accounts)";
+    UNBALANCED: Counter = "rushroom_commerce_unbalanced_commits_total",
+        "Changes of an order that were refused because they would not conserve money";
     CHARGEBACKS: Counter = "rushroom_commerce_chargebacks_total",
         "Chargebacks by the state that they entered: open, won, lost";
     PROCESSOR_WEBHOOKS: Counter = "rushroom_commerce_processor_webhooks_total",
@@ -24,6 +26,7 @@ const PAYMENT_QUEUES: [&str; 3] = ["charges", "transfers", "processor"];
 
 /// Exports series at zero, so that an alert on a counter's increase catches the first increment.
 pub fn initialize() {
+    counter!(UNBALANCED).increment(0);
     for state in ["open", "won", "lost"] {
         counter!(CHARGEBACKS, "state" => state).increment(0);
     }
@@ -37,6 +40,10 @@ pub fn initialize() {
 
 pub(crate) fn job(job_type: &'static str, outcome: &'static str) {
     counter!(JOBS, "type" => job_type, "outcome" => outcome).increment(1);
+}
+
+pub(crate) fn unbalanced_commit() {
+    counter!(UNBALANCED).increment(1);
 }
 
 /// Counts an attempt to deliver a webhook.

@@ -43,7 +43,11 @@ pub fn add_line(order: &Order, line: Line, actor: &Actor, format: OrderFormat, n
         return Err(Error::Limit(format!("an order has at most {MAX_LINES} lots")));
     }
     // Another node may have frozen the terms after the upgrade, before this one has heard of it.
-    let format = if line.terms.needs_version_7() { OrderFormat::V2 } else { format };
+    let format = if line.terms.needs_version_7() {
+        OrderFormat::V2
+    } else {
+        format
+    };
     let draft = Draft::new(order.clone(), actor, PaymentMode::Direct, now_ms);
     transition::run(order, draft, format, |draft| {
         draft.order.lines.push(line);
@@ -193,7 +197,12 @@ fn dispatch_internal(draft: &mut Draft<'_>, line: LineIndex, action: &Action) ->
         Action::AfterRestore(action) => restores::apply(draft, line, action)?,
         Action::ErasePersonalData { is_deferrable } => privacy::erase(draft, *is_deferrable),
         Action::Upgrade => {}
-        other => return Err(Error::Forbidden(format!("{:?} is not an action of a job", other.name()))),
+        other => {
+            return Err(Error::Forbidden(format!(
+                "{:?} is not an action of a job",
+                other.name()
+            )));
+        }
     }
     Ok(())
 }

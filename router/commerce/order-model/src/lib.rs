@@ -23,7 +23,9 @@ mod state;
 mod tests;
 mod transition;
 
-pub use action::{Action, ActionName, Actor, Authorization, Effect, Event, EventKind, PaymentMode, RestoreAction, Role};
+pub use action::{
+    Action, ActionName, Actor, Authorization, Effect, Event, EventKind, PaymentMode, RestoreAction, Role,
+};
 pub use apply::{Request, add_line, apply, available_actions, import};
 pub use commerce_types::address::Address;
 pub use money::{Flow, ledger};

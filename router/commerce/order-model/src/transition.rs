@@ -105,7 +105,12 @@ fn effects(before: &Order, order: &Order, events: &[Event]) -> Vec<Effect> {
         order.payments_where(|payment| !order.is_v1() && payment.hold().is_some() && payment.facts.fee.is_none())
     };
     let known = unread(before);
-    effects.extend(unread(order).into_iter().filter(|at| !known.contains(at)).map(Effect::Refresh));
+    effects.extend(
+        unread(order)
+            .into_iter()
+            .filter(|at| !known.contains(at))
+            .map(Effect::Refresh),
+    );
     if order.personal_data_ms != before.personal_data_ms {
         effects.push(Effect::MoveRetention {
             from_ms: before.personal_data_ms,

@@ -26,7 +26,9 @@ use commerce_types::{
     error::{Error, Result},
 };
 use order_model as model;
-use order_model::{Action, ActionName, Actor, LineIndex, LineState, Order, PaymentIndex, PaymentMode, PaymentStatus, Request, Role};
+use order_model::{
+    Action, ActionName, Actor, LineIndex, LineState, Order, PaymentIndex, PaymentMode, PaymentStatus, Request, Role,
+};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -256,7 +258,8 @@ pub async fn act(
         Err(Error::PaymentPageOpen) => {
             let mut view = read(cx, target, caller).await?;
             let pending = view.order.lines[view.line].payment();
-            let is_closable = |at: &PaymentIndex| view.actor.role == Role::Operator || view.order.payments[*at].is_on_page();
+            let is_closable =
+                |at: &PaymentIndex| view.actor.role == Role::Operator || view.order.payments[*at].is_on_page();
             if let Some(payment) = pending.filter(is_closable) {
                 provider::close_page(cx, &mut view.order, payment).await?;
             }

@@ -136,7 +136,13 @@ impl Close {
             closing_hash: self.closing_hash.clone(),
             title: self.title.clone(),
             created_ms: self.closed_ms,
-            ..Line::new(self.lot.auction.clone(), offer, win.buyer.clone(), win.price.into(), terms)
+            ..Line::new(
+                self.lot.auction.clone(),
+                offer,
+                win.buyer.clone(),
+                win.price.into(),
+                terms,
+            )
         }
     }
 

@@ -274,7 +274,10 @@ async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
     // A restore of the seller's shard may have lost the order, and given its id to another buyer's.
     let is_own = match cx.call(&load).await {
         Err(Error::NotFound(_)) => false,
-        found => found?.lines.get(line.0).is_some_and(|line| line.buyer == entry.partition),
+        found => found?
+            .lines
+            .get(line.0)
+            .is_some_and(|line| line.buyer == entry.partition),
     };
     if is_own {
         aftersale::privacy::erase_buyer(cx, &load.seller, order).await?;

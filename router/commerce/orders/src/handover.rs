@@ -25,7 +25,9 @@ use commerce_types::{
     ids::is_registered,
 };
 use order_model as model;
-use order_model::{Action, Actor, Address, CancelReason, Deadline, EarlierCharge, Line, LineIndex, Order, RestoreAction};
+use order_model::{
+    Action, Actor, Address, CancelReason, Deadline, EarlierCharge, Line, LineIndex, Order, RestoreAction,
+};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {

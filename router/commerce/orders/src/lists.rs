@@ -15,7 +15,7 @@ use commerce_core::{
 };
 use commerce_types::error::Result;
 use futures_util::future::try_join_all;
-use order_model::{LineIndex, Event, Order, ledger::Balances};
+use order_model::{Event, LineIndex, Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},

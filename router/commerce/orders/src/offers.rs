@@ -155,7 +155,13 @@ impl Operation for MakeOffer {
             closing_hash: previous.closing_hash,
             title: previous.title,
             created_ms: previous.created_ms,
-            ..Line::new(previous.auction, number, buyer.clone(), price.price.into(), previous.terms)
+            ..Line::new(
+                previous.auction,
+                number,
+                buyer.clone(),
+                price.price.into(),
+                previous.terms,
+            )
         };
         let id = tx.next_sequence().await?;
         let order = Order::new(id, view.order.seller.clone(), view.order.currency, None);

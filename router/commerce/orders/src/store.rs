@@ -67,8 +67,8 @@ pub(super) fn request(tx: &Transaction<'_>, actor: Actor, line: LineIndex, actio
 pub(super) async fn advance_money(tx: &mut Transaction<'_>, mut order: Order) -> Result<Order> {
     if order.next_payout_ms().is_some_and(|due_ms| due_ms <= tx.now_ms())
         && let Some(destination) = balances::payout_destination(tx).await?
+        && let Some(debt) = balances::deductible_debt(tx, &order).await?
     {
-        let debt = balances::debt(tx, order.currency).await?;
         let request = system_request(tx, LineIndex(0), Action::ReleasePayouts { destination, debt });
         order = write(tx, model::apply(&order, &request)?).await?;
     }

@@ -130,7 +130,10 @@ pub(super) async fn outcomes_of_order<'a>(reader: &Reader<'a>, order: &Order) ->
     let mut events = lists::history(reader.cx, order).await?;
     // The history is read later, so it can name lines that were added meanwhile.
     events.retain(|event| event.lines.iter().all(|line| line.0 < order.lines.len()));
-    let mut all: Vec<RecordOutcome> = events.iter().flat_map(|event| outcomes::outcomes(order, event)).collect();
+    let mut all: Vec<RecordOutcome> = events
+        .iter()
+        .flat_map(|event| outcomes::outcomes(order, event))
+        .collect();
     all.extend(outcomes::credits(reader.cx, order, &events).await?);
     let (mut jobs, mut suspects) = (Vec::new(), Vec::new());
     for outcome in all {

@@ -12,7 +12,10 @@ use commerce_core::{
     context::Context,
     records::{Page, RecordKind, Stored, contention},
 };
-use commerce_orders::aftersale::ratings::{OrderRating, Reputation};
+use commerce_orders::{
+    aftersale::ratings::{OrderRating, Reputation},
+    balances::SellerBook,
+};
 use commerce_types::error::{Error, Result};
 use marketplace::record::ScanKey;
 use order_model::{
@@ -164,6 +167,11 @@ impl Tally {
         }
         if !self.orders.is_done || !self.ratings.is_done {
             return Ok(None);
+        }
+        // Adjustments and their payouts belong to no order.
+        let books = cx.records.list::<SellerBook>(&self.seller, Page::first(MAX_CURRENCIES));
+        for book in books.await? {
+            self.ledger.add(&book.name, &book.value.totals.position());
         }
         StoredTotals::read(cx, &self.seller).await.map(Some)
     }

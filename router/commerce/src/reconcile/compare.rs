@@ -136,6 +136,7 @@ pub(super) fn compare_charge(charge: &ChargeRecord, order: Option<&Order>, now_m
         Some((order, payment)) => {
             findings.compare_recorded(order, payment);
             findings.list_unfinished(order, now_ms);
+            findings.list_unconfirmed(order, payment, now_ms);
         }
         None => findings.explain_unrecorded(order),
     }
@@ -173,7 +174,11 @@ impl ChargeFindings<'_> {
     fn explain_unrecorded(&mut self, order: Option<&Order>) {
         let (charge, kind) = (self.charge, FindingKind::UnrecordedCharge);
         let amount = self.money(charge.amount);
-        if order.is_some_and(|order| order.pending_authorizations().contains(&PaymentIndex(charge.payment.payment))) {
+        if order.is_some_and(|order| {
+            order
+                .pending_authorizations()
+                .contains(&PaymentIndex(charge.payment.payment))
+        }) {
             return self.add(
                 kind,
                 true,
@@ -208,11 +213,14 @@ impl ChargeFindings<'_> {
         }
         // Below cluster version 7, an order adopts no refund or transfer, and stores no amount of a dispute.
         let advice = match order.is_v1() {
-            true => "Its own transfers wait until the cluster is upgraded to version 7. Do not repeat the step.",
+            true => "It records this once the cluster is upgraded to version 7. Do not repeat the step.",
             false => NOT_YET_RECORDED,
         };
         let sum = |part: fn(&Flow) -> order_model::Money| flows.iter().map(|flow| part(flow).get()).sum::<Money>();
-        let (refunded, actual) = (sum(|flow| flow.refunded) + payment.refunded_outside().get(), &charge.activity);
+        let (refunded, actual) = (
+            sum(|flow| flow.refunded) + payment.refunded_outside().get(),
+            &charge.activity,
+        );
         if !(refunded..=refunded + sum(|flow| flow.refunding)).contains(&actual.refunded()) {
             self.add_mismatch(FindingKind::Refund, "refunded", actual.refunded(), refunded, advice);
         }
@@ -227,7 +235,7 @@ impl ChargeFindings<'_> {
             let withdrawn = self.money(actual.withdrawn());
             let text = format!(
                 "the processor has {now} and has withdrawn {withdrawn}, but the order records {recorded} with other \
-                 details. {NOT_YET_RECORDED}"
+                 details. {advice}"
             );
             self.add(FindingKind::Chargeback, false, &text);
         }
@@ -245,6 +253,21 @@ impl ChargeFindings<'_> {
         let (actual, recorded) = (self.money(actual), self.money(recorded));
         let text = format!("the processor has {verb} {actual}, but the order records {recorded}. {advice}");
         self.add(kind, false, &text);
+    }
+
+    fn list_unconfirmed(&mut self, order: &Order, payment: PaymentIndex, now_ms: u64) {
+        let lines = order.lines_where(|line| line.payment() == Some(payment));
+        for at in lines
+            .into_iter()
+            .filter(|at| order.is_confirmation_overdue(*at, now_ms))
+        {
+            let text = format!(
+                "the seller settled lot {} without shipping it, and the buyer has not confirmed it. Ask them, and take \
+                 `confirm_delivery` or `refund`.",
+                order.lines[at].auction
+            );
+            self.add(FindingKind::Stuck, false, &text);
+        }
     }
 
     /// Lists each unfinished transfer as in flight, or as a difference if it needs an operator.
@@ -268,9 +291,11 @@ impl ChargeFindings<'_> {
                     "was refused ({reason}). Take `retry_transfers` once the cause is gone, or pay the buyer in \
                      another way and take `confirm_refund`."
                 ),
-                (TransferKind::Refund, _) if is_unfunded => "waits for money that the seller has withdrawn. It is made \
+                (TransferKind::Refund, _) if is_unfunded => {
+                    "waits for money that the seller has withdrawn. It is made \
                     once their later payouts have repaid it. To pay it from your own money now, take `advance_refund`."
-                    .into(),
+                        .into()
+                }
                 (_, TransferStatus::Refused) => format!(
                     "was refused ({reason}). Take `retry_transfers` once the cause is gone, reset the seller's payout \
                      account, or pay them in another way and take `confirm_payout`."
@@ -320,7 +345,12 @@ fn differences<'a>(a: &'a CurrencyTotals, b: &'a CurrencyTotals) -> impl Iterato
 }
 
 /// Compares one of a seller's accounts with what their orders add up to.
-pub(super) fn compare_account(seller: &Id, account: Account, ledger: &CurrencyTotals, orders: &CurrencyTotals) -> Vec<Finding> {
+pub(super) fn compare_account(
+    seller: &Id,
+    account: Account,
+    ledger: &CurrencyTotals,
+    orders: &CurrencyTotals,
+) -> Vec<Finding> {
     let name = serde_json::to_string(&account).unwrap_or_default();
     let describe = |[balance, held]: [String; 2]| {
         let text = format!(
@@ -333,7 +363,12 @@ pub(super) fn compare_account(seller: &Id, account: Account, ledger: &CurrencyTo
 }
 
 /// Compares the payouts of a seller's credit. While one is requested, the processor may be ahead.
-pub(super) fn compare_credit(seller: &Id, actual: &CurrencyTotals, recorded: &CurrencyTotals, is_paying: bool) -> Vec<Finding> {
+pub(super) fn compare_credit(
+    seller: &Id,
+    actual: &CurrencyTotals,
+    recorded: &CurrencyTotals,
+    is_paying: bool,
+) -> Vec<Finding> {
     let describe = |[actual, recorded]: [String; 2]| {
         let text = format!(
             "the processor has paid out a credit of {actual}, but the ledger records {recorded}. The ledger adopts \

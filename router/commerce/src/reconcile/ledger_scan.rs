@@ -143,7 +143,9 @@ impl Operation for ScanOrders {
             for book in tx.list::<SellerBook>(Page::first(MAX_CURRENCIES)).await? {
                 add(&mut page.progress.sums, &book.name, &book.value.totals.position());
                 ledger.is_paying_credit |= book.value.payout.is_some();
-                ledger.credit_paid.insert(book.name, book.value.totals.credit_paid.into());
+                ledger
+                    .credit_paid
+                    .insert(book.name, book.value.totals.credit_paid.into());
             }
             page.ledger = Some(ledger);
         }

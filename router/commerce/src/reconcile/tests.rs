@@ -108,7 +108,11 @@ fn an_unfinished_call_explains_only_its_own_amount() {
             .transfers
             .extend(transfers.iter().map(|&(kind, amount, is_done)| Transfer {
                 commission: if kind == Refund { 0 } else { amount / 10 }.into(),
-                status: if is_done { TransferStatus::Done } else { TransferStatus::Pending },
+                status: if is_done {
+                    TransferStatus::Done
+                } else {
+                    TransferStatus::Pending
+                },
                 ..Transfer::new(kind, LineIndex(0), "pi_1", amount.into())
             }));
         let found = kinds(&charge(refunded, paid_out), Some(&order));
@@ -128,9 +132,19 @@ fn a_charge_that_no_order_records_is_a_difference_until_it_is_refunded() {
         (None, 9_999, 0, "unrecorded_charge"),
         (None, 10_000, 9_000, "unrecorded_charge"),
         (None, 10_000, 0, ""),
-        (with_payment(Payment::pending(PaymentMethod::Provider, 1.into()).state), 0, 0, "unrecorded_charge?"),
+        (
+            with_payment(Payment::pending(PaymentMethod::Provider, 1.into()).state),
+            0,
+            0,
+            "unrecorded_charge?",
+        ),
         (with_payment(PaymentState::Failed), 0, 0, "unrecorded_charge"),
-        (with_payment(PaymentState::Received("pi_2".into())), 0, 0, "unrecorded_charge"),
+        (
+            with_payment(PaymentState::Received("pi_2".into())),
+            0,
+            0,
+            "unrecorded_charge",
+        ),
     ] {
         let found = kinds(&charge(refunded, paid_out), order.as_ref());
         assert_eq!(found, expected, "{order:?} {refunded} {paid_out}");
@@ -201,7 +215,12 @@ fn a_received_payment_needs_a_charge_of_its_own_order() {
 fn escrow_is_compared_in_every_currency_of_either_side() {
     let totals = |amounts: &[(&str, i128)]| amounts.iter().map(|(code, sum)| (code.to_string(), *sum)).collect();
     let ledger = totals(&[("EUR", 0), ("JPY", 3), ("KRW", 5)]);
-    let findings = compare_account(&fixed_id("sue"), Account::Escrow, &ledger, &totals(&[("KRW", 5), ("USD", 7)]));
+    let findings = compare_account(
+        &fixed_id("sue"),
+        Account::Escrow,
+        &ledger,
+        &totals(&[("KRW", 5), ("USD", 7)]),
+    );
     let [yen, dollars] = &findings[..] else {
         panic!("{findings:?}")
     };

@@ -106,7 +106,10 @@ impl ChargeActivity {
     /// The sum of the refunds that have not failed.
     #[must_use]
     pub fn refunded(&self) -> Money {
-        let valid = self.refunds.iter().filter(|refund| refund.status != RefundStatus::Failed);
+        let valid = self
+            .refunds
+            .iter()
+            .filter(|refund| refund.status != RefundStatus::Failed);
         sum(valid.map(|refund| refund.amount))
     }
 

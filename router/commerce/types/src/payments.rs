@@ -39,8 +39,8 @@ pub struct TransferRequest<'a> {
     pub amount: Money,
     /// The currency.
     pub currency: Currency,
-    /// The part of a payout that the operator keeps, as fees or to repay a debt, or of a reversal that the operator returns. The seller's account
-    /// gains or loses `amount - commission`, which may be 0.
+    /// The part of a payout that the operator keeps, as fees or to repay a debt, or of a reversal that the operator
+    /// returns. The seller's account gains or loses `amount - commission`, which may be 0.
     pub commission: Money,
     /// The seller's payout account, if the provider is a card processor and the transfer is a payout.
     pub destination: &'a str,

@@ -173,11 +173,19 @@ impl Context {
                 Err(_) => tx.validate().await?,
             };
             if is_current {
-                return result;
+                return result.inspect_err(|error| report_unbalanced(O::NAME, error));
             }
             back_off(&*self.ports.cluster, attempt).await;
         }
         Err(contention())
+    }
+}
+
+/// The order model refuses such a change only because of a bug, so an operator must learn of it.
+fn report_unbalanced(operation: &str, error: &Error) {
+    if matches!(error, Error::Unbalanced(_)) {
+        crate::metrics::unbalanced_commit();
+        tracing::error!(operation, %error, "refused a change that would not conserve money; report this as a bug");
     }
 }
 

@@ -57,9 +57,10 @@ fn check_flow(flow: &Flow) -> Checked {
     ensure(flow.returned() + flow.refunding == flow.granted, || {
         format!("its refunds do not add up to the {} granted", flow.granted)
     })?;
-    ensure(flow.paying.is_zero() || flow.paying + flow.credited() <= flow.amount, || {
-        "its payouts exceed its payment".into()
-    })?;
+    ensure(
+        flow.paying.is_zero() || flow.paying + flow.credited() <= flow.amount,
+        || "its payouts exceed its payment".into(),
+    )?;
     ensure(flow.reversed + flow.reversing <= flow.paid + flow.paying, || {
         "its reversals exceed its payouts".into()
     })?;

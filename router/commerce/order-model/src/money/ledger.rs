@@ -167,7 +167,10 @@ fn post_hold(balances: &mut Balances, order: &Order, at: PaymentIndex) {
     let fees = payment.facts.fee.unwrap_or_default() + payment.dispute_fees();
     own.post(Account::ProviderFees, Account::ProviderBalance, fees);
     // The terms of earlier lots did not pass this fee on.
-    if flows.iter().any(|flow| order.lines[flow.line].terms.deadlines.is_some()) {
+    if flows
+        .iter()
+        .any(|flow| order.lines[flow.line].terms.deadlines.is_some())
+    {
         own.post(Account::Fees, Account::Debt, payment.dispute_fees());
     }
     *balances = own.plus(balances);

@@ -26,7 +26,10 @@ impl Order {
     /// Whether recording `activity` for a payment would change nothing.
     #[must_use]
     pub fn has_recorded(&self, payment: PaymentIndex, activity: &ChargeActivity) -> bool {
-        let (actor, revision) = (Actor::system(), self.payments.get(payment.0).map(|own| own.facts.revision));
+        let (actor, revision) = (
+            Actor::system(),
+            self.payments.get(payment.0).map(|own| own.facts.revision),
+        );
         let mut draft = Draft::new(self.clone(), &actor, PaymentMode::Provider, 0);
         revision.is_some_and(|revision| record(&mut draft, payment, revision, activity).is_ok()) && draft.order == *self
     }

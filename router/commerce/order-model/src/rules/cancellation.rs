@@ -56,14 +56,12 @@ fn pass_on_base_fee(order: &mut Order, from: LineIndex) {
     let paid = order.parcel_lines(from, |other| other.state() == LineState::Paid && !other.is_paid_out());
     let successor = paid.into_iter().find(|other| *other != from);
     // A lot that was partly refunded may no longer have the fee.
-    let has_fee = order.lines[from].has_base_fee && order.lines[from].refunded().is_zero() && !order.lines[from].is_paid_out();
+    let has_fee =
+        order.lines[from].has_base_fee && order.lines[from].refunded().is_zero() && !order.lines[from].is_paid_out();
     let Some(to) = successor.filter(|_| has_fee) else {
         return;
     };
-    let mut missing = order.lines[to]
-        .terms
-        .base_fee
-        .excess_over(order.lines[to].shipping_fee);
+    let mut missing = order.lines[to].terms.base_fee.excess_over(order.lines[to].shipping_fee);
     missing = missing.min(order.lines[from].shipping_fee);
     order.lines[from].shipping_fee -= missing;
     order.lines[to].shipping_fee += missing;
@@ -138,4 +136,3 @@ pub(crate) fn refund(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     }
     Ok(())
 }
-

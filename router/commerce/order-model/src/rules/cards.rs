@@ -49,7 +49,8 @@ pub(crate) fn check_out_win(
     // A line without a deadline was recreated after a restore, and may have been paid already. One that is on hold can
     // share the parcel, because no payment includes it.
     let is_on_hold = |at: LineIndex| order.lines[at].earlier_charge == Some(EarlierCharge::Unsettled);
-    let companions = companions.filter(|at| *at == line || order.lines[*at].deadline.expires_ms().is_some() || is_on_hold(*at));
+    let companions =
+        companions.filter(|at| *at == line || order.lines[*at].deadline.expires_ms().is_some() || is_on_hold(*at));
     let companions = companions.filter(|at| order.address_of(*at).is_none_or(|given| *given == address));
     let lots: Vec<AuctionId> = companions.map(|at| order.lines[at].auction.clone()).collect();
     checkout::check_out(draft, line, &address, &lots, None, "")?;

@@ -109,7 +109,9 @@ impl Order {
         for lot in lots {
             let mut lines = self.lines.iter();
             let at = lines.position(|other| other.auction == *lot && other.state().is_unshipped());
-            let at = at.map(LineIndex).ok_or_else(|| Error::invalid("lots", "must be unshipped lots of this order"))?;
+            let at = at
+                .map(LineIndex)
+                .ok_or_else(|| Error::invalid("lots", "must be unshipped lots of this order"))?;
             if !selected.contains(&at) {
                 selected.push(at);
             }

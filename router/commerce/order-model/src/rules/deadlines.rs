@@ -7,7 +7,7 @@ use super::{
 use crate::{
     action::{EventKind, Role},
     draft::{Draft, wrong_state},
-    state::{CancelReason, Deadline, LineIndex, LineState, Order},
+    state::{CancelReason, Deadline, LineIndex, LineState, Order, PayoutState},
 };
 use commerce_types::error::{Error, Result};
 use marketplace::order::PAYMENT_PERIOD_MS;
@@ -22,6 +22,17 @@ impl Order {
 
     pub(crate) fn is_shipping_overdue(&self, line: LineIndex, now_ms: u64) -> bool {
         self.ship_by_ms(line).is_some_and(|due_ms| due_ms <= now_ms)
+    }
+
+    /// Whether the buyer has neither confirmed nor disputed a lot that was settled unshipped, for as long as a shipped
+    /// one takes to complete. Nothing shows who has the lot, so an operator must decide.
+    #[must_use]
+    pub fn is_confirmation_overdue(&self, line: LineIndex, now_ms: u64) -> bool {
+        let own = &self.lines[line];
+        let period = own.delivered_ms.zip(own.terms.deadlines);
+        own.payout == PayoutState::AwaitsConfirmation
+            && own.state() == LineState::Delivered
+            && period.is_some_and(|(delivered_ms, limits)| delivered_ms + limits.complete_ms <= now_ms)
     }
 
     /// When a line leaves its state by itself: an unpaid one is cancelled, an unshipped one is refunded, and a shipped

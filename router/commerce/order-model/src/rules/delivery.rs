@@ -38,7 +38,9 @@ pub(crate) fn ship(
     if !tracking_number.is_empty() {
         order.personal_data_ms.get_or_insert(draft.now_ms);
     }
-    lines.iter().for_each(|at| order.lines[*at].progress.stage = Stage::Shipped);
+    lines
+        .iter()
+        .for_each(|at| order.lines[*at].progress.stage = Stage::Shipped);
     draft.record(event, &lines);
     reset_parcels_without_base_fee(draft);
     Ok(())

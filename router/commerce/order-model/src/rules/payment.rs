@@ -204,7 +204,8 @@ pub(crate) fn mark_paid(draft: &mut Draft<'_>, line: LineIndex, reference: &str,
         .filter(|payment| payment.status() == PaymentStatus::Received);
     if let Some(payment) = received {
         // A migrated line has no expiry, and its payment has neither a reference nor who confirmed it.
-        let is_unknown = reference.is_empty() || (payment.reference().is_empty() && own.deadline.expires_ms().is_none());
+        let is_unknown =
+            reference.is_empty() || (payment.reference().is_empty() && own.deadline.expires_ms().is_none());
         let is_same_reference = if is_unknown {
             !own.state().is_ended()
         } else {

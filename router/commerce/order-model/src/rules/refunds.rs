@@ -53,7 +53,10 @@ fn check_refundable(draft: &Draft<'_>, line: LineIndex, amount: Money) -> Result
 }
 
 pub(crate) fn check_no_chargeback(order: &Order, line: LineIndex) -> Result<()> {
-    if order.payments_for(line).any(|payment| payment.has_blocking_chargeback()) {
+    if order
+        .payments_for(line)
+        .any(|payment| payment.has_blocking_chargeback())
+    {
         return Err(Error::WrongState(
             "the buyer's bank must decide the chargeback first".into(),
         ));

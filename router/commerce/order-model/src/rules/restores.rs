@@ -45,7 +45,8 @@ impl Order {
     pub fn lines_to_adopt(&self, lots: &[ChargedLot]) -> Option<Vec<LineIndex>> {
         let find = |lot: &ChargedLot| {
             self.lines.iter().position(|line| {
-                (&line.auction, line.offer, &line.buyer, line.price.get()) == (&lot.auction, lot.offer, &lot.buyer, lot.price)
+                (&line.auction, line.offer, &line.buyer, line.price.get())
+                    == (&lot.auction, lot.offer, &lot.buyer, lot.price)
                     && line.is_payable()
             })
         };

@@ -5,9 +5,7 @@
 use crate::{
     action::EventKind,
     draft::{Draft, wrong_state},
-    state::{
-        Line, LineIndex, LineState, Money, PayoutState, Transfer, TransferIndex, TransferKind, TransferStatus,
-    },
+    state::{Line, LineIndex, LineState, Money, PayoutState, Transfer, TransferIndex, TransferKind, TransferStatus},
 };
 use commerce_types::{
     BALANCES_VERSION,

@@ -196,7 +196,11 @@ fn a_refused_payout_does_not_block_a_refund_of_its_lot() {
         shop.ok(System, 0, release());
         let first_key = shop.order.transfer_key(TransferIndex(0));
         shop.refuse(Payout);
-        assert_ne!(shop.order.transfer_key(TransferIndex(0)), first_key, "a refusal would be replayed");
+        assert_ne!(
+            shop.order.transfer_key(TransferIndex(0)),
+            first_key,
+            "a refusal would be replayed"
+        );
         shop.ok(Operator, 0, refund);
         shop.refuse(Payout);
         shop.ok(System, 0, finish(shop.order.ready_transfers()[0]));
@@ -221,7 +225,10 @@ fn an_operator_records_a_payout_that_the_provider_refuses() {
     let mut shop = Shop::shipped();
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop.ok(System, 0, release());
-    assert!(!shop.actions(Operator).contains(&ActionName::ConfirmPayout), "its call may be in flight");
+    assert!(
+        !shop.actions(Operator).contains(&ActionName::ConfirmPayout),
+        "its call may be in flight"
+    );
     shop.refuse(Payout);
     assert!(shop.actions(Operator).contains(&ActionName::RetryTransfers));
     assert_eq!(shop.ok(Operator, 0, Action::ConfirmPayout), [EventKind::PaidOut]);
@@ -250,9 +257,14 @@ fn a_buyer_is_not_charged_until_the_seller_can_be_paid() {
     let mut never = shop.clone();
     never.now_ms = 48 * HOUR_MS;
     never.ok(System, 0, Action::Expire);
-    assert_eq!(never.order.lines[0].cancel_reason(), Some(CancelReason::SellerUnavailable));
+    assert_eq!(
+        never.order.lines[0].cancel_reason(),
+        Some(CancelReason::SellerUnavailable)
+    );
 
-    let Action::CheckOutWin { source, .. } = win() else { unreachable!() };
+    let Action::CheckOutWin { source, .. } = win() else {
+        unreachable!()
+    };
     let period_ms = 48 * HOUR_MS;
     shop.now_ms = 47 * HOUR_MS;
     shop.ok(System, 0, Action::ResumePayment { period_ms, source });

@@ -15,7 +15,10 @@ fn a_lot_that_is_not_shipped_in_time_is_refunded() {
     forgotten.ok(System, 0, Action::Expire);
     for mut shop in [shop, forgotten] {
         assert_eq!(shop.order.lines[0].cancel_reason(), Some(CancelReason::NotShipped));
-        assert_eq!((shop.transfer(), shop.order.is_open()), (vec![(Refund, 13_000, 0)], false));
+        assert_eq!(
+            (shop.transfer(), shop.order.is_open()),
+            (vec![(Refund, 13_000, 0)], false)
+        );
     }
 }
 

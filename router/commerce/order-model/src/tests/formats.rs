@@ -30,7 +30,10 @@ fn an_old_order_keeps_its_json_and_its_upgrade_reveals_the_debt() {
     shop.order = serde_json::from_value(stored()).unwrap();
     shop.ledger = ledger::position(&shop.order);
     shop.refuse(Reversal);
-    assert_eq!((serde_json::to_value(&shop.order).unwrap(), shop.money()), (stored(), [0; 4]));
+    assert_eq!(
+        (serde_json::to_value(&shop.order).unwrap(), shop.money()),
+        (stored(), [0; 4])
+    );
     shop.format = OrderFormat::V2;
     shop.ok(System, 0, Action::Upgrade);
     assert_eq!(shop.money(), [0, 12_000, -12_000, -12_000]);
@@ -48,9 +51,15 @@ fn below_version_7_a_dashboard_refund_stops_the_transfers_and_a_partial_chargeba
         status: RefundStatus::Succeeded,
     });
     shop.observe(&activity);
-    assert_eq!((shop.order.explains(FIRST, &activity), shop.states()), (false, vec![LineState::Disputed]));
+    assert_eq!(
+        (shop.order.explains(FIRST, &activity), shop.states()),
+        (false, vec![LineState::Disputed])
+    );
     shop.format = OrderFormat::V2;
     shop.observe(&activity);
-    assert_eq!((shop.order.explains(FIRST, &activity), shop.states()), (true, vec![LineState::Paid]));
+    assert_eq!(
+        (shop.order.explains(FIRST, &activity), shop.states()),
+        (true, vec![LineState::Paid])
+    );
     assert_eq!(shop.order.lines[0].refunded(), 2_700);
 }

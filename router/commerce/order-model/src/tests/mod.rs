@@ -160,7 +160,13 @@ impl Shop {
     fn add_lot(&mut self) {
         let line = Line {
             deadline: Deadline::Expires(48 * HOUR_MS),
-            ..Line::new(lot(self.order.lines.len()), 1, fixed_id("ann"), 10_000.into(), self.terms)
+            ..Line::new(
+                lot(self.order.lines.len()),
+                1,
+                fixed_id("ann"),
+                10_000.into(),
+                self.terms,
+            )
         };
         self.commit(add_line(&self.order, line, &Actor::system(), self.format, 0).unwrap());
     }
@@ -237,13 +243,22 @@ impl Shop {
             activity: activity.clone(),
         };
         let events = self.ok(System, 0, action);
-        assert!(self.order.has_recorded(FIRST, activity), "a second read would change the order");
+        assert!(
+            self.order.has_recorded(FIRST, activity),
+            "a second read would change the order"
+        );
         events
     }
 
     /// Escrow, the seller's cash and debt, and the balance at the provider.
     fn money(&self) -> [i128; 4] {
-        [Account::Escrow, Account::SellerCash, Account::Debt, Account::ProviderBalance].map(|at| self.ledger.of(at))
+        [
+            Account::Escrow,
+            Account::SellerCash,
+            Account::Debt,
+            Account::ProviderBalance,
+        ]
+        .map(|at| self.ledger.of(at))
     }
 
     fn actions(&self, role: Role) -> Vec<ActionName> {
@@ -295,6 +310,9 @@ impl Shop {
     }
 
     fn balances(&self) -> Vec<(Account, i128)> {
-        self.ledger.iter().filter(|(account, _)| !account.is_operators()).collect()
+        self.ledger
+            .iter()
+            .filter(|(account, _)| !account.is_operators())
+            .collect()
     }
 }

@@ -39,7 +39,10 @@ fn the_ledger_follows_an_open_chargeback_and_the_fees() {
     assert_eq!(shop.money(), [0, 12_000, -13_000, -13_900]);
     (activity.disputes[0].status, activity.disputes[0].withdrawn) = (Chargeback::Won, 0);
     shop.observe(&activity);
-    assert_eq!((shop.money(), shop.ledger.of(Account::ProviderFees)), ([0, 12_000, 0, -900], 1_900));
+    assert_eq!(
+        (shop.money(), shop.ledger.of(Account::ProviderFees)),
+        ([0, 12_000, 0, -900], 1_900)
+    );
 }
 
 #[test]
@@ -48,7 +51,10 @@ fn a_partial_chargeback_takes_only_its_amount() {
     shop.observe(&disputed(Chargeback::Open, 700));
     shop.observe(&disputed(Chargeback::Lost, 700));
     assert_eq!(shop.transfer(), [(Reversal, 700, 70)]);
-    assert_eq!((shop.states(), shop.money()), (vec![LineState::Delivered], [0, 11_370, 0, 930]));
+    assert_eq!(
+        (shop.states(), shop.money()),
+        (vec![LineState::Delivered], [0, 11_370, 0, 930])
+    );
 }
 
 #[test]
@@ -100,7 +106,10 @@ fn a_dashboard_refund_is_adopted_and_never_made_again() {
     let mut crossed = Shop::shipped();
     crossed.ok(Seller, 0, Action::RefundInFull);
     crossed.observe(&refunded("", 2_000, RefundStatus::Succeeded));
-    assert_eq!((crossed.transfer(), crossed.money()), (vec![(Refund, 11_000, 0)], [0; 4]));
+    assert_eq!(
+        (crossed.transfer(), crossed.money()),
+        (vec![(Refund, 11_000, 0)], [0; 4])
+    );
 }
 
 #[test]
@@ -120,7 +129,10 @@ fn a_refund_that_fails_at_the_bank_is_due_again() {
     let mut shop = Shop::shipped();
     shop.ok(Seller, 0, Action::RefundInFull);
     let key = shop.order.transfer_key(TransferIndex(0));
-    assert_eq!(shop.observe(&refunded(&key, 13_000, RefundStatus::Succeeded)), [EventKind::Refunded]);
+    assert_eq!(
+        shop.observe(&refunded(&key, 13_000, RefundStatus::Succeeded)),
+        [EventKind::Refunded]
+    );
     let failed = refunded(&key, 13_000, RefundStatus::Failed);
     assert_eq!(shop.observe(&failed), [EventKind::RefundFailed]);
     assert_eq!((shop.states(), shop.transfer()), (vec![LineState::RefundDue], vec![]));

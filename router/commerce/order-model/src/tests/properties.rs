@@ -48,7 +48,10 @@ fn party_action(choice: usize, others: &[usize], index: usize, flag: bool) -> (R
             (Seller, Action::RefundPart { amount })
         }
         27 => (Seller, Action::RefundInFull),
-        28 => (Operator, [Action::AdvanceRefund, Action::ConfirmPayout, Action::RetryTransfers][index].clone()),
+        28 => (
+            Operator,
+            [Action::AdvanceRefund, Action::ConfirmPayout, Action::RetryTransfers][index].clone(),
+        ),
         29 => (System, Action::ErasePersonalData { is_deferrable: flag }),
         _ => (System, win()),
     }
@@ -110,15 +113,23 @@ impl World {
         for payment in self.shop.order.pending_authorizations() {
             let (hold, own) = (self.new_id(), self.shop.order.payments[payment].clone());
             if is_paid {
-                let mut activity = ChargeActivity::default();
-                activity.fee = Some(300);
+                let activity = ChargeActivity {
+                    fee: Some(300),
+                    ..ChargeActivity::default()
+                };
                 self.charges.insert(hold.clone(), (own.amount.get(), activity));
             }
             match (own.charge(), is_paid) {
                 (Some(_), true) => self.shop.finish_charge(payment.0, ChargeOutcome::Paid(hold)),
-                (Some(_), false) => (self.shop).finish_charge(payment.0, ChargeOutcome::Failed(DeclineReason::Declined)),
+                (Some(_), false) => {
+                    (self.shop).finish_charge(payment.0, ChargeOutcome::Failed(DeclineReason::Declined))
+                }
                 (None, _) => {
-                    let result = if is_paid { Authorization::Held(hold) } else { Authorization::Declined };
+                    let result = if is_paid {
+                        Authorization::Held(hold)
+                    } else {
+                        Authorization::Declined
+                    };
                     self.act(System, 0, &Action::FinishAuthorization { payment, result });
                 }
             }
@@ -143,7 +154,9 @@ impl World {
     fn call(&mut self, is_answered: Option<bool>) {
         self.read();
         let (id, order) = (self.new_id(), &self.shop.order);
-        let Some(at) = order.ready_transfers().first().copied() else { return };
+        let Some(at) = order.ready_transfers().first().copied() else {
+            return;
+        };
         let (made, key) = (&order.transfers[at], order.transfer_key(at));
         let (line, amount) = (order.lines[made.line].transfer_name(), made.net().get());
         let (total, activity) = self.charges.get_mut(&made.hold).unwrap();
@@ -155,10 +168,21 @@ impl World {
         let (reference, status, reversals) = (id.clone(), RefundStatus::Succeeded, Vec::new());
         match made.kind {
             _ if amount == 0 => {}
-            Refund => activity.refunds.push(RefundRecord { id, key, line, amount, status }),
+            Refund => activity.refunds.push(RefundRecord {
+                id,
+                key,
+                line,
+                amount,
+                status,
+            }),
             Payout => {
                 assert!(activity.payouts.iter().all(|payout| payout.line != line), "paid twice");
-                activity.payouts.push(PayoutRecord { id, line, amount, reversals });
+                activity.payouts.push(PayoutRecord {
+                    id,
+                    line,
+                    amount,
+                    reversals,
+                });
             }
             _ => {
                 let payout = activity.payouts.iter_mut().find(|payout| payout.line == line).unwrap();
@@ -167,21 +191,38 @@ impl World {
             }
         }
         if is_answered == Some(true) {
-            self.act(System, 0, &Action::FinishTransfer { transfer: at, reference });
+            self.act(
+                System,
+                0,
+                &Action::FinishTransfer {
+                    transfer: at,
+                    reference,
+                },
+            );
         }
     }
 
     fn interfere(&mut self, step: &Step) {
         let id = self.new_id();
-        let Some((total, activity)) = self.charges.values_mut().next() else { return };
+        let Some((total, activity)) = self.charges.values_mut().next() else {
+            return;
+        };
         self.has_outside_help |= !matches!(step, Step::FailRefund);
         match *step {
             Step::DashboardRefund(amount) if activity.refunded() + amount <= *total => {
                 let (key, line, status) = (String::new(), String::new(), RefundStatus::Succeeded);
-                activity.refunds.push(RefundRecord { id, key, line, amount, status });
+                activity.refunds.push(RefundRecord {
+                    id,
+                    key,
+                    line,
+                    amount,
+                    status,
+                });
             }
             Step::Dispute(status, amount) => activity.disputes = disputed(status, amount.min(*total)).disputes,
-            Step::FailRefund => (activity.refunds.last_mut().into_iter()).for_each(|own| own.status = RefundStatus::Failed),
+            Step::FailRefund => {
+                (activity.refunds.last_mut().into_iter()).for_each(|own| own.status = RefundStatus::Failed)
+            }
             _ => {}
         }
     }
@@ -199,7 +240,8 @@ impl World {
                     let now_ms = self.shop.now_ms;
                     self.shop = Shop { now_ms, ..backup };
                     // Charges that the order has lost are adopted outside the model.
-                    self.charges.retain(|hold, _| self.shop.order.payment_with_hold(hold).is_some());
+                    self.charges
+                        .retain(|hold, _| self.shop.order.payment_with_hold(hold).is_some());
                 }
             }
             _ => self.interfere(step),
@@ -209,12 +251,18 @@ impl World {
     fn check(&self) {
         let (order, ledger) = (&self.shop.order, &self.shop.ledger);
         assert_eq!(*ledger, ledger::position(order));
-        assert_eq!(*order, serde_json::from_slice(&serde_json::to_vec(order).unwrap()).unwrap());
+        assert_eq!(
+            *order,
+            serde_json::from_slice(&serde_json::to_vec(order).unwrap()).unwrap()
+        );
         let is_owed = |line: &&Line| line.state().is_unshipped() && line.state() != LineState::Paid;
         let owed: Money = order.lines.iter().filter(is_owed).map(Line::total).sum();
         assert_eq!(ledger.of(Account::Receivable), owed.into());
         for (total, activity) in self.charges.values().filter(|_| !self.has_outside_help) {
-            assert!(activity.refunded() + activity.paid_out() <= *total, "the operator has paid");
+            assert!(
+                activity.refunded() + activity.paid_out() <= *total,
+                "the operator has paid"
+            );
         }
         for at in order.lines_where(|line| line.is_payable() && line.state() == LineState::AwaitingPayment) {
             let has_base_fee = !order.parcel_lines(at, |other| other.has_base_fee).is_empty();
@@ -222,7 +270,10 @@ impl World {
         }
         let has_data = |parcel: &Parcel| parcel.address.is_some() || !parcel.tracking_number.is_empty();
         let is_retained = order.personal_data_ms.is_some();
-        assert!(is_retained || !order.parcels.iter().any(has_data), "personal data would never expire");
+        assert!(
+            is_retained || !order.parcels.iter().any(has_data),
+            "personal data would never expire"
+        );
     }
 
     fn check_against_processor(&mut self) {

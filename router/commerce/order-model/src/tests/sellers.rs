@@ -25,9 +25,15 @@ fn an_advanced_refund_is_the_sellers_debt() {
     assert!(shop.act(Seller, 0, Action::AdvanceRefund).is_err());
     shop.ok(Operator, 0, Action::AdvanceRefund);
     assert_eq!(shop.transfer(), [(Refund, 13_000, 0)]);
-    assert_eq!((shop.order.is_open(), shop.money()), (false, [0, 12_000, -12_000, -12_000]));
+    assert_eq!(
+        (shop.order.is_open(), shop.money()),
+        (false, [0, 12_000, -12_000, -12_000])
+    );
     shop.ok(Operator, 0, Action::RetryTransfers);
-    assert_eq!((shop.transfer(), shop.money()), (vec![(Reversal, 13_000, 1_000)], [0; 4]));
+    assert_eq!(
+        (shop.transfer(), shop.money()),
+        (vec![(Reversal, 13_000, 1_000)], [0; 4])
+    );
 }
 
 #[test]
@@ -80,7 +86,10 @@ fn a_new_sellers_payout_waits_although_the_buyer_confirms() {
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     assert_eq!(shop.ok(Buyer, 0, Action::ConfirmDelivery), []);
-    assert_eq!((shop.transfer(), shop.order.next_payout_ms()), (vec![], Some(72 * HOUR_MS)));
+    assert_eq!(
+        (shop.transfer(), shop.order.next_payout_ms()),
+        (vec![], Some(72 * HOUR_MS))
+    );
     shop.ok(Operator, 0, Action::ConfirmDelivery);
     assert_eq!(shop.transfer(), [(Payout, 13_000, 1_000)]);
 }
@@ -96,8 +105,15 @@ fn the_minimum_commission_and_the_processing_fee_come_out_of_the_payout() {
     let mut shop = Shop::charged(2, OrderFormat::V2, terms);
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
-    assert_eq!(shop.transfer(), [(Payout, 13_000, 1_500 + 390 + 30), (Payout, 10_500, 1_500 + 315)]);
+    assert_eq!(
+        shop.transfer(),
+        [(Payout, 13_000, 1_500 + 390 + 30), (Payout, 10_500, 1_500 + 315)]
+    );
     shop.ok(Seller, 1, Action::RefundInFull);
     assert_eq!(shop.transfer(), [(Reversal, 10_500, 1_815), (Refund, 10_500, 0)]);
-    assert_eq!(shop.ledger.of(Account::Debt), -315, "a refund does not return the processing fee");
+    assert_eq!(
+        shop.ledger.of(Account::Debt),
+        -315,
+        "a refund does not return the processing fee"
+    );
 }

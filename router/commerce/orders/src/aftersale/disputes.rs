@@ -95,7 +95,10 @@ pub(super) fn is_any_open(lines: &[Line]) -> bool {
 /// Records the disputes that a change of an order opens or ends.
 pub(super) async fn track(tx: &mut Transaction<'_>, before: &[Line], order: &Order, events: &[Event]) -> Result<()> {
     for (line, own) in order.lines.iter().enumerate() {
-        let at = LineRef { order: order.id, line: LineIndex(line) };
+        let at = LineRef {
+            order: order.id,
+            line: LineIndex(line),
+        };
         match (before.get(line).is_some_and(is_disputed), is_disputed(own)) {
             (false, true) => {
                 let opening = events.iter().find(|event| event.kind == EventKind::Disputed);

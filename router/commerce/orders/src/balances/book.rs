@@ -1,20 +1,22 @@
 //! Appends to a seller's ledger, and keeps the money in it that belongs to no order.
 
 use crate::{
-    records::{LedgerEntry, SellerEntry, sortable},
+    records::{LedgerEntry, OpenOrder, SellerEntry, sortable},
     sales_report,
 };
 use auction::Currency;
 use commerce_core::{
     context::Transaction,
-    records::{Erasure, Export, RecordKind, Retention},
+    records::{Erasure, Export, Page, RecordKind, Retention},
 };
 use commerce_types::error::Result;
 use order_model::{
-    FINANCIAL_RECORD, Money,
+    FINANCIAL_RECORD, Money, Order, TransferKind,
     ledger::{Account, Balances, SellerTotals},
 };
 use serde::{Deserialize, Serialize};
+
+const ORDERS_PER_READ: usize = 200;
 
 /// A requested payout of a seller's credit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +56,44 @@ async fn balances(tx: &mut Transaction<'_>, currency: Currency) -> Result<Balanc
 /// What the seller owes the operator.
 pub(crate) async fn debt(tx: &mut Transaction<'_>, currency: Currency) -> Result<Money> {
     Ok(Money::from_balance(-balances(tx, currency).await?.of(Account::Debt)))
+}
+
+/// The debt that an order's payouts repay, or `None` if they must wait. Only a card processor can pay out a credit, so
+/// with another provider no payout may repay what a reversal is about to recover.
+pub(crate) async fn deductible_debt(tx: &mut Transaction<'_>, order: &Order) -> Result<Option<Money>> {
+    let debt = debt(tx, order.currency).await?;
+    if debt.is_zero() || tx.context().ports.payments.cards().is_some() {
+        return Ok(Some(debt));
+    }
+    let has_reversal = |order: &Order| {
+        order
+            .line_indexes()
+            .any(|at| order.has_active(at, TransferKind::Reversal))
+    };
+    let mut is_reversing = has_reversal(order);
+    visit_open_orders(tx, |other| is_reversing |= has_reversal(other)).await?;
+    Ok((!is_reversing).then_some(debt))
+}
+
+/// Reads every order that was open when the transaction began.
+pub(super) async fn visit_open_orders(tx: &mut Transaction<'_>, mut visit: impl FnMut(&Order) + Send) -> Result<()> {
+    let mut after = None::<String>;
+    loop {
+        let page = Page {
+            after: after.as_deref(),
+            ..Page::first(ORDERS_PER_READ)
+        };
+        let open = tx.list::<OpenOrder>(page).await?;
+        for entry in &open {
+            if let Some(order) = tx.get::<Order>(&sortable(entry.value.order)).await? {
+                visit(&order);
+            }
+        }
+        after = open.get(ORDERS_PER_READ - 1).map(|entry| entry.name.clone());
+        if after.is_none() {
+            return Ok(());
+        }
+    }
 }
 
 /// Whether the seller owes the operator nothing.

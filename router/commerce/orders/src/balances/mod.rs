@@ -7,11 +7,11 @@ mod standing;
 mod summary;
 
 pub use book::{CreditPayout, SellerBook};
-pub(crate) use book::{debt, is_solvent, post, save_book};
+pub(crate) use book::{debt, deductible_debt, is_solvent, post, save_book};
 pub use standing::{Hold, PayoutBlock, PayoutStanding, deadlines};
 pub(crate) use standing::{note_payout, payout_destination};
-pub use summary::{CurrencyBalance, ReadBalance, SellerBalance, StuckOrder};
 pub(crate) use summary::summarize;
+pub use summary::{CurrencyBalance, ReadBalance, SellerBalance, StuckOrder};
 
 use commerce_core::{context::Context, registry::Registry};
 use commerce_types::BALANCES_VERSION;
@@ -31,5 +31,9 @@ pub fn is_enabled(cx: &Context) -> bool {
 /// The newest format of orders that every node can write.
 #[must_use]
 pub fn order_format(cx: &Context) -> OrderFormat {
-    if is_enabled(cx) { OrderFormat::V2 } else { OrderFormat::V1 }
+    if is_enabled(cx) {
+        OrderFormat::V2
+    } else {
+        OrderFormat::V1
+    }
 }

@@ -1,7 +1,6 @@
 //! A seller's balance, derived from their ledger and their open orders. It stores nothing.
 
-use super::{Hold, PayoutBlock, PayoutStanding, SellerBook};
-use crate::records::{OpenOrder, sortable};
+use super::{Hold, PayoutBlock, PayoutStanding, SellerBook, book::visit_open_orders};
 use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id};
 use commerce_core::{
@@ -17,7 +16,6 @@ use order_model::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const ORDERS_PER_READ: usize = 200;
 /// More currencies than exist.
 const MAX_CURRENCIES: usize = 500;
 const MAX_STUCK_ORDERS: usize = 100;
@@ -66,7 +64,8 @@ pub struct SellerBalance {
 impl SellerBalance {
     fn add_line(&mut self, order: &Order, at: LineIndex, now_ms: u64, uncollected: &mut BTreeMap<String, Money>) {
         let (line, currency) = (&order.lines[at], order.currency.as_str());
-        if order.has_stuck_transfer(at) && self.stuck.len() < MAX_STUCK_ORDERS {
+        let is_stuck = order.has_stuck_transfer(at) || order.is_confirmation_overdue(at, now_ms);
+        if is_stuck && self.stuck.len() < MAX_STUCK_ORDERS {
             self.stuck.push(StuckOrder {
                 auction: line.auction.clone(),
                 offer: line.offer,
@@ -100,24 +99,13 @@ pub(crate) async fn summarize(tx: &mut Transaction<'_>) -> Result<SellerBalance>
         new_seller_delay_ms: super::deadlines(tx).await?.map_or(0, |own| own.min_payout_delay_ms),
         ..SellerBalance::default()
     };
-    let (mut after, mut uncollected) = (None::<String>, BTreeMap::new());
-    loop {
-        let page = Page {
-            after: after.as_deref(),
-            ..Page::first(ORDERS_PER_READ)
-        };
-        let open = tx.list::<OpenOrder>(page).await?;
-        for entry in &open {
-            let order = tx.get::<Order>(&sortable(entry.value.order)).await?;
-            for (order, at) in order.iter().flat_map(|order| order.line_indexes().map(move |at| (order, at))) {
-                summary.add_line(order, at, tx.now_ms(), &mut uncollected);
-            }
+    let (now_ms, mut uncollected) = (tx.now_ms(), BTreeMap::new());
+    visit_open_orders(tx, |order| {
+        for at in order.line_indexes() {
+            summary.add_line(order, at, now_ms, &mut uncollected);
         }
-        after = open.get(ORDERS_PER_READ - 1).map(|entry| entry.name.clone());
-        if after.is_none() {
-            break;
-        }
-    }
+    })
+    .await?;
     for ledger in tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await? {
         let book = tx.get::<SellerBook>(&ledger.name).await?.unwrap_or_default();
         let (accounts, at_provider) = (ledger.value, uncollected.get(&ledger.name).copied());

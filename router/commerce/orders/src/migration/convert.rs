@@ -103,7 +103,10 @@ pub(super) fn append(order: &mut Order, sales: &[StoredSale]) {
         let companion = sales[..position].iter().position(|earlier| earlier.ships_with(sale));
         let shared_parcel = companion.and_then(|earlier| order.lines[first + earlier].parcel);
         let parcel = shared_parcel.or_else(|| Some(order.add_parcel(sale.parcel()?)));
-        let (at, is_paid_out) = (LineIndex(first + position), state == LineState::Delivered && !sale.order.hold.is_empty());
+        let (at, is_paid_out) = (
+            LineIndex(first + position),
+            state == LineState::Delivered && !sale.order.hold.is_empty(),
+        );
         order.lines.push(Line {
             progress: Progress {
                 stage: LineStage::of(state, None).unwrap_or(LineStage::AwaitingCheckout),
@@ -115,7 +118,11 @@ pub(super) fn append(order: &mut Order, sales: &[StoredSale]) {
             deadline: sale.order.due_ms.map_or(Deadline::None, Deadline::Advisory),
             changed_ms: sale.order.changed_ms,
             delivered_ms: (state == LineState::Delivered).then_some(sale.order.changed_ms),
-            payout: if is_paid_out { PayoutState::Made } else { PayoutState::Idle },
+            payout: if is_paid_out {
+                PayoutState::Made
+            } else {
+                PayoutState::Idle
+            },
             ..sale.line.clone()
         });
         add_payment(order, at, sale);
@@ -138,7 +145,9 @@ fn add_payment(order: &mut Order, line: LineIndex, sale: &StoredSale) {
     let reported = order.parcel_lines(line, |other| other.state() == LineState::PaymentReported);
     let shared = reported.iter().find_map(|other| order.lines[*other].payment());
     let (status, amount) = (payment.status(), order.lines[line].total());
-    let at = shared.filter(|_| status == PaymentStatus::Pending).unwrap_or_else(|| order.add_payment(payment));
+    let at = shared
+        .filter(|_| status == PaymentStatus::Pending)
+        .unwrap_or_else(|| order.add_payment(payment));
     order.payments[at].amount += amount;
     if status != PaymentStatus::Failed {
         order.lines[line].funding = vec![Funding::new(at, amount)];
@@ -165,7 +174,13 @@ mod tests {
         });
         let hold = hold.to_owned();
         StoredSale {
-            line: Line::new(fixed_id(auction), 1, fixed_id("ann"), Money::new(1_000), SaleTerms::default()),
+            line: Line::new(
+                fixed_id(auction),
+                1,
+                fixed_id("ann"),
+                Money::new(1_000),
+                SaleTerms::default(),
+            ),
             order: Arc::new(StoredOrder { status, hold, ..order }),
             fulfillment,
         }

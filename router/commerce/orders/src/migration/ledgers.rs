@@ -52,7 +52,9 @@ pub async fn start_after_upgrade(cx: Arc<Context>) {
     let mut shard = 1;
     loop {
         while balances::is_enabled(&cx) && shard <= cx.ports.cluster.shard_count() {
-            let Some(partition) = shard_partition(shard) else { return };
+            let Some(partition) = shard_partition(shard) else {
+                return;
+            };
             if start(&cx, &partition).await.is_err() {
                 break;
             }

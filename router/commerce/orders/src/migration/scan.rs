@@ -4,10 +4,11 @@
 //! the events have stopped, because a sale's records are spread over several shards that are restored one by one.
 
 use crate::{
-    balances, provider,
+    balances,
     effects::IndexPurchase,
     handover::hand_over,
     lists::offers_of,
+    provider,
     records::{LineRef, Purchase, list_name},
 };
 use async_trait::async_trait;

@@ -21,6 +21,8 @@ use order_model::{Action, Order, PaymentIndex};
 use serde::{Deserialize, Serialize};
 
 const QUEUE: &str = "processor";
+/// The reads that nobody waits for.
+pub(super) const READ_QUEUE: &str = "fees";
 const HOUR_MS: u64 = 3_600_000;
 /// The first read of a charge leaves time for its webhook, which makes that read unnecessary.
 const FEE_DELAY_MS: u64 = 2_000;
@@ -44,6 +46,14 @@ pub(crate) async fn sync(cx: &Context, order: &mut Order, payment: PaymentIndex)
         let Some(record) = with_timeout(processor(cx)?.charge(&hold)).await? else {
             return Ok(None);
         };
+        // It is counted before the commit, whose response can be lost, so that the alert misses no chargeback.
+        let entered = record
+            .activity
+            .chargeback()
+            .filter(|state| charged.chargeback != Some(*state));
+        if let Some(state) = entered.filter(|_| !order.has_recorded(payment, &record.activity)) {
+            commerce_core::metrics::chargeback(state);
+        }
         let action = Action::RecordActivity {
             payment,
             revision,
@@ -64,7 +74,7 @@ pub(crate) fn read_fee_later(tx: &mut Transaction<'_>, order: &Order, payment: P
         return Ok(());
     }
     let is_new = order.payments[payment].received_ms == Some(tx.now_ms());
-    let spread_ms = order.id.saturating_mul(100).min(24 * HOUR_MS);
+    let spread_ms = order.id.wrapping_mul(100) % (24 * HOUR_MS);
     let delay_ms = if is_new { FEE_DELAY_MS } else { spread_ms };
     let order = order.id;
     tx.schedule_at(&ReadFee { order, payment }, tx.now_ms() + delay_ms)
@@ -82,7 +92,7 @@ impl Job for ReadFee {
     const TYPE: &'static str = "order.read_fee";
 
     fn queue(&self) -> String {
-        "fees".into()
+        READ_QUEUE.into()
     }
 
     fn key(&self) -> String {

@@ -302,7 +302,10 @@ impl Job for RefreshPayment {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        let (mut order, payment) = (load(cx, attempt.partition, self.0.order).await?, PaymentIndex(self.0.payment));
+        let (mut order, payment) = (
+            load(cx, attempt.partition, self.0.order).await?,
+            PaymentIndex(self.0.payment),
+        );
         collect(cx, &mut order, payment).await?;
         let activity = activity::sync(cx, &mut order, payment).await?;
         if activity.is_some() && order.payments[payment].chargeback == Some(Chargeback::Open) {

@@ -109,7 +109,9 @@ impl AdvanceCredit {
             by: None,
             reason: String::new(),
         };
-        balances::save_book(tx, self.currency, book, cause, references).await.map(drop)
+        balances::save_book(tx, self.currency, book, cause, references)
+            .await
+            .map(drop)
     }
 
     async fn book(&self, tx: &mut Transaction<'_>) -> Result<SellerBook> {
@@ -132,7 +134,10 @@ impl Operation for AdvanceCredit {
             return Err(commerce_core::records::contention());
         }
         let destination = balances::payout_destination(tx).await?;
-        let is_refused = book.payout.as_ref().map(|own| &own.key) == self.refused_key.as_ref().or(Some(&String::new()));
+        let is_refused = book
+            .payout
+            .as_ref()
+            .is_some_and(|own| Some(&own.key) == self.refused_key.as_ref());
         let is_over = |own: &mut CreditPayout| {
             let is_made = self.paid != book.totals.credit_paid;
             is_made || is_refused || destination.as_ref() != Some(&own.destination)

@@ -197,7 +197,11 @@ pub(super) async fn refresh(tx: &mut Transaction<'_>, payment: &PaymentRef) -> R
         return tx.schedule(&ReviewLostCharge(payment.clone())).map(|()| true);
     };
     if let Some(adopted) = store::load(tx, order).await?.payment_with_hold(&lost.hold) {
-        tx.schedule(&RefreshPayment(PaymentRef::new(payment.seller.clone(), order, adopted.0)))?;
+        tx.schedule(&RefreshPayment(PaymentRef::new(
+            payment.seller.clone(),
+            order,
+            adopted.0,
+        )))?;
     }
     Ok(true)
 }

@@ -1,12 +1,14 @@
 //! An order's calls to the payment provider. The order commits each call before it is made, and its result afterwards.
 //!
 //! Charges and transfers have separate queues, so that payouts which keep failing cannot delay a show's charges.
-//! After a restore, `scan` finds the charges that the orders have lost, and `lost_charges` settles them.
+//! After a restore, `scan` finds the charges that the orders have lost, and `lost_charges` settles them. `reread`
+//! finds what has happened to the other charges.
 
 mod activity;
 mod charges;
 mod credit;
 mod lost_charges;
+mod reread;
 mod scan;
 mod transfers;
 mod wake;
@@ -46,6 +48,7 @@ pub(super) fn register(registry: &mut Registry) {
     charges::register(registry);
     credit::register(registry);
     lost_charges::register(registry);
+    reread::register(registry);
     scan::register(registry);
     transfers::register(registry);
     wake::register(registry);
@@ -98,4 +101,3 @@ async fn store_result(cx: &Context, order: &mut Order, action: Action) -> Result
         .await?;
     Ok(())
 }
-

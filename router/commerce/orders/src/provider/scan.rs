@@ -6,8 +6,8 @@
 //!
 //! The processor can list its charges only by time. One scan therefore serves all shards that are waiting when it starts.
 
-use super::{load, lost_charges::RecordLostCharge, processor, with_timeout};
-use crate::records::sortable;
+use super::{load, lost_charges::RecordLostCharge, processor, reread, with_timeout};
+use crate::{balances, records::sortable};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
@@ -253,6 +253,16 @@ async fn mark_scanned(cx: &Context, restored: &RestoredShard) -> Result<()> {
     };
     // A later restore may have discarded this one.
     if let Some(stored) = cx.records.get::<Restore>(&partition, &name).await? {
+        // Below that version, the migration of the ledgers reads every charge later.
+        if balances::is_enabled(cx) {
+            reread::start(
+                cx,
+                &partition,
+                restored.epoch,
+                restored.since_ms.saturating_sub(LOOKBACK_MS),
+            )
+            .await?;
+        }
         let scanned = Restore {
             is_scanned: true,
             ..stored.value

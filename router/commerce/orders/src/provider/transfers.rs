@@ -117,7 +117,9 @@ async fn make_transfer(cx: &Context, order: &mut Order, at: TransferIndex) -> Re
         TransferKind::Payout => with_timeout(provider.pay_out(&request)).await,
         TransferKind::Refund => with_timeout(provider.refund(&request)).await,
         TransferKind::Reversal => with_timeout(provider.reverse_payout(&request)).await,
-        TransferKind::Void => with_timeout(provider.void(&transfer.hold)).await.map(|()| String::new()),
+        TransferKind::Void => with_timeout(provider.void(&transfer.hold))
+            .await
+            .map(|()| String::new()),
         TransferKind::Repayment => Ok(String::new()),
     };
     let (transfer, attempt) = (at, transfer.refusals);

@@ -74,7 +74,11 @@ impl ChangeBalance {
         let (totals, largest) = (&mut book.totals, Money::new(MONEY_MAX));
         let (kind, sum, amount) = match self.change {
             BalanceChange::Adjust(_, amount) => {
-                let sum = if amount > 0 { &mut totals.credited } else { &mut totals.charged };
+                let sum = if amount > 0 {
+                    &mut totals.credited
+                } else {
+                    &mut totals.charged
+                };
                 let amount = checked(amount.unsigned_abs(), largest, "the largest amount")?;
                 (SellerEntryKind::Adjustment, sum, amount)
             }
@@ -95,7 +99,9 @@ impl ChangeBalance {
             by: Some(self.by.clone()),
             reason: self.reason.clone(),
         };
-        balances::save_book(tx, currency, book, cause, Vec::new()).await.map(drop)
+        balances::save_book(tx, currency, book, cause, Vec::new())
+            .await
+            .map(drop)
     }
 }
 
