@@ -166,6 +166,13 @@ def sale(house):
     return {"id": house.sold(house.me, house.bobs) if sells else house.sold(house.bobs, house.me)}
 
 
+def marked_paid(house: House) -> dict[str, str]:
+    """An order between two other users, whose payment the operator has recorded."""
+    lot = house.sold(house.guest, house.bobs)
+    house.ask(house.me, "POST", f"/api/v1/admin/orders/{lot}/mark-paid", {"reference": lot})
+    return {"id": lot}
+
+
 def after(verb):
     """One that runs, once `verb` was done to it."""
 
@@ -331,7 +338,7 @@ FITTING = {
     "PUT /api/v1/orders/{id}/checkout": lambda house: {"id": house.sold(house.bobs, house.me)},
     "POST /api/v1/orders/{id}/actions": sale,
     "POST /api/v1/admin/orders/{id}/mark-paid": sale,
-    "POST /api/v1/admin/orders/{id}/mark-refunded": sale,
+    "POST /api/v1/admin/orders/{id}/mark-refunded": marked_paid,
     "GET /api/v1/orders/{id}/history": sale,
     "GET /api/v1/orders/{id}/offers/next": declined,
     "POST /api/v1/orders/{id}/offers": declined,
@@ -374,6 +381,7 @@ FITTING = {
     "PUT /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
     "GET /api/v1/admin/users/{id}/payout-account": lambda house: {"id": house.erin},
     "POST /api/v1/admin/users/{id}/payout-account/reset": lambda house: {"id": house.erin},
+    "POST /api/v1/admin/users/{id}/balance/actions": lambda house: {"id": house.erin},
     "GET /api/v1/admin/bidders/{id}": lambda house: {"id": house.erin},
     "DELETE /api/v1/admin/bidders/{id}/strikes": lambda house: {"id": house.erin},
     "PUT /api/v1/admin/guests/{id}/ban": lambda house: {"id": "guest-spam-1"},
@@ -425,6 +433,13 @@ FIRST = {
     "POST /api/v1/orders/{id}/messages": ("body", {"text": "Thank you"}),
     "POST /api/v1/orders/{id}/problems": ("body", {"reason": "not_received", "text": "Where is it?"}),
     "PUT /api/v1/orders/{id}/rating": ("body", {"stars": 5}),
+    "POST /api/v1/admin/users/{id}/balance/actions": ("body", {"action": "hold", "reason": "Review"}),
+    "POST /api/v1/admin/orders/{id}/mark-refunded": ("body", {"reference": "r1", "amount": 1}),
+    "GET /api/v1/balance": ("query", {}),
+    "GET /api/v1/statement": ("query", {}),
+    "GET /api/v1/statement.csv": ("query", {}),
+    "GET /api/v1/statement.xlsx": ("query", {}),
+    "GET /api/v1/admin/statement": ("query", {}),
     "PUT /api/v1/me/wallet/address": ("body", ADDRESS),
     "POST /api/v1/admin/changes": ("body", {"change": {"kind": "weight", "node": 1, "weight": 2}, "dry_run": True}),
 }

@@ -161,6 +161,8 @@ class ReleasedCommerce(CommerceCase):
                     self.assert_deadlines_passed(site)
                     # Only now, because its stored job runs once a day.
                     self.assert_dispute_continues(site)
+                    if upgrade_to:
+                        self.assert_ledgers_match_stripe(site)
         self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
 
     def restore(self, fixture):
@@ -264,6 +266,27 @@ class ReleasedCommerce(CommerceCase):
         site.act("operator", "disputed", "resolve_dispute", refund=True)
         site.await_order("disputed", {"state": "refunded"})
         self.assertEqual(site.books("disputed"), ([TOTAL], [TOTAL], []))
+
+    def assert_ledgers_match_stripe(self, site: Site) -> None:
+        """The migrated ledgers have Stripe's balance, with the fees and chargebacks that the release did not record."""
+        operator = site.user("operator")
+
+        def provider_balance(role: str) -> int:
+            (ledger,) = operator.get(f"ledger?seller={site.manifest.ids[f'{PREFIX}-{role}']}")["balances"]
+            accounts = {each["account"]: each["amount"] for each in ledger["accounts"]}
+            self.assertEqual(sum(accounts.values()), 0, accounts)
+            return accounts["provider_balance"]
+
+        # A restore has left this charge without an order.
+        (lost,) = site.stripe.charges(lot(ON_HOLD))
+        recorded = provider_balance("seller") + provider_balance("new-seller")
+        self.assertEqual(recorded + lost["amount"] - lost["fee"], site.stripe.balance())
+        charges, cursor = [], ""
+        while cursor is not None:
+            page = operator.get(f"admin/payments/reconciliation?cursor={cursor}")
+            charges += [each["charge"] for each in page["differences"] + page["in_flight"]]
+            cursor = page["next"]
+        self.assertEqual(charges, [lost["payment_intent"]])
 
 
 class GuardDetectsLoss(CommerceCase):

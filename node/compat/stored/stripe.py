@@ -160,6 +160,11 @@ class Controls:
         # The scenario's charges have one lot each. The metadata lists it as `auction:offer:…`.
         return [charge for charge in charges if charge["metadata"]["rushroom_lots_0"].startswith(f"{auction}:")]
 
+    def balance(self) -> int:
+        """Returns the platform's balance in the scenario's only currency."""
+        (balance,) = request(f"{self.url}/control/books").json()["balance"].values()
+        return balance
+
     def set_chargeback(self, auction: str, status: str, node_url: str, now_s: float) -> None:
         """Changes the dispute of a lot's charge, and tells the node."""
         (charge,) = self.charges(auction)

@@ -65,6 +65,8 @@ impl SimulatedServices {
             // A seller's WHIP client keeps one token for a whole show.
             ("RUSHROOM_AUTH_TOKEN_S", "86400"),
             ("RUSHROOM_ORDERS_COMMISSION_BPS", "500"),
+            // Every seller of a demo is new, and a visitor should see a payout.
+            ("RUSHROOM_PAYMENTS_NEW_SELLER_DELAY_DAYS", "0"),
         ];
         let defaults = defaults
             .into_iter()

@@ -22,6 +22,7 @@ use router_auth::{
     route_state::ExtractorState,
     signer::Signer,
 };
+use router_books::BooksState;
 use router_core::{
     commerce_ports::RoutedCluster,
     http::{extract::ExtractorConfig, static_files::WebApp},
@@ -274,6 +275,7 @@ pub(crate) struct Features {
     pub(crate) after_sale: Arc<AfterSaleState>,
     pub(crate) auctions: Arc<AuctionsState>,
     pub(crate) bidders: Arc<BiddersState>,
+    pub(crate) books: Arc<BooksState>,
     pub(crate) export: Arc<ExportState>,
     pub(crate) extractors: ExtractorState,
     pub(crate) history: Arc<HistoryState>,
@@ -388,6 +390,7 @@ impl AppState {
                 restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens from services(records, audit))),
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState from services(tokens): auctions),
+            books: wire!(BooksState from services(limits, audit, accounts, commerce)),
             consistency: wire!(ConsistencyCheck from services(limits, commerce, audit)),
             export: wire!(ExportState from services(options, routes, accounts, auction_lists):
                 orders, search, history, social),
@@ -446,7 +449,11 @@ impl AppState {
             Arc::downgrade(&services.commerce),
             sweep_interval,
         ));
-        let jobs = run_jobs(services.commerce.clone(), services.admission.clone(), services.map.clone());
+        let jobs = run_jobs(
+            services.commerce.clone(),
+            services.admission.clone(),
+            services.map.clone(),
+        );
         let mut draining = services.draining.subscribe();
         erased::spawn(async move {
             // Jobs continue while the edge drains. The channel closes when it is dropped.
@@ -466,7 +473,11 @@ impl AppState {
 }
 
 /// Starts the job runner again whenever the cluster's run state changes, because that holds or releases queues.
-async fn run_jobs(commerce: Arc<Commerce>, admission: Controller, mut map: watch::Receiver<Arc<placement::ClusterMap>>) {
+async fn run_jobs(
+    commerce: Arc<Commerce>,
+    admission: Controller,
+    mut map: watch::Receiver<Arc<placement::ClusterMap>>,
+) {
     loop {
         let state = map.borrow().run_state.clone();
         let changed = async { map.wait_for(|map| map.run_state != state).await.is_ok() };

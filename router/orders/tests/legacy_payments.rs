@@ -63,10 +63,10 @@ impl Payments for FlakyProvider {
         let hold = format!("{} {} {}", owed.key, owed.buyer, owed.amount);
         self.take(&hold, None, Money::Held).map(|()| hold)
     }
-    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
+    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
         panic!("a partial transfer needs cluster version 6")
     }
-    async fn refund(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
+    async fn refund(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
         panic!("a partial transfer needs cluster version 6")
     }
     async fn capture(&self, hold: &str) -> Result<(), PaymentError> {
@@ -225,10 +225,10 @@ impl Payments for GatedProvider {
         self.go.notified().await;
         Ok(owed.key.into())
     }
-    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
+    async fn pay_out(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
         panic!("a partial transfer needs cluster version 6")
     }
-    async fn refund(&self, _: &TransferRequest<'_>) -> Result<(), PaymentError> {
+    async fn refund(&self, _: &TransferRequest<'_>) -> Result<String, PaymentError> {
         panic!("a partial transfer needs cluster version 6")
     }
     async fn capture(&self, _hold: &str) -> Result<(), PaymentError> {

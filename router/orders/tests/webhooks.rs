@@ -61,6 +61,7 @@ fn check_description(api: &Value, headers: &HeaderMap, event: &Value) {
 async fn every_event_is_signed_and_retried_under_the_same_id() {
     check_deliveries(5).await;
     check_deliveries(6).await;
+    check_deliveries(7).await;
 }
 
 async fn check_deliveries(version: u32) {
@@ -100,6 +101,9 @@ async fn check_deliveries(version: u32) {
         assert_eq!(event["data"]["auction"], "jar");
         check_description(&api, &headers, &event);
         let kind = event["type"].as_str().unwrap().to_owned();
+        let is_paid = ["order.paid", "order.shipped", "order.delivered"].contains(&kind.as_str());
+        let holder = (is_paid && version >= 6).then_some("seller");
+        assert_eq!(event["data"]["held_by"].as_str(), holder, "{kind}");
         attempts.entry(kind).or_default().push(header("webhook-id"));
     }
     assert_eq!(attempts.keys().cloned().collect::<Vec<_>>().join(" "), expected);

@@ -6,7 +6,7 @@ use marketplace::outbox::{ACCOUNT_QUEUE, MIGRATION_QUEUE, RESTORE_QUEUE, SHOW_PU
 use placement::{ClusterMode, RunState};
 
 /// The queues that run during a pause. They repeat erasures and bans, and rebuild derived data.
-const HOUSEKEEPING: [&str; 6] = [
+const HOUSEKEEPING: &[&str] = &[
     ACCOUNT_QUEUE,
     MIGRATION_QUEUE,
     SHOW_PUBLISH_QUEUE,
@@ -15,10 +15,11 @@ const HOUSEKEEPING: [&str; 6] = [
     "indexes",
 ];
 /// The queues that call the payment provider or send messages, besides those of the webhook endpoints.
-const OUTBOUND: [&str; 7] = [
+const OUTBOUND: &[&str] = &[
     RESTORE_QUEUE,
     "announcements",
     "charges",
+    "fees",
     "notifications",
     "processor",
     "reminders",

@@ -6,6 +6,7 @@ use axum::Router;
 use router_accounts::AccountRoutes;
 use router_admin::AdminRoutes;
 use router_auth::route_state::ExtractorState;
+use router_books::BookRoutes;
 use router_core::http::route_table::{RouteGroups, RouteTable, mount};
 use router_live::LiveRoutes;
 use router_media::MediaRoutes;
@@ -49,6 +50,7 @@ feature_crates! {
         auctions: auctions, chat: services.chat, public_pages: public_pages, search: search, shows: shows, video: video
     }
     OrderRoutes { after_sale: after_sale, orders: orders, payments: payments }
+    BookRoutes { books: books }
     SocketRoutes { ws: ws }
     AccountRoutes { accounts: accounts, export: export, my_auctions: my_auctions }
     AdminRoutes { admin: admin, consistency: consistency }

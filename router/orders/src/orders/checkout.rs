@@ -9,7 +9,7 @@ use auction::Reason;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
     OrderRef, actions,
-    model::{Action, Address, Role},
+    model::{Action, Address, LineIndex, Money, Role},
 };
 use router_auth::AuthUser;
 use router_core::{
@@ -55,8 +55,8 @@ pub(crate) async fn quote(
         return Err(Problem::reason(Reason::Auth).with_detail("only the buyer can check out"));
     }
     let quote = view.order.quote(view.line, combine)?;
-    let quoted_lot = |(at, shipping_fee): (usize, u64)| OrderLot {
-        shipping_fee,
+    let quoted_lot = |(at, shipping_fee): (LineIndex, Money)| OrderLot {
+        shipping_fee: shipping_fee.get(),
         ..render::lot(&view.order.lines[at])
     };
     Ok(axum::Json(Quote {

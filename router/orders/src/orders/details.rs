@@ -7,7 +7,7 @@ use super::{
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
     actions, lists,
-    model::{EventKind, Role},
+    model::{EventKind, LineIndex, Role},
 };
 use router_auth::AuthUser;
 use router_core::http::{
@@ -82,8 +82,8 @@ pub(crate) async fn history(
     let view = actions::read(&state.commerce, &query(params)?.target(&auction), &caller(&user)).await?;
     let mut events = lists::history(&state.commerce, &view.order).await?;
     events.retain(|event| event.lines.is_empty() || event.lines.contains(&view.line));
-    let lots = |lines: &[usize]| {
-        let lines = lines.iter().filter_map(|at| view.order.lines.get(*at));
+    let lots = |lines: &[LineIndex]| {
+        let lines = lines.iter().filter_map(|at| view.order.lines.get(at.0));
         lines.map(|line| String::from(&line.auction)).collect()
     };
     let items = events.into_iter().map(|event| OrderEvent {

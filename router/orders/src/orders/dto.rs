@@ -66,7 +66,9 @@ mirror_enum! {
 
 mirror_enum! {
     /// Who or what ended a sale. `superseded`: the auction closed differently after a restore.
-    OrderCancelReason from CancelReason { Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded, Chargeback, NotShipped }
+    OrderCancelReason from CancelReason {
+        Buyer, Seller, Operator, Expired, SellerUnavailable, Superseded, Chargeback, NotShipped,
+    }
 }
 
 mirror_enum! {
@@ -101,7 +103,7 @@ pub(crate) struct OrderCharge {
 }
 
 /// The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: see `hold`.
-#[derive(Clone, Copy, Serialize, ToSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum PayoutStatus {
     AwaitingDelivery,
@@ -161,6 +163,9 @@ pub(crate) struct OrderTransfer {
     pub(super) status: &'static str,
     /// What the seller or the buyer gains or loses.
     pub(super) amount: u64,
+    /// When it was requested or last retried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) requested_ms: Option<u64>,
     /// The provider's id of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) reference: Option<String>,
@@ -169,7 +174,7 @@ pub(crate) struct OrderTransfer {
     pub(super) reason: Option<String>,
 }
 
-/// The details of an order's deadlines and money that need cluster version 7.
+/// An order's deadlines, and where its money is.
 #[derive(Default, Serialize, ToSchema)]
 pub(crate) struct OrderProgress {
     /// For a paid lot: when the buyer may cancel it, unless it has shipped.
@@ -183,6 +188,9 @@ pub(crate) struct OrderProgress {
     /// Who received the payment: `seller`, `provider` or `operator`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) held_by: Option<&'static str>,
+    /// The provider's id of the charge, or the `reference` of `mark-paid`. Only for staff.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payment_reference: Option<String>,
     /// The seller's fee for the payment. For the seller and operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) processing_fee: Option<u64>,

@@ -5,19 +5,13 @@ use super::{
     address_reads::foreign_addresses,
     dto::OrderDetails,
     lists::{ListScope, PAGE_MAX, Rows},
-    spreadsheet::{self, Cell, SheetWriter, csv::CsvWriter, xlsx::XlsxWriter},
+    spreadsheet::{self, Cell, CsvWriter, RowPage, RowSource, SheetWriter, XlsxWriter},
 };
 use async_trait::async_trait;
-use axum::{
-    body::Body,
-    extract::State,
-    http::header,
-    response::{IntoResponse, Response},
-};
-use futures_util::stream;
+use axum::{extract::State, response::Response};
 use router_auth::{AuthUser, User};
 use router_core::http::problem::{Problem, Problems};
-use std::{io, sync::Arc};
+use std::sync::Arc;
 
 /// Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
 #[utoipa::path(get, path = "/api/v1/me/sales.csv", tag = "orders",
@@ -64,27 +58,26 @@ pub(super) trait ExportSource: Send + 'static {
     async fn page(&mut self, cursor: Option<&str>) -> Result<Rows<OrderDetails>, Problem>;
 }
 
-pub(super) async fn stream_export<W: SheetWriter, S: ExportSource>(mut source: S) -> Result<Response, Problem> {
-    // The first page is read before the response starts, so that its failure gets a status code.
-    let (orders, next) = source.page(None).await?;
-    let export = OrderExport::<W, S> {
-        source,
-        writer: None,
-        orders,
-        next,
-    };
-    let chunks = stream::try_unfold(Some(export), |export| async move {
-        match export {
-            Some(export) => export.advance().await.map(Some),
-            None => Ok(None),
-        }
-    });
-    let disposition = format!("attachment; filename=\"rushroom-{}.{}\"", S::NAME, W::EXTENSION);
-    let headers = [
-        (header::CONTENT_TYPE, W::MEDIA_TYPE),
-        (header::CONTENT_DISPOSITION, disposition.as_str()),
-    ];
-    Ok((headers, Body::from_stream(chunks)).into_response())
+pub(super) async fn stream_export<W: SheetWriter, S: ExportSource>(source: S) -> Result<Response, Problem> {
+    spreadsheet::download::<W>(S::NAME, S::header(), OrderRows { source, cursor: None }).await
+}
+
+/// Follows the cursors of an export.
+struct OrderRows<S> {
+    source: S,
+    cursor: Option<String>,
+}
+
+#[async_trait]
+impl<S: ExportSource> RowSource for OrderRows<S> {
+    async fn next_page(&mut self) -> Result<RowPage, Problem> {
+        let (orders, next) = self.source.page(self.cursor.as_deref()).await?;
+        self.cursor = next;
+        Ok(RowPage {
+            rows: orders.iter().map(S::row).collect(),
+            is_last: self.cursor.is_none(),
+        })
+    }
 }
 
 /// Reads the pages of a seller's sales.
@@ -115,52 +108,5 @@ impl ExportSource for SalesReader {
             self.state.audit.record_bulk_read(&self.seller, &what).await?;
         }
         Ok((orders, next))
-    }
-}
-
-/// An export in progress. It holds one page of orders, and no thread while it waits for the client.
-struct OrderExport<W, S> {
-    source: S,
-    /// `None` before the first page.
-    writer: Option<W>,
-    orders: Vec<OrderDetails>,
-    next: Option<String>,
-}
-
-impl<W: SheetWriter, S: ExportSource> OrderExport<W, S> {
-    /// Encodes the page on a blocking thread and reads the next one. Returns the bytes, and the rest of the export.
-    async fn advance(self) -> io::Result<(Vec<u8>, Option<OrderExport<W, S>>)> {
-        let OrderExport {
-            mut source,
-            writer,
-            orders,
-            next,
-        } = self;
-        let is_last = next.is_none();
-        let encode = move || -> io::Result<(Vec<u8>, Option<W>)> {
-            let mut writer = writer.map_or_else(|| W::new(&S::header()), Ok)?;
-            for order in &orders {
-                writer.write_row(&S::row(order))?;
-            }
-            if is_last {
-                return Ok((writer.finish()?, None));
-            }
-            Ok((writer.take_output(), Some(writer)))
-        };
-        let (bytes, writer) = tokio::task::spawn_blocking(encode).await??;
-        if is_last {
-            return Ok((bytes, None));
-        }
-        let page = source.page(next.as_deref()).await;
-        let (orders, next) = page.map_err(|problem| io::Error::other(problem.code))?;
-        Ok((
-            bytes,
-            Some(OrderExport {
-                source,
-                writer,
-                orders,
-                next,
-            }),
-        ))
     }
 }

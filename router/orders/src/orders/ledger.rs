@@ -50,7 +50,9 @@ pub(crate) struct LedgerPosting {
 /// The operator's accounts sum to zero, so the others still do without them.
 fn postings(balances: &Balances, is_staff: bool) -> Vec<LedgerPosting> {
     let posting = |(account, amount)| LedgerPosting { account, amount };
-    let visible = balances.iter().filter(|(account, _)| is_staff || !account.is_operators());
+    let visible = balances
+        .iter()
+        .filter(|(account, _)| is_staff || !account.is_operators());
     visible.map(posting).collect()
 }
 

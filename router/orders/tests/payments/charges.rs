@@ -12,7 +12,7 @@ const FAILING_CARDS: [(Card, &str); 2] = [
 #[tokio::test]
 async fn a_failed_charge_is_paid_on_a_page_that_only_the_buyer_sees() {
     for (card, reason) in FAILING_CARDS {
-        let site = CardSite::new().await;
+        let site = CardSite::established().await;
         let ann = site.buyer("ann", card).await;
         site.sell("jar", &ann).await;
         let order = site.get("orders/jar", &ann).await;
@@ -35,7 +35,7 @@ async fn a_failed_charge_is_paid_on_a_page_that_only_the_buyer_sees() {
 #[tokio::test]
 async fn the_deadline_cancels_an_unpaid_lot_and_closes_its_page() {
     for (card, reason) in FAILING_CARDS {
-        let site = CardSite::new().await;
+        let site = CardSite::established().await;
         let ann = site.buyer("ann", card).await;
         site.sell("jar", &ann).await;
         let order = site.order("jar").await;
@@ -55,7 +55,7 @@ async fn the_deadline_cancels_an_unpaid_lot_and_closes_its_page() {
 
 #[tokio::test]
 async fn a_page_that_was_paid_unnoticed_survives_the_deadline() {
-    let site = CardSite::new().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Declined).await;
     site.sell("jar", &ann).await;
     let page = site.payment_page("jar", &ann).await;
@@ -69,7 +69,7 @@ async fn a_page_that_was_paid_unnoticed_survives_the_deadline() {
 async fn an_unknown_outcome_charges_once_even_after_the_keys_expire() {
     for fault in [Fault::LoseResponse, Fault::ErrorAfterEffect, Fault::ErrorWithoutEffect] {
         for path in ["/v1/payment_intents", "/confirm"] {
-            let site = CardSite::new().await;
+            let site = CardSite::established().await;
             let ann = site.buyer("ann", Card::Success).await;
             site.stripe.inject(fault, path);
             site.edge.live(&site.seller, "jar").await;
@@ -90,7 +90,7 @@ async fn an_unknown_outcome_charges_once_even_after_the_keys_expire() {
 
 #[tokio::test]
 async fn an_outage_beyond_the_deadline_cancels_nothing() {
-    let site = CardSite::new().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Success).await;
     site.set_outage(true);
     site.sell("jar", &ann).await;
@@ -101,10 +101,61 @@ async fn an_outage_beyond_the_deadline_cancels_nothing() {
     assert_eq!(site.order("jar").await["state"], "paid");
 }
 
+#[tokio::test]
+async fn a_platform_that_cannot_charge_does_not_blame_the_buyer() {
+    let site = CardSite::established().await;
+    let ann = site.buyer("ann", Card::Success).await;
+    site.stripe.change_account(|it| it.charges_enabled = false);
+    site.sell("jar", &ann).await;
+    site.skip(3 * DAY_MS).await;
+    assert_eq!(site.order("jar").await["charge"], json!({"status": "pending"}));
+    let standing = site.get("me/bidding", &ann).await;
+    assert!(
+        standing["strikes"] == json!([]) && standing.get("failed_charges").is_none(),
+        "{standing}"
+    );
+    site.stripe.change_account(|it| it.charges_enabled = true);
+    site.skip(10 * MINUTE_MS).await;
+    site.expect_settled([4_000, 0, 0]).await;
+}
+
+#[tokio::test]
+async fn a_buyer_is_neither_charged_nor_struck_while_the_seller_cannot_be_paid() {
+    for is_onboarded in [true, false] {
+        let site = CardSite::new().await;
+        let ann = site.buyer("ann", Card::Success).await;
+        site.sell("jar", &ann).await;
+        site.skip(DAY_MS).await;
+        assert_eq!(site.get("orders/jar", &ann).await["payment_hold"], "seller_account");
+        assert!(site.charges().is_empty());
+        if is_onboarded {
+            site.onboard_seller().await;
+            site.expect_settled([4_000, 0, 0]).await;
+        } else {
+            site.skip(2 * DAY_MS).await;
+            assert_eq!(site.order("jar").await["cancel_reason"], "seller_unavailable");
+            assert_eq!(site.get("me/bidding", &ann).await["strikes"], json!([]));
+        }
+    }
+}
+
+#[tokio::test]
+async fn both_pages_work_on_an_account_with_managed_payments() {
+    let site = CardSite::established().await;
+    site.stripe.change_account(|it| it.managed_payments = true);
+    let ann = site.buyer("ann", Card::Declined).await;
+    site.sell("jar", &ann).await;
+    site.stripe
+        .submit_page(&site.payment_page("jar", &ann).await, Card::Success)
+        .unwrap();
+    site.deliver_webhooks().await;
+    site.expect_settled([4_000, 0, 0]).await;
+}
+
 /// G11.
 #[tokio::test]
 async fn a_show_goes_on_while_the_processor_hangs() {
-    let site = CardSite::new().await;
+    let site = CardSite::established().await;
     let (ann, bob) = (
         site.buyer("ann", Card::Success).await,
         site.buyer("bob", Card::Success).await,

@@ -6,8 +6,7 @@ use serde_json::json;
 
 #[tokio::test]
 async fn a_show_from_saved_cards_to_payouts_refunds_and_a_chargeback() {
-    let site = CardSite::new().await;
-    site.onboard_seller().await;
+    let site = CardSite::established().await;
     let (ann, bob) = (
         site.buyer("ann", Card::Success).await,
         site.buyer("bob", Card::Declined).await,

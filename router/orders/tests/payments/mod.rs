@@ -2,8 +2,11 @@
 
 mod bidders;
 mod charges;
+mod dishonest;
+mod fees;
 mod flow;
 mod listing;
+mod outside;
 mod payouts;
 mod reconciliation;
 mod restores;

@@ -1,39 +1,16 @@
 //! Payouts, refunds and chargebacks of a lot that cost 1,000, with 3,000 for shipping and a commission of 100.
 
-use super::site::{CardSite, DAY_MS, MINUTE_MS, clean_report};
-use fake_stripe::{Card, DisputeStatus, Fault};
-use router_testkit::harness::TestUser;
+use super::site::{CardSite, DAY_MS, MINUTE_MS};
+use fake_stripe::{DisputeStatus, Fault};
 use serde_json::json;
 
-/// A site on which the returned buyer has paid for `jar`.
-async fn paid_jar() -> (CardSite, TestUser) {
-    let site = CardSite::new().await;
-    site.onboard_seller().await;
-    let ann = site.buyer("ann", Card::Success).await;
-    site.sell("jar", &ann).await;
-    (site, ann)
-}
-
-impl CardSite {
-    /// Runs the due jobs, and checks the amounts of the only charge against the processor and the ledger.
-    async fn expect_settled(&self, amounts: [u64; 3]) {
-        self.settle().await;
-        assert_eq!(self.amounts(), [amounts]);
-        assert_eq!(self.reconcile(0).await, clean_report(1, 1));
-    }
-
-    async fn charge_back(&self, status: DisputeStatus) {
-        self.stripe
-            .set_dispute(&self.charges()[0].payment_intent, status)
-            .unwrap();
-        self.deliver_webhooks().await;
-    }
-}
+/// The processor keeps it even if the chargeback is won, and the seller bears it.
+const DISPUTE_FEE: u64 = 1_500;
 
 #[tokio::test]
 async fn a_delivery_that_only_the_seller_confirms_waits_for_the_buyer_or_a_week() {
     for is_confirmed_by_buyer in [true, false] {
-        let (site, ann) = paid_jar().await;
+        let (site, ann) = CardSite::with_paid_jar().await;
         assert_eq!(site.order("jar").await["payout"]["status"], "awaiting_delivery");
         site.ship_and_confirm("jar", &site.seller).await;
         site.act("jar", &site.seller, json!({"action": "confirm_delivery"}))
@@ -57,16 +34,19 @@ async fn a_delivery_that_only_the_seller_confirms_waits_for_the_buyer_or_a_week(
 
 #[tokio::test]
 async fn the_first_order_api_does_not_let_the_seller_release_the_payout() {
-    let (site, _) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     site.post("auctions/jar/order", &site.seller, json!({"step": "settle"}))
         .await;
+    site.skip(8 * DAY_MS).await;
     site.expect_settled([4_000, 0, 0]).await;
-    assert_eq!(site.order("jar").await["payout"]["status"], "scheduled");
+    assert_eq!(site.order("jar").await["payout"]["hold"], "unconfirmed");
+    site.act("jar", &ann, json!({"action": "confirm_delivery"})).await;
+    site.expect_settled([4_000, 0, 3_900]).await;
 }
 
 #[tokio::test]
 async fn the_seller_cannot_end_a_dispute_that_holds_the_payout() {
-    let (site, ann) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     site.ship_and_confirm("jar", &site.seller).await;
     site.act("jar", &ann, json!({"action": "open_dispute"})).await;
     let resolve = json!({"action": "resolve_dispute", "refund": false});
@@ -78,7 +58,7 @@ async fn the_seller_cannot_end_a_dispute_that_holds_the_payout() {
 
 #[tokio::test]
 async fn refunds_before_the_payout_reduce_it_and_later_ones_reverse_it() {
-    let (site, ann) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     let part = |amount: u64| json!({"action": "refund_part", "amount": amount});
     assert_eq!(site.try_act("jar", &ann, part(200)).await, 403);
     assert_eq!(site.try_act("jar", &site.seller, part(4_000)).await, 422);
@@ -95,7 +75,7 @@ async fn refunds_before_the_payout_reduce_it_and_later_ones_reverse_it() {
 
 #[tokio::test]
 async fn a_transfer_whose_response_is_lost_is_not_repeated_after_its_key_expires() {
-    let (site, ann) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     let fail_once_and_retry = async |path: &str, action| {
         site.stripe.inject(Fault::LoseResponse, path);
         site.act("jar", if path == "/v1/transfers" { &ann } else { &site.seller }, action)
@@ -116,7 +96,7 @@ async fn a_transfer_whose_response_is_lost_is_not_repeated_after_its_key_expires
 
 #[tokio::test]
 async fn a_refund_does_not_strand_a_payout_that_has_failed() {
-    let (site, ann) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     site.stripe.inject(Fault::ErrorWithoutEffect, "/v1/transfers");
     site.ship_and_confirm("jar", &ann).await;
     site.act("jar", &site.seller, json!({"action": "refund_part", "amount": 200}))
@@ -129,7 +109,7 @@ async fn a_refund_does_not_strand_a_payout_that_has_failed() {
 
 #[tokio::test]
 async fn a_chargeback_holds_the_payout_until_it_is_won() {
-    let (site, _) = paid_jar().await;
+    let (site, _) = CardSite::with_paid_jar().await;
     site.ship_and_confirm("jar", &site.seller).await;
     site.charge_back(DisputeStatus::NeedsResponse).await;
     let part = json!({"action": "refund_part", "amount": 200});
@@ -137,12 +117,12 @@ async fn a_chargeback_holds_the_payout_until_it_is_won() {
     site.skip(8 * DAY_MS).await;
     site.expect_settled([4_000, 0, 0]).await;
     site.charge_back(DisputeStatus::Won).await;
-    site.expect_settled([4_000, 0, 3_900]).await;
+    site.expect_settled([4_000, 0, 3_900 - DISPUTE_FEE]).await;
 }
 
 #[tokio::test]
 async fn a_chargeback_whose_webhook_is_lost_still_stops_the_payout() {
-    let (site, ann) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     let charge = site.charges()[0].payment_intent.clone();
     site.stripe.set_dispute(&charge, DisputeStatus::NeedsResponse).unwrap();
     site.ship_and_confirm("jar", &ann).await;
@@ -151,12 +131,12 @@ async fn a_chargeback_whose_webhook_is_lost_still_stops_the_payout() {
     let order = site.order("jar").await;
     assert_eq!([&order["chargeback"], &order["payout"]["status"]], ["open", "held"]);
     site.charge_back(DisputeStatus::Won).await;
-    site.expect_settled([4_000, 0, 3_900]).await;
+    site.expect_settled([4_000, 0, 3_900 - DISPUTE_FEE]).await;
 }
 
 #[tokio::test]
 async fn a_lost_chargeback_takes_the_payout_back() {
-    let (site, ann) = paid_jar().await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     site.ship_and_confirm("jar", &ann).await;
     site.expect_settled([4_000, 0, 3_900]).await;
     site.charge_back(DisputeStatus::NeedsResponse).await;

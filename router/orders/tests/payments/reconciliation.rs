@@ -32,8 +32,7 @@ impl CardSite {
 
 #[tokio::test]
 async fn each_planted_difference_is_reported_once() {
-    let site = CardSite::new().await;
-    site.onboard_seller().await;
+    let site = CardSite::established().await;
     let (ann, lots) = (site.buyer("ann", Card::Success).await, ["a", "b", "c", "d", "e", "f"]);
     let mut numbers = Vec::new();
     for lot in lots {
@@ -54,14 +53,13 @@ async fn each_planted_difference_is_reported_once() {
         .unwrap();
     site.corrupt_order("d", |order| order["payments"][0]["amount"] = json!(3_999));
     site.corrupt_order("e", |order| order["payments"][0]["reference"] = json!("pi_missing"));
-    site.edge.fake.put_record(
-        "ledger_balance",
-        &site.seller.id,
-        "KRW",
-        &json!({"escrow": 1, "sales": -1}),
-    );
+    let mut balances = site.stored("ledger_balance").remove(0);
+    balances["escrow"] = json!(1);
+    site.edge
+        .fake
+        .put_record("ledger_balance", &site.seller.id, "KRW", &balances);
 
-    let report = site.reconcile(0).await;
+    let report = site.reconcile_now(0).await;
     let expected = [
         format!("amount {}", numbers[3]),
         format!("chargeback {}", numbers[2]),
@@ -82,10 +80,7 @@ async fn each_planted_difference_is_reported_once() {
 
 #[tokio::test]
 async fn an_unfinished_payout_is_in_flight_and_no_difference() {
-    let site = CardSite::new().await;
-    site.onboard_seller().await;
-    let ann = site.buyer("ann", Card::Success).await;
-    site.sell("jar", &ann).await;
+    let (site, ann) = CardSite::with_paid_jar().await;
     site.set_outage(true);
     site.edge.fake.lead_records(false);
     site.ship_and_confirm("jar", &ann).await;
@@ -102,7 +97,7 @@ async fn an_unfinished_payout_is_in_flight_and_no_difference() {
     );
 
     site.set_outage(false);
-    let report = site.reconcile(0).await;
+    let report = site.reconcile_now(0).await;
     assert_eq!(report["differences"], json!([]));
     assert_eq!(
         summary(&report["in_flight"]),
@@ -115,7 +110,7 @@ async fn an_unfinished_payout_is_in_flight_and_no_difference() {
 
 #[tokio::test]
 async fn every_charge_and_seller_is_compared_once_across_pages() {
-    let mut site = CardSite::new().await;
+    let mut site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Success).await;
     for lot in 0..22 {
         site.sell(&format!("lot{lot}"), &ann).await;
@@ -125,6 +120,7 @@ async fn every_charge_and_seller_is_compared_once_across_pages() {
         &site.edge.member("sam").id,
         marketplace::account::DEFAULT_RIGHTS,
     );
+    site.onboard_seller().await;
     // More unsold auctions than one step reads, all before the second seller's sale.
     for lot in 0..140 {
         site.edge.live(&site.seller, &format!("unsold{lot}")).await;

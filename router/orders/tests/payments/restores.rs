@@ -7,8 +7,7 @@ use serde_json::json;
 
 #[tokio::test]
 async fn a_lot_that_closes_again_adopts_its_charge_and_its_payout() {
-    let site = CardSite::new().await;
-    site.onboard_seller().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Success).await;
     site.edge.live(&site.seller, "jar").await;
     assert_eq!(site.edge.bid("jar", &ann, "k", 1_000).await.0, 200);
@@ -38,7 +37,7 @@ async fn a_lot_that_closes_again_adopts_its_charge_and_its_payout() {
 
 #[tokio::test]
 async fn a_lost_payment_page_is_adopted_if_it_was_paid_and_closed_otherwise() {
-    let site = CardSite::new().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Declined).await;
     site.sell("jar", &ann).await;
     site.sell("vase", &ann).await;
@@ -64,7 +63,7 @@ async fn a_lost_payment_page_is_adopted_if_it_was_paid_and_closed_otherwise() {
 
 #[tokio::test]
 async fn the_charge_of_a_lost_auction_is_reported_until_it_is_refunded() {
-    let site = CardSite::new().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Success).await;
     site.settle().await;
     let backup = site.edge.fake.back_up();

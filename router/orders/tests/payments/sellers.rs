@@ -189,3 +189,32 @@ async fn after_a_reset_a_refused_payout_goes_to_the_new_account_which_a_retry_do
     assert_eq!(destinations.collect::<Vec<_>>(), [account_id(&site)]);
     assert_ne!(account_id(&site), old);
 }
+
+#[tokio::test]
+async fn a_refused_payout_is_a_difference_blocks_no_refund_and_can_be_made_by_hand() {
+    let (site, ann) = with_sale().await;
+    site.deliver_webhooks().await;
+    restrict(&site);
+    make_payout_due(&site, &ann).await;
+    assert_eq!(site.check_books().await, ["stuck"]);
+    let payout = site.get("orders/jar", &site.operator()).await["transfers"][0].take();
+    assert!(
+        payout["status"] == "refused" && payout["reason"].as_str().unwrap().contains("capabilit"),
+        "{payout}"
+    );
+    assert_eq!(site.order("jar").await["transfers"][0].get("reason"), None);
+
+    site.act("jar", &site.seller, json!({"action": "refund_part", "amount": 200}))
+        .await;
+    site.check_books().await;
+    assert_eq!(site.amounts(), [[4_000, 200, 0]]);
+    site.act("jar", &site.operator(), json!({"action": "confirm_payout"}))
+        .await;
+    site.onboard_seller().await;
+    site.skip(DAY_MS).await;
+    site.expect_settled([4_000, 200, 0]).await;
+    assert_eq!(
+        site.order("jar").await["payout"],
+        json!({"status": "paid", "amount": 3_720})
+    );
+}

@@ -1,7 +1,9 @@
 //! A site that takes cards. Webhooks stay queued until a test delivers them.
 
 use auction::{Id, Rights};
-use fake_stripe::{API_VERSION, BookedCharge, Card, FakeStripe, Faults, SECRET_KEY, SignedWebhook, WEBHOOK_SECRET};
+use fake_stripe::{
+    API_VERSION, BookedCharge, Card, DisputeStatus, FakeStripe, Faults, SECRET_KEY, SignedWebhook, WEBHOOK_SECRET,
+};
 use reqwest::Method;
 use router::{Options, Ports, ports::Records as _};
 use router_testkit::{
@@ -20,6 +22,8 @@ use tokio::{
 
 pub(super) const MINUTE_MS: u64 = 60_000;
 pub(super) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
+/// An order reads the processor's fee this long after its charge.
+const FEE_DELAY_MS: u64 = 2_000;
 pub(super) const SITE_URL: &str = "https://shop.example";
 
 /// A TCP proxy in front of the stand-in, which can hold back all requests.
@@ -91,6 +95,24 @@ pub(super) struct CardSite {
 impl CardSite {
     pub(super) async fn new() -> CardSite {
         CardSite::over(Fake::new(), options()).await
+    }
+
+    /// The seller has a payout account, and is past the delay for new sellers.
+    pub(super) async fn established() -> CardSite {
+        let site = CardSite::new().await;
+        site.onboard_seller().await;
+        site.decide("end_delay").await;
+        site.deliver_webhooks().await;
+        site
+    }
+
+    /// The same, and the returned buyer has paid for `jar`.
+    pub(super) async fn with_paid_jar() -> (CardSite, TestUser) {
+        let site = CardSite::established().await;
+        let ann = site.buyer("ann", Card::Success).await;
+        site.sell("jar", &ann).await;
+        site.skip(FEE_DELAY_MS).await;
+        (site, ann)
     }
 
     pub(super) async fn over(fake: Fake, mut options: Options) -> CardSite {
@@ -301,8 +323,64 @@ impl CardSite {
         body
     }
 
-    /// Reads all pages of a reconciliation, and merges them.
+    pub(super) fn operator(&self) -> TestUser {
+        with_rights(&self.edge, "otto", Rights::OPERATOR)
+    }
+
+    /// Takes an operator's action on the seller's balance.
+    pub(super) async fn decide(&self, action: &str) {
+        let path = format!("admin/users/{}/balance/actions", self.seller.id);
+        self.post(&path, &self.operator(), json!({"action": action, "reason": "Reviewed"}))
+            .await;
+    }
+
+    /// One figure of the seller's balance.
+    pub(super) async fn balance(&self, figure: &str) -> Value {
+        self.get("balance", &self.seller).await["currencies"][0][figure].take()
+    }
+
+    /// Runs the due jobs, and checks that the ledger has the processor's balance. Returns the kinds of the differences
+    /// that a reconciliation reports.
+    pub(super) async fn check_books(&self) -> Vec<String> {
+        self.settle().await;
+        let report = self.reconcile(0).await;
+        let ledger = self
+            .get(&format!("ledger?seller={}", self.seller.id), &self.operator())
+            .await;
+        let mut accounts = ledger["balances"][0]["accounts"].as_array().unwrap().iter();
+        let recorded = accounts.find(|one| one["account"] == "provider_balance");
+        let recorded = recorded.map_or(0, |one| one["amount"].as_i64().unwrap());
+        assert_eq!(recorded, self.stripe.books().balance["krw"], "{ledger}");
+        assert_eq!(report["in_flight"], json!([]));
+        let differences = report["differences"].as_array().unwrap().iter();
+        differences.map(|one| one["kind"].as_str().unwrap().into()).collect()
+    }
+
+    /// Runs the due jobs, and checks the amounts of the only charge against the processor and the ledger.
+    pub(super) async fn expect_settled(&self, amounts: [u64; 3]) {
+        self.check_books().await;
+        assert_eq!(self.amounts(), [amounts]);
+        assert_eq!(self.reconcile_now(0).await, clean_report(1, 1));
+    }
+
+    /// Opens or decides a dispute of the first charge.
+    pub(super) async fn charge_back(&self, status: DisputeStatus) {
+        self.stripe.set_dispute(&self.first_charge(), status).unwrap();
+        self.deliver_webhooks().await;
+    }
+
+    pub(super) fn first_charge(&self) -> String {
+        self.charges().remove(0).payment_intent
+    }
+
+    /// Reconciles once the orders have read their fees.
     pub(super) async fn reconcile(&self, since_ms: u64) -> Value {
+        self.skip(FEE_DELAY_MS).await;
+        self.reconcile_now(since_ms).await
+    }
+
+    /// Reads all pages of a reconciliation, and merges them.
+    pub(super) async fn reconcile_now(&self, since_ms: u64) -> Value {
         let auditor = with_rights(&self.edge, "olga", Rights::AUDITOR);
         let mut all = json!({"charges": 0, "payments": 0, "ledgers": 0, "differences": [], "in_flight": []});
         let mut cursor = String::new();

@@ -97,7 +97,7 @@ async fn an_old_page_neither_replaces_a_newer_card_nor_restores_a_removed_one() 
 
 #[tokio::test]
 async fn neither_removing_the_card_nor_erasure_escapes_a_charge() {
-    let site = CardSite::new().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Success).await;
     let card = site.stored_card().unwrap();
     site.set_outage(true);

@@ -44,8 +44,7 @@ async fn a_webhook_is_acknowledged_only_if_it_is_authentic_and_stored() {
 
 #[tokio::test]
 async fn repeated_and_reordered_webhooks_leave_the_current_state() {
-    let site = CardSite::new().await;
-    site.onboard_seller().await;
+    let site = CardSite::established().await;
     let ann = site.buyer("ann", Card::Declined).await;
     site.sell("jar", &ann).await;
     let page = site.payment_page("jar", &ann).await;

@@ -58,7 +58,7 @@ async fn the_report_counts_payments_and_refunds_on_their_own_days() {
     let days: Vec<Value> = days.map(|day| day["totals"].clone()).collect();
     assert_eq!(days, [totals(8_000, 0), totals(0, 4_000), totals(0, 0)]);
     assert_eq!(won["totals"], totals(8_000, 4_000));
-    let balances = json!({"unpaid": 1_000, "escrow": 0, "refunds_owed": 4_000, "commission_owed": 0});
+    let balances = json!({"unpaid": 1_000, "escrow": 0, "refunds_owed": 4_000, "commission_owed": 0, "debt": 0});
     assert_eq!(won["balances"], balances);
     assert_eq!(won["top_sellers"][0]["seller"]["id"], shop.seller.id.as_str());
 

@@ -3,7 +3,7 @@
 use super::shipment::{Shipment, is_unpaid};
 use crate::orders::{
     OrdersState,
-    dto::{FIRST_ACTIONS, OrderDetails, OrderLot, OrderPage, OrderRole, PaymentMode},
+    dto::{FIRST_ACTIONS, OrderDetails, OrderLot, OrderPage, OrderProgress, OrderRole, PaymentMode},
     render::non_empty,
 };
 use auction::{AuctionId, Id, Reason, Rights};
@@ -117,6 +117,7 @@ impl OrdersState {
             refunded: 0,
             chargeback: None,
             payout: None,
+            progress: OrderProgress::default(),
             offer: order.offer,
             due_ms: order.due_ms.filter(|_| is_due),
             combined: fulfillment.combined.clone(),

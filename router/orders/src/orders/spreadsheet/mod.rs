@@ -55,7 +55,10 @@ impl Amount {
 impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (unit, width) = (10_u128.pow(self.exponent), self.exponent as usize);
-        let (sign, size) = (if self.minor_units < 0 { "-" } else { "" }, self.minor_units.unsigned_abs());
+        let (sign, size) = (
+            if self.minor_units < 0 { "-" } else { "" },
+            self.minor_units.unsigned_abs(),
+        );
         match width {
             0 => write!(f, "{}", self.minor_units),
             _ => write!(f, "{sign}{}.{:0width$}", size / unit, size % unit),

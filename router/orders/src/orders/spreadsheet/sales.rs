@@ -1,7 +1,7 @@
 //! The columns of the sales export, in every format.
 
 use super::{Amount, Cell};
-use crate::orders::dto::OrderDetails;
+use crate::orders::dto::{OrderDetails, OrderState};
 use router_core::util::ids::name_in_guest_id;
 use router_services::fulfillment::address::ShippingAddress;
 
@@ -9,7 +9,7 @@ use router_services::fulfillment::address::ShippingAddress;
 pub(super) type Column = (&'static str, fn(&OrderDetails) -> Cell);
 
 /// Sellers' scripts may depend on the positions, so add new columns at the end.
-const COLUMNS: [Column; 25] = [
+const COLUMNS: [Column; 29] = [
     ("order_number", |order| text(&order.number)),
     ("date", |order| Cell::Time {
         unix_ms: order.created_ms,
@@ -37,6 +37,10 @@ const COLUMNS: [Column; 25] = [
     ("combined_with", combined_with),
     ("state", |order| name(order.state)),
     ("commission", |order| amount(order, order.commission)),
+    ("refunded", refunded),
+    ("processing_fee", processing_fee),
+    ("payout", payout),
+    ("payout_status", payout_status),
 ];
 
 pub(in crate::orders) fn header() -> Vec<&'static str> {
@@ -51,12 +55,30 @@ pub(super) fn text(value: &str) -> Cell {
     Cell::Text(value.to_owned())
 }
 
-fn optional(value: Option<&str>) -> Cell {
+pub(super) fn optional(value: Option<&str>) -> Cell {
     text(value.unwrap_or_default())
 }
 
 pub(super) fn amount(order: &OrderDetails, minor_units: u64) -> Cell {
     Cell::Amount(Amount::new(minor_units, &order.currency))
+}
+
+/// All that the buyer was granted back: the total if the sale has ended after its payment.
+pub(super) fn refunded(order: &OrderDetails) -> Cell {
+    let is_whole = matches!(order.state, OrderState::RefundDue | OrderState::Refunded);
+    amount(order, if is_whole { order.total } else { order.refunded })
+}
+
+pub(super) fn processing_fee(order: &OrderDetails) -> Cell {
+    amount(order, order.progress.processing_fee.unwrap_or(0))
+}
+
+pub(super) fn payout(order: &OrderDetails) -> Cell {
+    amount(order, order.payout.as_ref().map_or(0, |payout| payout.amount))
+}
+
+pub(super) fn payout_status(order: &OrderDetails) -> Cell {
+    name(order.payout.as_ref().map(|payout| payout.status))
 }
 
 fn address(order: &OrderDetails, field: fn(&ShippingAddress) -> &str) -> Cell {

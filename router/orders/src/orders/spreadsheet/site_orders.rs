@@ -2,12 +2,13 @@
 
 use super::{
     Cell,
-    sales::{Column, amount, buyer, name, text},
+    sales::{Column, amount, buyer, name, optional, payout, payout_status, processing_fee, refunded, text},
 };
-use crate::orders::dto::OrderDetails;
+use crate::orders::dto::{OrderDetails, OrderTransfer};
+use commerce::orders::model::TransferKind;
 
 /// Operators' scripts may depend on the positions, so add new columns at the end.
-const COLUMNS: [Column; 17] = [
+const COLUMNS: [Column; 26] = [
     ("order_number", |order| text(&order.number)),
     ("date", |order| time(Some(order.created_ms))),
     ("state", |order| name(order.state)),
@@ -25,6 +26,23 @@ const COLUMNS: [Column; 17] = [
     ("auction", |order| text(&order.auction)),
     ("seller_id", |order| text(&order.seller.id)),
     ("buyer_id", |order| text(&order.buyer.id)),
+    ("refunded", refunded),
+    ("processing_fee", processing_fee),
+    ("payout", payout),
+    ("payout_status", payout_status),
+    ("payout_requested_at", |order| {
+        time(
+            transfers(order, TransferKind::Payout)
+                .filter_map(|made| made.requested_ms)
+                .max(),
+        )
+    }),
+    ("held_by", |order| optional(order.progress.held_by)),
+    ("charge_id", |order| {
+        optional(order.progress.payment_reference.as_deref())
+    }),
+    ("transfer_ids", |order| references(order, TransferKind::Payout)),
+    ("refund_ids", |order| references(order, TransferKind::Refund)),
 ];
 
 pub(in crate::orders) fn header() -> Vec<&'static str> {
@@ -37,4 +55,14 @@ pub(in crate::orders) fn row(order: &OrderDetails) -> Vec<Cell> {
 
 fn time(unix_ms: Option<u64>) -> Cell {
     unix_ms.map_or_else(|| text(""), |unix_ms| Cell::Time { unix_ms })
+}
+
+fn transfers(order: &OrderDetails, kind: TransferKind) -> impl Iterator<Item = &OrderTransfer> {
+    let all = order.progress.transfers.iter().flatten();
+    all.filter(move |made| made.kind == kind)
+}
+
+fn references(order: &OrderDetails, kind: TransferKind) -> Cell {
+    let ids = transfers(order, kind).filter_map(|made| made.reference.as_deref());
+    Cell::Text(ids.collect::<Vec<_>>().join(" "))
 }

@@ -88,6 +88,9 @@ pub(crate) struct ReportedBalances {
     /// The commission that the operator has not collected.
     #[schema(value_type = i64)]
     commission_owed: i128,
+    /// The sellers' debts, less their credits.
+    #[schema(value_type = i64)]
+    debt: i128,
 }
 
 /// The sales in one currency.
@@ -141,6 +144,7 @@ async fn render(state: &OrdersState, period: Period, currency: String, report: C
             unpaid: report.balances.of(Account::Receivable),
             escrow: report.balances.of(Account::Escrow),
             refunds_owed: -report.balances.of(Account::RefundsOwed),
+            debt: -report.balances.of(Account::Debt),
             commission_owed: -report.balances.of(Account::CommissionOwed),
         },
     }

@@ -1,12 +1,13 @@
 //! Renders an order's payout, transfers and deadlines.
 
-use super::dto::{OrderPayout, OrderProgress, OrderRole, OrderTransfer, PaymentHold, PayoutHold, PayoutStatus};
+use crate::orders::dto::{OrderPayout, OrderProgress, OrderRole, OrderTransfer, PaymentHold, PayoutHold, PayoutStatus};
 use commerce::{
     orders::{
         balances::PayoutBlock,
         holder,
         model::{
-            EarlierCharge, Flow, LineIndex, LineState, Money, Order, PayoutState, Transfer, TransferKind, TransferStatus,
+            EarlierCharge, Flow, LineIndex, LineState, Money, Order, PayoutState, Transfer, TransferKind,
+            TransferStatus,
         },
     },
     ports::cards::Chargeback,
@@ -16,7 +17,6 @@ fn non_zero(amount: Money) -> Option<u64> {
     (!amount.is_zero()).then(|| amount.get())
 }
 
-/// `block` is unknown in a list, where a due payout is taken to lack an account.
 pub(super) fn payout(order: &Order, at: LineIndex, block: Option<PayoutBlock>, now_ms: u64) -> Option<OrderPayout> {
     let line = Some(&order.lines[at]).filter(|line| line.undisputed_state().is_paid())?;
     order.payment_of(at)?.hold()?;
@@ -56,8 +56,13 @@ fn transfer(order: &Order, made: &Transfer, role: OrderRole) -> OrderTransfer {
     let shown = |text: &str, is_visible: bool| (is_visible && !text.is_empty()).then(|| text.to_owned());
     OrderTransfer {
         kind: made.kind,
-        status: if is_waiting { "needs_funds" } else { made.status.as_str() },
+        status: if is_waiting {
+            "needs_funds"
+        } else {
+            made.status.as_str()
+        },
         amount: made.net().get(),
+        requested_ms: made.requested_ms,
         reference: shown(&made.reference, role != OrderRole::Buyer),
         reason: shown(&made.refusal_reason, role == OrderRole::Operator),
     }
@@ -68,7 +73,10 @@ pub(super) fn progress(order: &Order, at: LineIndex, role: OrderRole) -> OrderPr
     let is_visible = |made: &&Transfer| made.line == at && (!is_buyer || made.kind == TransferKind::Refund);
     let transfers = order.transfers.iter().filter(is_visible);
     let transfers: Vec<_> = transfers.map(|made| transfer(order, made, role)).collect();
-    let open = order.payment_of(at).filter(|own| own.chargeback == Some(Chargeback::Open));
+    let open = order
+        .payment_of(at)
+        .filter(|own| own.chargeback == Some(Chargeback::Open));
+    let reference = order.payment_of(at).map(|own| own.reference().to_owned());
     OrderProgress {
         ship_by_ms: order.ship_by_ms(at),
         completes_ms: order.ends_ms(at).filter(|_| line.state() == LineState::Shipped),
@@ -78,6 +86,7 @@ pub(super) fn progress(order: &Order, at: LineIndex, role: OrderRole) -> OrderPr
             _ => line.awaits_payout_account.then_some(PaymentHold::SellerAccount),
         },
         held_by: holder(order, at),
+        payment_reference: reference.filter(|text| role == OrderRole::Operator && !text.is_empty()),
         processing_fee: non_zero(line.processing_fee).filter(|_| !is_buyer),
         unpaid_shipping: non_zero(order.unpaid_base_fee(at)).filter(|_| !is_buyer),
         is_inquiry: open.filter(|own| !own.has_blocking_chargeback()).map(|_| true),

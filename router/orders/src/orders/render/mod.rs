@@ -1,16 +1,19 @@
 //! Renders the orders of `commerce` as the bodies of both order APIs.
 
+mod money;
+
 use super::{
     OrdersState,
     dto::{
         AvailableAction, ChargeStatus, FIRST_ACTIONS, LATER_ACTIONS, OrderActionName, OrderCharge, OrderDetails,
-        OrderLot, OrderPage, OrderParty, OrderRole, PaymentMode,
+        OrderLot, OrderPage, OrderParty, OrderRole, PaymentMode, PayoutStatus,
     },
-    money,
 };
 use auction::Id;
 use commerce::orders::{
-    OrderView, first_api_status,
+    Caller, OrderRef, OrderView,
+    balances::PayoutBlock,
+    first_api_status,
     model::{self, ActionName, Line, LineIndex, LineState, Order, Payment, PaymentStatus, Role},
     order_number,
 };
@@ -47,10 +50,7 @@ pub(super) fn last_payment(order: &Order, at: LineIndex) -> Option<&Payment> {
 
 fn charge(view: &OrderView) -> Option<OrderCharge> {
     let line = Some(&view.order.lines[view.line]).filter(|line| line.state().is_unpaid())?;
-    let pending = view
-        .order
-        .payment_of(view.line)
-        .and_then(|payment| payment.charge());
+    let pending = view.order.payment_of(view.line).and_then(|payment| payment.charge());
     let url = pending.and_then(|charge| charge.prepared.as_ref()?.url.clone());
     let status = match (pending, &url) {
         (Some(_), Some(_)) => ChargeStatus::PageOpen,
@@ -139,7 +139,32 @@ impl OrdersState {
         }
     }
 
+    /// A row of a list. The seller's standing is read only to explain a payout that is overdue.
     pub(super) async fn details(&self, order: &Order, at: LineIndex, role: OrderRole) -> OrderDetails {
+        let payout = money::payout(order, at, None, self.commerce.now_ms());
+        let mut block = None;
+        if role != OrderRole::Buyer && payout.is_some_and(|payout| payout.status == PayoutStatus::NeedsAccount) {
+            let target = OrderRef {
+                auction: order.lines[at].auction.clone(),
+                offer: Some(order.lines[at].offer),
+            };
+            let seller = Caller {
+                id: order.seller.clone(),
+                is_operator: false,
+            };
+            let view = commerce::orders::actions::read(&self.commerce, &target, &seller).await;
+            block = view.ok().and_then(|view| view.payout_block);
+        }
+        self.details_under(order, at, role, block).await
+    }
+
+    async fn details_under(
+        &self,
+        order: &Order,
+        at: LineIndex,
+        role: OrderRole,
+        block: Option<PayoutBlock>,
+    ) -> OrderDetails {
         let (line, parcel, payment) = (&order.lines[at], order.parcel_of(at), order.payment_of(at));
         let status = first_api_status(line);
         let (seller, buyer) = tokio::join!(
@@ -167,7 +192,7 @@ impl OrdersState {
             refunded: line.refunded().get(),
             chargeback: payment.and_then(|payment| payment.chargeback).map(Into::into),
             progress: money::progress(order, at, role),
-            payout: money::payout(order, at, None, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
+            payout: money::payout(order, at, block, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
             offer: line.offer,
             due_ms: line.deadline.due_ms().filter(|_| is_due),
             combined: order.combined_with(at).into_iter().map(String::from).collect(),
@@ -190,10 +215,10 @@ impl OrdersState {
         others.retain(|other| *other != at);
         others.sort_by_key(|other| &order.lines[*other].auction);
         let (actions, available_actions) = actions(view, self.commerce.now_ms());
-        let mut details = self.details(order, at, view.actor.role.into()).await;
-        details.payout = details.payout.and(money::payout(order, at, view.payout_block, self.commerce.now_ms()));
         OrderPage {
-            details,
+            details: self
+                .details_under(order, at, view.actor.role.into(), view.payout_block)
+                .await,
             payment_mode,
             payment_instructions: non_empty(&view.payment_instructions)
                 .filter(|_| is_due && payment_mode == PaymentMode::Direct),
