@@ -49,9 +49,9 @@ pub use config::RaftOptions;
 pub use error::{DIVERGED, GroupOpError, HealthProblem, OpenError, ReadError, RejoinError};
 pub use group::BackupPosition;
 pub use host::{
-    ArmError, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, LogBatch,
-    NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource,
-    Role, ShardLog,
+    ArmError, BackupSession, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, GroupStatus, Host,
+    LogBatch, NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan,
+    RestoreSource, Role, SessionState, ShardLog,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};

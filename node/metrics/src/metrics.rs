@@ -50,7 +50,7 @@ metric_table::declare! {
     BACKUP_ENABLED: Gauge = "rushroom_backup_enabled",
         "1 if this shard node runs continuous backup (backup.url), else 0";
     BACKUP_AGE: Gauge = "rushroom_backup_age_seconds",
-        "Time since the end of the restore window or, without a window, since this node started backing up";
+        "Time since the end of the last restore window or, without one, since this node started backing up";
     BACKUP_WINDOW_START: Gauge = "rushroom_backup_window_start_timestamp_seconds",
         "The earliest Unix time to which the cluster can be restored; 0 if there is none";
     BACKUP_WINDOW_END: Gauge = "rushroom_backup_window_end_timestamp_seconds",

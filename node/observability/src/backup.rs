@@ -12,6 +12,8 @@ use tokio::sync::watch;
 const STALE_AFTER_MS: u64 = 30_000;
 /// With a long `backup.interval_ms`, a backup is stale only after this many intervals.
 const STALE_AFTER_INTERVALS: u64 = 3;
+/// A window that ends further ahead than this was written under a wrong clock.
+const MAX_FUTURE_MS: u64 = 10_000;
 
 /// A shard node's view of continuous backup.
 #[derive(Clone)]
@@ -24,6 +26,10 @@ pub struct BackupMonitor {
 
 impl BackupMonitor {
     pub fn health(&self) -> BackupHealth {
+        // A drill or a waiting cluster takes no backup, so it has none that could be stale.
+        if self.host.map().borrow().run_state.mode != placement::ClusterMode::Live {
+            return BackupHealth::default();
+        }
         let now_ms = self.host.clock_status().wall.ms;
         health_at(&self.status.borrow(), now_ms, self.interval_ms)
     }
@@ -38,16 +44,25 @@ impl BackupMonitor {
         let health = self.health();
         let problem = match (health.error, health.stale) {
             (Some(_), _) => "is failing on this node",
-            (None, true) => "is stale",
-            (None, false) => return None,
+            // Every start is without a window for a moment.
+            (None, true) if health.age_ms >= Some(STALE_AFTER_MS) => "is stale",
+            (None, _) => return None,
         };
         Some(format!("continuous backup {problem}; see `admin status`"))
     }
 }
 
 fn health_at(status: &BackupStatus, now_ms: u64, interval_ms: u64) -> BackupHealth {
-    let since_ms = status.restorable_until_ms.unwrap_or(status.enabled_since_ms);
-    let age_ms = status.enabled.then(|| now_ms.saturating_sub(since_ms));
+    let since_ms = status.restorable_until_ms.unwrap_or(status.last_progress_ms);
+    let is_in_future = since_ms > now_ms + MAX_FUTURE_MS;
+    // Such a window says nothing about the latest writes, so it must not silence the alert.
+    let age_ms = if is_in_future {
+        since_ms - now_ms
+    } else {
+        now_ms.saturating_sub(since_ms)
+    };
+    let age_ms = status.enabled.then_some(age_ms);
+    let is_usable = status.restorable_until_ms.is_some() && !is_in_future;
     let stale_after_ms = STALE_AFTER_MS.max(interval_ms.saturating_mul(STALE_AFTER_INTERVALS));
     BackupHealth {
         enabled: status.enabled,
@@ -58,7 +73,8 @@ fn health_at(status: &BackupStatus, now_ms: u64, interval_ms: u64) -> BackupHeal
         // Whole seconds, because the overview is streamed to its watchers whenever it changes.
         age_ms: age_ms.map(|ms| ms - ms % 1_000),
         error: status.error.clone(),
-        stale: age_ms.is_some_and(|ms| ms > stale_after_ms),
+        stale: age_ms.is_some_and(|ms| ms > stale_after_ms || !is_usable),
+        origin: status.origin.map(|origin| origin.to_string()),
     }
 }
 
@@ -72,7 +88,7 @@ mod tests {
         for (enabled, restorable_until_ms, now_ms, interval_ms, age_ms, stale) in [
             (false, None, 900_000, 2_000, None, false),
             // No backup has succeeded since the node started.
-            (true, None, 105_000, 2_000, Some(5_000), false),
+            (true, None, 105_000, 2_000, Some(5_000), true),
             (true, None, 131_000, 2_000, Some(31_000), true),
             (true, Some(200_000), 202_999, 2_000, Some(2_000), false),
             (true, Some(200_000), 290_000, 2_000, Some(90_000), true),
@@ -81,10 +97,12 @@ mod tests {
             (true, Some(10_000), 101_000, 2_000, Some(91_000), true),
             // Another node's clock is ahead.
             (true, Some(200_000), 199_000, 2_000, Some(0), false),
+            // The clock has gone back.
+            (true, Some(900_000), 200_000, 2_000, Some(700_000), true),
         ] {
             let status = BackupStatus {
                 enabled,
-                enabled_since_ms: 100_000,
+                last_progress_ms: 100_000,
                 restorable_until_ms,
                 ..BackupStatus::default()
             };

@@ -27,11 +27,12 @@ impl BackupStore {
     /// Observes the continuous backup of each cluster.
     #[erased::boxed]
     pub async fn activity(&self) -> Result<BTreeMap<ClusterId, Activity>, BackupError> {
-        let clusters = self.survey_continuous().await?.into_iter();
-        let observed = clusters.map(|survey| {
-            let (mark, longest_pause) = (survey.log_bytes, Duration::from_secs(10));
-            (survey.store.cluster, Activity { mark, longest_pause })
-        });
-        Ok(observed.collect())
+        let mut observed = BTreeMap::new();
+        for cluster in self.continuous_clusters().await? {
+            if let Some((mark, longest_pause)) = self.continuous(cluster).last_write().await? {
+                observed.insert(cluster, Activity { mark, longest_pause });
+            }
+        }
+        Ok(observed)
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod cluster_backup;
 pub(crate) mod continuous_backup;
 pub(crate) mod disk_faults;
 pub(crate) mod drill;
+pub(crate) mod histories;
 pub(crate) mod lost_disk;
 pub(crate) mod media_backup;
 pub(crate) mod restart;

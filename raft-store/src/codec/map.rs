@@ -134,6 +134,7 @@ impl ProtoCodec for ClusterMap {
             last_replica_id: self.last_replica_id,
             rebalance: Some(self.rebalance.to_proto()),
             cluster_id: self.cluster_id,
+            backup_session: self.backup_session,
             region_policy: self.region_policy.as_ref().map(ProtoCodec::to_proto),
             market_shards: market_shards.collect(),
             run_state: (self.run_state != RunState::default()).then(|| self.run_state.to_proto()),
@@ -169,6 +170,7 @@ impl ProtoCodec for ClusterMap {
                 .transpose()?
                 .unwrap_or_default(),
             cluster_id: proto.cluster_id,
+            backup_session: proto.backup_session,
             region_policy: proto.region_policy.map(RegionPolicy::from_proto).transpose()?,
             market_shards: market_shards.collect(),
             run_state: RunState::from_proto(proto.run_state.unwrap_or_default())?,

@@ -1,7 +1,7 @@
 //! How far continuous backup has stored each shard's log, and which entries compaction must keep for it.
 //!
-//! Shard nodes exchange these positions in their status reports. They are not replicated or persisted: a leader that
-//! knows no position uploads its whole log again, and a restore ignores the duplicates.
+//! Shard nodes exchange these positions in their status reports. They are not replicated or persisted: a new backup
+//! session reads them from the store. A leader that knows none uploads its whole log, and readers skip the duplicates.
 
 use super::Group;
 use parking_lot::Mutex;
@@ -20,6 +20,8 @@ pub struct BackupPosition {
     pub end_index: u64,
     /// No entry from `end_index` on has a timestamp at or before this Unix time. 0 if unknown.
     pub resolved_ms: u64,
+    /// A hash of the last non-empty payload before `end_index`. 0 if unknown.
+    pub last_hash: u64,
 }
 
 impl BackupPosition {
@@ -32,6 +34,7 @@ impl BackupPosition {
             first_index: self.first_index,
             end_index: self.end_index,
             resolved_ms: self.resolved_ms,
+            last_hash: self.last_hash,
         }
     }
 
@@ -43,11 +46,14 @@ impl BackupPosition {
             first_index: proto.first_index,
             end_index: proto.end_index,
             resolved_ms: proto.resolved_ms,
+            last_hash: proto.last_hash,
         };
         (ShardId(proto.shard), position)
     }
 
-    fn rank(&self) -> impl Ord {
+    /// Orders the positions of one shard by their progress.
+    #[must_use]
+    pub fn rank(self) -> impl Ord {
         (self.epoch, self.end_index, self.resolved_ms, Reverse(self.first_index))
     }
 }
@@ -57,6 +63,8 @@ impl BackupPosition {
 pub(crate) struct BackupPositions {
     /// A fingerprint of the store's URL. `None` if this node takes no continuous backup.
     pub(crate) store: Option<u32>,
+    /// The session in which the node writes, if any.
+    pub(crate) session: Option<u64>,
     pub(crate) shards: BTreeMap<ShardId, BackupPosition>,
 }
 
@@ -80,6 +88,12 @@ impl BackupProgress {
         self.positions.lock().store = Some(store);
     }
 
+    /// Replaces all positions, because those of one session mean nothing in another.
+    pub(crate) fn reset(&self, session: Option<u64>, shards: BTreeMap<ShardId, BackupPosition>) {
+        let mut positions = self.positions.lock();
+        (positions.session, positions.shards) = (session, shards);
+    }
+
     pub(crate) fn all(&self) -> BackupPositions {
         self.positions.lock().clone()
     }
@@ -101,9 +115,11 @@ impl BackupProgress {
         }
     }
 
-    /// Adopts a peer's positions, unless the peer uses another store.
+    /// Adopts a peer's positions, unless the peer uses another store or session.
     pub(crate) fn merge(&self, theirs: &BackupPositions) {
-        if theirs.store == self.positions.lock().store {
+        // Release 0.3.0 reports no session, and writes in session 0.
+        let scope = |positions: &BackupPositions| (positions.store, positions.session.unwrap_or(0));
+        if scope(theirs) == scope(&self.positions.lock()) {
             for (shard, position) in &theirs.shards {
                 self.advance(*shard, *position);
             }
@@ -155,12 +171,17 @@ mod tests {
     }
 
     #[test]
-    fn positions_in_another_store_are_ignored() {
+    fn positions_in_another_store_or_session_are_ignored() {
         let progress = BackupProgress::default();
         progress.enable(7);
-        for (store, expected) in [(None, 0), (Some(8), 0), (Some(7), 50)] {
+        for (store, session, expected) in [
+            (None, None, 0),
+            (Some(8), None, 0),
+            (Some(7), Some(1), 0),
+            (Some(7), None, 50),
+        ] {
             let shards = BTreeMap::from([(SHARD, position(1, 50))]);
-            progress.merge(&BackupPositions { store, shards });
+            progress.merge(&BackupPositions { store, session, shards });
             assert_eq!(progress.position(SHARD, 1).end_index, expected);
         }
     }

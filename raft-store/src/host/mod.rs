@@ -27,7 +27,7 @@ mod types;
 
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
-pub use backup::{ArmError, CAPTURE_LEASE, LogBatch, ShardLog};
+pub use backup::{ArmError, BackupSession, CAPTURE_LEASE, LogBatch, SessionState, ShardLog};
 pub use contact::CONTACT_LEASE;
 pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};

@@ -275,6 +275,7 @@ fn report_to(report: &NodeReport) -> pb::ObserveReply {
     let positions = report.backup.shards.iter();
     pb::ObserveReply {
         backup_store: report.backup.store,
+        backup_session: report.backup.session,
         backup_positions: positions.map(|(shard, position)| position.to_proto(*shard)).collect(),
         version: report.map_version,
         open: open.collect(),
@@ -315,6 +316,7 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
     Ok(NodeReport {
         backup: BackupPositions {
             store: proto.backup_store,
+            session: proto.backup_session,
             shards: proto.backup_positions.iter().map(BackupPosition::from_proto).collect(),
         },
         map_version: proto.version,

@@ -189,6 +189,7 @@ fn backup_health(backup: &pb::BackupHealth) -> api::BackupHealth {
         restorable_until_ms: backup.restorable_until_ms,
         age_ms: backup.age_ms,
         stale: backup.stale,
+        origin: backup.origin.clone(),
         error: backup.error.clone(),
     }
 }

@@ -118,7 +118,10 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         map.rebalance.version,
         map.rebalance.moves.len(),
         map.rebalance.target.len(),
-        backup(&o.backup),
+        match map.run_state.mode {
+            placement::ClusterMode::Live => backup(&o.backup),
+            _ => "continuous backup: off until this cluster is the live site\n".into(),
+        },
     );
     if map.run_state != placement::RunState::default() {
         let paused = if map.run_state.is_paused { ", paused" } else { "" };
@@ -160,6 +163,7 @@ fn backup(health: &pb::BackupHealth) -> String {
     }
     let state = match (&health.error, health.stale) {
         (Some(_), _) => "FAILING",
+        (None, true) if health.restorable_until_ms.is_none() => "NOT RESTORABLE YET",
         (None, true) => "STALE",
         (None, false) => "on",
     };
@@ -173,9 +177,14 @@ fn backup(health: &pb::BackupHealth) -> String {
             humantime::format_rfc3339_millis(time(from)),
             humantime::format_rfc3339_millis(time(until))
         ),
-        None => format!("none known to this node, which started backing up {age}"),
+        None => format!("none known to this node (last progress {age})"),
     };
     let mut out = format!("continuous backup: {state}, {encryption}\nrestore window: {window}\n");
+    if health.cluster_id != 0 {
+        let history = rushroom_storage::backup::ClusterId(health.cluster_id);
+        let origin = health.origin.as_ref().map(|origin| format!("; {origin}"));
+        let _ = writeln!(out, "backup history: {history}{}", origin.unwrap_or_default());
+    }
     if let Some(error) = &health.error {
         let _ = writeln!(out, "backup error: {error}");
     }
@@ -502,10 +511,10 @@ mod tests {
         let mut o = ClusterOverview::default();
         let check = |o: &ClusterOverview, lines: &str| assert!(status(o).contains(lines), "{}", status(o));
         check(&o, "continuous backup: off; set backup.url");
-        (o.backup.enabled, o.backup.age_ms) = (true, Some(4_000));
+        (o.backup.enabled, o.backup.stale, o.backup.age_ms) = (true, true, Some(4_000));
         check(
             &o,
-            "on, not encrypted\nrestore window: none known to this node, which started backing up 4 s ago\n",
+            "NOT RESTORABLE YET, not encrypted\nrestore window: none known to this node (last progress 4 s ago)\n",
         );
         (o.backup.restorable_from_ms, o.backup.restorable_until_ms) = (Some(1_500), Some(60_000));
         (o.backup.encrypted, o.backup.stale, o.backup.age_ms) = (true, true, Some(300_000));

@@ -1,5 +1,7 @@
 //! The state of continuous backup as one shard node knows it, for metrics and operators.
 
+use super::continuous::Origin;
+
 /// Refreshed with every upload attempt.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackupStatus {
@@ -8,8 +10,10 @@ pub struct BackupStatus {
     pub encrypted: bool,
     /// 0 until the cluster has one.
     pub cluster_id: u64,
-    /// When this process started to back up.
-    pub enabled_since_ms: u64,
+    /// Why the cluster left its previous history.
+    pub origin: Option<Origin>,
+    /// The end of the last restore window that this process knew, or else when it started.
+    pub last_progress_ms: u64,
     /// The earliest moment to which the whole cluster can be restored. An outage can leave a gap after it.
     pub restorable_from_ms: Option<u64>,
     /// The latest such moment. It stops advancing while any shard's backup fails.

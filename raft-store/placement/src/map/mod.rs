@@ -52,8 +52,10 @@ pub struct ClusterMap {
     pub last_replica_id: u64,
     /// The rebalancing state: target placement and moves in progress.
     pub rebalance: RebalanceState,
-    /// Names the cluster in a backup store. 0 until continuous backup first runs.
+    /// Names the cluster's current history in a backup store. 0 until continuous backup first runs.
     pub cluster_id: u64,
+    /// The latest session of continuous backup. 0 below cluster version 7.
+    pub backup_session: u64,
     /// Without a policy, placement ignores regions.
     pub region_policy: Option<RegionPolicy>,
     /// The shards whose home is each market. Empty unless the policy has markets.

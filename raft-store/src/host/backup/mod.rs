@@ -1,12 +1,15 @@
 //! Takes backups of the shards that this node leads. `recovery::backup` describes and verifies the format.
 //!
-//! This module takes a shard's current state. `as_of` takes all shards at one moment, and `shipping` reads the logs for
-//! continuous backup.
+//! This module takes a shard's current state. `as_of` takes all shards at one moment. For continuous backup,
+//! `shipping` reads the logs, `continuity` compares them with the store, and `session` identifies the writers.
 
 mod as_of;
+mod continuity;
+mod session;
 mod shipping;
 
 pub use as_of::{ArmError, CAPTURE_LEASE};
+pub use session::{BackupSession, SessionState};
 pub use shipping::{LogBatch, ShardLog};
 
 use super::Host;

@@ -9,27 +9,19 @@
 //!
 //! The poll is one status request per node instead of a heartbeat per group, so idle shards stay quiesced.
 
-use crate::{
-    group::{BackupPosition, Group},
-    host::Host,
-    rebalance::rpc::NodeReport,
-    types::{LogEntry, LogPayload},
-};
+use super::continuity::{Continuity, compare, confirm_last_index, last_hash, payload_bytes};
+use crate::{group::BackupPosition, host::Host, rebalance::rpc::NodeReport, types::LogEntry};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use marketplace::outbox::OUTBOX_VERSION;
-use openraft::async_runtime::watch::WatchReceiver as _;
-use placement::{ReplicaId, ShardId};
+use placement::ShardId;
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash as _, Hasher as _},
 };
 
 /// How far a resolved timestamp trails the clock. It covers an entry that has its timestamp but is not in the log yet,
 /// and the clock of a future leader that has not heard from this node.
 const RESOLVED_LAG_MS: u64 = 250;
-/// How long a leader waits for the entries in its log to commit, on a LAN.
-const COMMIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// New entries of one shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +30,8 @@ pub struct ShardLog {
     pub shard: ShardId,
     /// The shard's position once these entries are stored. They are the last ones before its `end_index`.
     pub position: BackupPosition,
+    /// The `last_hash` before these entries, which chains them to the stored log. 0 if unknown.
+    pub previous_hash: u64,
     /// The encoded payloads. That of a blank or membership entry is empty.
     pub payloads: Vec<Bytes>,
 }
@@ -47,12 +41,16 @@ pub struct ShardLog {
 pub struct LogBatch {
     /// A Unix time that no entry of the batch is later than.
     pub collected_ms: u64,
-    /// One element for each shard, even if it has no new entries.
+    /// One element for each shard that continues the stored log, even if it has no new entries.
     pub shards: Vec<ShardLog>,
     /// Whether one of these shards has an auction or an account.
     pub has_data: bool,
     /// Whether entries were left out to keep the batch small.
     pub is_truncated: bool,
+    /// A shard whose log is behind the stored one, or differs from it. The batch must then not be stored.
+    pub diverged: Option<ShardId>,
+    /// Changes whenever any shard of the cluster logs an entry. `None` if a shard has no reachable replica.
+    pub log_mark: Option<u64>,
 }
 
 impl Host {
@@ -62,40 +60,35 @@ impl Host {
         self.inner.context.backup_progress.enable(store);
     }
 
-    /// The cluster's id. The leader of shard 0 assigns it on its first call at cluster version 6, from which all
-    /// leaders timestamp their entries. Until then there is none.
-    #[erased::boxed]
-    pub async fn ensure_cluster_id(&self) -> Option<u64> {
-        let map = self.map().borrow().clone();
-        if map.cluster_id == 0 && map.cluster_version() >= OUTBOX_VERSION {
-            let mut next = (*map).clone();
-            next.cluster_id = rand::random::<u64>().max(1);
-            next.rebalance.version += 1;
-            // This fails on other nodes, and if the map has changed meanwhile. The next call sees the outcome.
-            let _ = self.move_client().handler.store_map(map.rebalance.version, next).await;
-        }
-        Some(self.map().borrow().cluster_id).filter(|id| *id != 0)
-    }
-
     /// Reads about `max_bytes` of the entries after the known positions, in the shards that this node leads.
     #[erased::boxed]
     pub async fn collect_log(&self, max_bytes: usize) -> LogBatch {
         let resolved_ms = (self.timestamp_us() / 1_000).saturating_sub(RESOLVED_LAG_MS);
-        let nodes: Vec<_> = self.map().borrow().nodes.keys().copied().collect();
-        let alive = nodes
-            .into_iter()
-            .filter(|node| *node == self.node() || self.is_peer_alive(*node));
-        let reports = self.move_client().poll_all(alive).await;
-        let reports: Vec<NodeReport> = reports.into_values().flatten().collect();
+        let known_before = self.backup_positions();
+        let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();
         let progress = &self.inner.context.backup_progress;
         reports.iter().for_each(|report| progress.merge(&report.backup));
+        let known = self.backup_positions();
 
         let mut led = self.inner.replicas();
         led.retain(|local| local.group.shard != ShardId::META && local.group.current_leadership().leading);
         let confirmed = join_all(led.iter().map(|local| confirm_last_index(&local.group, &reports))).await;
-        let mut batch = LogBatch::default();
+        let mut batch = LogBatch {
+            log_mark: log_mark(&reports, self.map().borrow().shards),
+            ..LogBatch::default()
+        };
         for (local, confirmed) in led.iter().zip(confirmed) {
             let group = &local.group;
+            let stored = known.get(&group.shard);
+            // A position from this very poll may be newer than the log tails that confirmed the leader.
+            let is_current = confirmed.is_some() && stored == known_before.get(&group.shard);
+            let continuity = compare(group, stored.copied().unwrap_or_default(), is_current);
+            if continuity == Continuity::Diverged {
+                batch.diverged = Some(group.shard);
+            }
+            if continuity != Continuity::Continues {
+                continue;
+            }
             let (epoch, applied) = {
                 let state = group.replica.state.read();
                 batch.has_data |= state.shard.count().0 > 0 || state.accounts.iter().next().is_some();
@@ -111,11 +104,27 @@ impl Host {
             batch.shards.push(ShardLog {
                 shard: group.shard,
                 position,
+                previous_hash: if position.first_index == stored.first_index {
+                    stored.last_hash
+                } else {
+                    0
+                },
                 payloads: entries.iter().map(payload_bytes).collect(),
             });
         }
         batch.collected_ms = self.timestamp_us().div_ceil(1_000);
         batch
+    }
+
+    /// Polls this node and its live peers. One that does not respond yields `None`.
+    pub(super) async fn poll_live_nodes(&self) -> Vec<Option<NodeReport>> {
+        let mut nodes: Vec<_> = self.map().borrow().nodes.keys().copied().collect();
+        nodes.retain(|node| *node == self.node() || self.is_peer_alive(*node));
+        self.move_client()
+            .poll_all(nodes.into_iter())
+            .await
+            .into_values()
+            .collect()
     }
 
     /// Records that a batch is durable in the backup store.
@@ -132,26 +141,14 @@ impl Host {
     }
 }
 
-/// An applied index that covers every entry committed before the peers were polled, by this leader or a later one.
-async fn confirm_last_index(group: &Group, reports: &[NodeReport]) -> Option<u64> {
-    let tail = group.log.last_term_and_index();
-    let is_not_ahead = |report: &&NodeReport| report.tails.get(&group.shard).is_some_and(|theirs| *theirs <= tail);
-    let not_ahead = reports.iter().filter(is_not_ahead);
-    let not_ahead: BTreeSet<ReplicaId> = not_ahead
-        .filter_map(|report| report.replicas.get(&group.shard).copied())
-        .collect();
-    let members = group.raft.server_metrics().borrow_watched().membership_config.clone();
-    let has_majority = |voters: &BTreeSet<u64>| {
-        let confirming = voters.iter().filter(|voter| not_ahead.contains(&ReplicaId(**voter)));
-        confirming.count() * 2 > voters.len()
-    };
-    if !members.membership().get_joint_config().iter().all(has_majority) {
-        return None;
+/// See `LogBatch::log_mark`.
+fn log_mark(reports: &[NodeReport], shards: u32) -> Option<u64> {
+    let mut hasher = DefaultHasher::new();
+    for shard in (1..=shards).map(ShardId) {
+        let tails = reports.iter().filter_map(|report| report.tails.get(&shard));
+        tails.max()?.hash(&mut hasher);
     }
-    let mut applied = group.replica.applied.subscribe();
-    let timeout = COMMIT_TIMEOUT + group.loss_allowance();
-    let committed = tokio::time::timeout(timeout, applied.wait_for(|applied| *applied >= tail.1));
-    committed.await.ok()?.ok().map(|_| tail.1)
+    Some(hasher.finish())
 }
 
 /// The position after storing `entries`, the first ones from `stored.end_index` on that the log still has.
@@ -159,7 +156,12 @@ fn position_after(stored: BackupPosition, entries: &[LogEntry], applied: u64) ->
     let first = entries.first().map_or(applied + 1, |entry| entry.log_id.index);
     let end_index = (first + entries.len() as u64).max(stored.end_index);
     if first <= stored.end_index {
-        return BackupPosition { end_index, ..stored };
+        let last_hash = last_hash(entries).unwrap_or(stored.last_hash);
+        return BackupPosition {
+            end_index,
+            last_hash,
+            ..stored
+        };
     }
     // The entries in between were purged.
     BackupPosition {
@@ -167,12 +169,6 @@ fn position_after(stored: BackupPosition, entries: &[LogEntry], applied: u64) ->
         first_index: first,
         end_index,
         resolved_ms: 0,
-    }
-}
-
-fn payload_bytes(entry: &LogEntry) -> Bytes {
-    match &entry.payload {
-        LogPayload::Normal(encoded) => encoded.bytes().clone(),
-        LogPayload::Blank | LogPayload::Membership(_) => Bytes::new(),
+        last_hash: last_hash(entries).unwrap_or(0),
     }
 }

@@ -367,8 +367,11 @@ pub struct BackupHealth {
     /// The time since the end of the window or, without one, since the node started to back up.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub age_ms: Option<u64>,
-    /// Whether the age is higher than `backup.interval_ms` explains.
+    /// Whether there is no restore window, or the age is higher than `backup.interval_ms` explains.
     pub stale: bool,
+    /// Why the cluster left its previous backup history. Absent if it had none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// A current failure on any node.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub error: Option<String>,

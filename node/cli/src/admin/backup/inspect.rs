@@ -48,6 +48,7 @@ async fn list(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<
             print_stdout(&table(&listed))?;
         }
     }
+    warn_of_forks(&clusters);
     let is_damaged = |listed: &BackupEntry| matches!(listed.manifest, Some(Err(_)));
     Ok(exit_code(!listed.iter().any(is_damaged)))
 }
@@ -56,7 +57,32 @@ fn survey_json(cluster: &ClusterSurvey) -> Value {
     json!({
         "cluster": cluster.store.cluster.to_string(), "shards": cluster.shards, "encrypted": cluster.encrypted,
         "empty": cluster.has_data_since_ms.is_none(), "log_bytes": cluster.log_bytes, "windows": cluster.windows,
+        "history": cluster.store.history, "origin": origin_json(cluster), "continued_by": cluster.continued_by,
     })
+}
+
+fn origin_json(cluster: &ClusterSurvey) -> Option<Value> {
+    cluster
+        .origin
+        .map(|origin| json!({"parent": origin.parent, "reason": origin.reason}))
+}
+
+/// A fork is no damage, because each of its histories can be restored. The operator must know of it beforehand, though.
+fn warn_of_forks(clusters: &[ClusterSurvey]) {
+    let has_rival =
+        |one: &&ClusterSurvey| one.continued_by.is_none() && clusters.iter().any(|other| one.is_fork_of(other));
+    let forked: Vec<String> = clusters
+        .iter()
+        .filter(has_rival)
+        .map(|one| one.store.history.to_string())
+        .collect();
+    if !forked.is_empty() {
+        print_stderr(&format!(
+            "warning: the backup has forked into the histories {}. A restore needs --history; `admin status` shows the \
+             running cluster's.",
+            forked.join(", ")
+        ));
+    }
 }
 
 fn heading(cluster: &ClusterSurvey) -> String {
@@ -66,10 +92,24 @@ fn heading(cluster: &ClusterSurvey) -> String {
         "not encrypted"
     };
     let empty = cluster.has_data_since_ms.map_or(", no auctions or accounts", |_| "");
-    format!(
+    let mut text = format!(
         "continuous backup of cluster {}: {} shards, {} bytes of log, {encrypted}{empty}\n",
         cluster.store.cluster, cluster.shards, cluster.log_bytes
-    )
+    );
+    if cluster.store.history != cluster.store.cluster {
+        let _ = writeln!(
+            text,
+            "  history {}, one of several in this directory",
+            cluster.store.history
+        );
+    }
+    if let Some(origin) = cluster.origin {
+        let _ = writeln!(text, "  {origin}");
+    }
+    if let Some(successor) = cluster.continued_by {
+        let _ = writeln!(text, "  continued by history {successor}");
+    }
+    text
 }
 
 fn window_lines(windows: &[Window], verb: &str) -> String {
@@ -93,7 +133,9 @@ struct ContinuousOutcome {
 
 async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<ContinuousOutcome> {
     let mut outcome = ContinuousOutcome::default();
-    for cluster in store.survey_continuous().await? {
+    let clusters = store.survey_continuous().await?;
+    warn_of_forks(&clusters);
+    for cluster in clusters {
         let verified = cluster.verify(shard.map(ShardId)).await?;
         outcome.has_window |= !verified.windows.is_empty();
         outcome.has_problems |= !verified.problems.is_empty();
@@ -111,6 +153,9 @@ async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: boo
         }
         let mut row = json!(verified);
         row["cluster"] = json!(cluster.store.cluster.to_string());
+        row["history"] = json!(cluster.store.history);
+        row["origin"] = json!(origin_json(&cluster));
+        row["continued_by"] = json!(cluster.continued_by);
         outcome.rows.push(row);
     }
     Ok(outcome)

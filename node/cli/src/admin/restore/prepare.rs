@@ -44,6 +44,8 @@ pub(super) struct PreparedRestore {
     pub(super) at_ms: Option<u64>,
     /// The cluster whose continuous backup they come from.
     pub(super) source: Option<rushroom_storage::backup::ClusterId>,
+    /// Differs from `source` if two histories wrote under that id. Neither then obeys its media tombstones.
+    pub(super) history: Option<rushroom_storage::backup::ClusterId>,
     pub(super) reapplied: Reapplied,
     pub(super) paused: u64,
     pub(super) identities: Identities,
@@ -63,6 +65,10 @@ impl PreparedRestore {
                 Source::Continuous { store, .. } => Some(store.cluster),
                 Source::Manual(_) => None,
             },
+            history: match &source {
+                Source::Continuous { store, .. } => Some(store.history),
+                Source::Manual(_) => None,
+            },
             reapplied: Reapplied::default(),
             paused: 0,
             identities,
@@ -78,7 +84,7 @@ impl PreparedRestore {
             }
         }
         if let Source::Continuous { store, at_ms } = &source {
-            let (cluster, at) = (store.cluster, format_time(*at_ms));
+            let (cluster, at) = (store.history, format_time(*at_ms));
             print_stderr(&format!(
                 "replaying the continuous backup of cluster {cluster} up to {at}"
             ));
@@ -160,7 +166,7 @@ struct SourceReader {
 impl SourceReader {
     async fn log(&mut self, source: &Source) -> Result<&mut LogReader> {
         if let Source::Continuous { store, .. } = source
-            && self.log.as_ref().is_none_or(|log| log.cluster() != store.cluster)
+            && self.log.as_ref().is_none_or(|log| log.store.history != store.history)
         {
             self.log = Some(LogReader::open(store.clone()).await?);
         }

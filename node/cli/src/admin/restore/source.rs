@@ -8,7 +8,12 @@ use placement::{ClusterMap, ShardId};
 use rushroom_admin::rejection::RejectionCode;
 use rushroom_storage::backup::continuous::{ClusterSurvey, ContinuousStore, Window};
 use rushroom_storage::backup::{BackupManifest, BackupStore, ClusterId, shard_ranges};
+use rushroom_storage::wall_clock::wall_ms;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
+
+/// A difference between two clocks, or between the shards of a log, that is not suspicious.
+const MAX_FUTURE_MS: u64 = 60_000;
 
 /// The backups of the shards to restore.
 #[derive(Clone)]
@@ -74,68 +79,112 @@ impl Catalog {
             self.check_shard_count(manifest.shards)?;
             return Ok(Source::Manual(BTreeMap::from([(shard, (name.clone(), manifest))])));
         }
-        // Without --force the shards are empty, and so is the target's own backup of them.
-        let is_wanted = |id: ClusterId| match request.cluster {
-            Some(named) => id == named,
-            None => id != self.target || request.force.is_some(),
+        let source = match request.cluster {
+            Some(named) => self.find_named(named, request.at)?,
+            // Without --force the shards are empty, and so is the target's own backup of them.
+            None => self.find(request.at, false, |survey| {
+                survey.store.cluster != self.target || request.force.is_some()
+            })?,
         };
-        self.find(request.at, request.cluster.is_some(), is_wanted)
+        if request.at.is_none() {
+            self.check_is_latest(&source)?;
+        }
+        Ok(source)
     }
 
-    /// The sources with the erasures and bans after `restored`: the end of its own log, and the location's latest state.
-    pub(super) fn later_than(&self, restored: &Source) -> Vec<Source> {
-        let end_of_log = |source: &Source| match source {
-            Source::Continuous { store, .. } => Some(store.clone()),
-            Source::Manual(_) => None,
+    /// A time that the named history lacks may be in one that it continues.
+    fn find_named(&self, named: ClusterId, at_ms: Option<u64>) -> Result<Source> {
+        let is_named = |survey: &ClusterSurvey| survey.store.history == named || survey.store.cluster == named;
+        match self.find(at_ms, true, is_named) {
+            Err(_) if at_ms.is_some() => self.find(at_ms, true, |survey| is_named(survey) || survey.tip == named),
+            found => found,
+        }
+    }
+
+    fn check_is_latest(&self, source: &Source) -> Result<()> {
+        if let Some(successor) = self.survey_of(source).and_then(|survey| survey.continued_by) {
+            print_stderr(&format!(
+                "warning: the cluster went on in history {successor}, whose writes are not restored"
+            ));
+        }
+        // Manual backups have only their times to order them.
+        let is_in_future = matches!(source, Source::Manual(_)) && source.oldest_ms() > wall_ms() + MAX_FUTURE_MS;
+        ensure!(
+            !is_in_future,
+            RejectionCode::BackupAmbiguous.because(format!(
+                "the last manual backup is dated {}, in the future, so it may not be the latest. Choose with --at or \
+                 --history",
+                format_time(source.oldest_ms())
+            ))
+        );
+        Ok(())
+    }
+
+    fn survey_of(&self, source: &Source) -> Option<&ClusterSurvey> {
+        let Source::Continuous { store, .. } = source else {
+            return None;
         };
-        let mut logs: Vec<ContinuousStore> = end_of_log(restored).into_iter().collect();
+        self.clusters
+            .iter()
+            .find(|survey| survey.store.history == store.history)
+    }
+
+    /// The sources with the erasures and bans after `restored`: the end of its own log and of the history that continues
+    /// it, and the location's latest state.
+    pub(super) fn later_than(&self, restored: &Source) -> Vec<Source> {
+        let own = self.survey_of(restored);
+        let continues =
+            |other: &&ClusterSurvey| own.is_some_and(|own| own.tip == other.tip) && !other.windows.is_empty();
+        let mut logs: Vec<&ClusterSurvey> = own.into_iter().chain(self.clusters.iter().rfind(continues)).collect();
         let mut later = Vec::new();
         let latest = self.find(None, false, |_| true);
-        match latest.or_else(|_| self.find(None, false, |id| id != self.target)) {
+        match latest.or_else(|_| self.find(None, false, |survey| survey.store.cluster != self.target)) {
             Ok(latest) if latest.oldest_ms() <= restored.oldest_ms() => {}
             Ok(manual @ Source::Manual(_)) => later.push(manual),
-            Ok(continuous) => logs.extend(end_of_log(&continuous)),
+            Ok(continuous) => logs.extend(self.survey_of(&continuous)),
             Err(_) => print_stderr("warning: erasures and bans in other clusters' backups will not be applied"),
         }
-        logs.dedup_by_key(|store| store.cluster);
-        later.extend(
-            logs.into_iter()
-                .rev()
-                .map(|store| Source::Continuous { store, at_ms: u64::MAX }),
-        );
+        logs.dedup_by_key(|survey| survey.store.history);
+        later.extend(logs.into_iter().rev().map(|survey| Source::Continuous {
+            store: survey.store.clone(),
+            at_ms: u64::MAX,
+        }));
         later
     }
 
-    fn find(&self, at_ms: Option<u64>, is_named: bool, is_wanted: impl Fn(ClusterId) -> bool) -> Result<Source> {
+    fn find(&self, at_ms: Option<u64>, is_named: bool, is_wanted: impl Fn(&ClusterSurvey) -> bool) -> Result<Source> {
         let manual = self.manual_source(at_ms.unwrap_or(u64::MAX));
         let manual_ms = manual.as_ref().ok().filter(|_| !is_named).map(Source::oldest_ms);
+        let wanted: Vec<&ClusterSurvey> = self.clusters.iter().filter(|survey| is_wanted(survey)).collect();
         let mut windows: Vec<(&ClusterSurvey, Window)> = Vec::new();
-        for survey in self.clusters.iter().filter(|survey| is_wanted(survey.store.cluster)) {
-            let present: Vec<ShardId> = self
-                .shards
-                .iter()
-                .copied()
-                .filter(|shard| shard.0 <= survey.shards)
-                .collect();
-            windows.extend(
-                survey
-                    .windows_with_data(&present)
-                    .into_iter()
-                    .map(|window| (survey, window)),
-            );
+        for survey in wanted.iter().copied() {
+            let mut present = self.shards.clone();
+            present.retain(|shard| shard.0 <= survey.shards);
+            let own = survey.windows_with_data(&present);
+            // A history is later than those that it continues, whatever their times.
+            if at_ms.is_none() && !own.is_empty() {
+                windows.retain(|(earlier, _)| earlier.tip != survey.tip);
+            }
+            windows.extend(own.into_iter().map(|window| (survey, window)));
         }
         let mut matching = windows.clone();
         matching.retain(|(_, window)| at_ms.is_none_or(|at_ms| window.contains(at_ms)));
         if let Some((survey, window)) = matching.iter().max_by_key(|(_, window)| window.until_ms) {
             let moment_ms = at_ms.unwrap_or(window.until_ms);
-            if manual_ms > Some(moment_ms) {
+            let has_forked = at_ms.is_none() && wanted.iter().any(|other| survey.is_fork_of(other));
+            let is_manual_later = manual_ms > Some(moment_ms);
+            let is_misdated = manual_ms > Some(moment_ms + MAX_FUTURE_MS)
+                && manual.as_ref().is_ok_and(|manual| is_behind(manual, survey));
+            if is_manual_later && !has_forked && !is_misdated {
                 return manual;
             }
             ensure!(
-                !self.is_ambiguous(survey, &matching, manual_ms.filter(|_| at_ms.is_none())),
+                !(has_forked
+                    || is_misdated
+                    || self.is_ambiguous(survey, &matching, manual_ms.filter(|_| at_ms.is_none()))),
                 RejectionCode::BackupAmbiguous.because(format!(
-                    "this location has several histories. Choose one with --cluster, or a manual backup with --at or \
-                     --name:{}",
+                    "this location has several histories (see `backup list`). Choose one with --history, or a manual \
+                     backup with --at or --name:{}",
                     describe(&matching)
                 ))
             );
@@ -158,7 +207,7 @@ impl Catalog {
             ))),
             _ => bail!(
                 RejectionCode::BackupMissing
-                    .because("that cluster has no restorable data in this location; see `backup list`")
+                    .because("that history has no restorable data in this location; see `backup list`")
             ),
         }
     }
@@ -167,11 +216,13 @@ impl Catalog {
     /// and one that ran beside another was a drill.
     fn is_ambiguous(&self, newest: &ClusterSurvey, all: &[(&ClusterSurvey, Window)], manual_ms: Option<u64>) -> bool {
         let began_empty = !newest.has_restored(&self.shards);
+        let own = self.clusters.iter().filter(|survey| survey.tip == newest.tip);
+        let has_data_since_ms = own.filter_map(|survey| survey.has_data_since_ms).min();
         let competes = |(other, window): &(&ClusterSurvey, Window)| {
-            other.store.cluster != newest.store.cluster
-                && (began_empty || Some(window.until_ms) > newest.has_data_since_ms)
+            other.store.history != newest.store.history
+                && (began_empty || other.root == newest.root || Some(window.until_ms) > has_data_since_ms)
         };
-        let has_older_manual = manual_ms.is_some() && manual_ms < newest.has_data_since_ms;
+        let has_older_manual = manual_ms.is_some() && manual_ms < has_data_since_ms;
         all.iter().any(competes) || (began_empty && has_older_manual && newest.store.cluster == self.target)
     }
 
@@ -212,10 +263,20 @@ impl Catalog {
     }
 }
 
+/// Whether a manual backup is behind a history's log in some shard, and ahead of it in none.
+fn is_behind(manual: &Source, history: &ClusterSurvey) -> bool {
+    let Source::Manual(backups) = manual else { return false };
+    let mut order = backups
+        .iter()
+        .map(|(shard, backup)| Some(backup.1.index).cmp(&history.last_index(*shard)));
+    order.clone().all(Ordering::is_le) && order.any(Ordering::is_lt)
+}
+
 fn describe(windows: &[(&ClusterSurvey, Window)]) -> String {
     let line = |(survey, window): &(&ClusterSurvey, Window)| {
         let (from, until) = (format_time(window.from_ms), format_time(window.until_ms));
-        format!("\n  cluster {}: from {from} to {until}", survey.store.cluster)
+        let origin = survey.origin.map(|origin| format!(" ({origin})")).unwrap_or_default();
+        format!("\n  history {}: from {from} to {until}{origin}", survey.store.history)
     };
     windows.iter().map(line).collect()
 }

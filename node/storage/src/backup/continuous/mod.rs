@@ -1,8 +1,10 @@
 //! Continuous backup in an object store: each shard's periodic snapshots and its log, as in Litestream.
 //!
 //! ```text
-//!   URL/continuous/CLUSTER/snapshots/EPOCH/shard-0003/TIME-INDEX/   a shard backup, in the parent module's format
-//!   URL/continuous/CLUSTER/log/HOUR/TIME-NODE.seg                   one node's new entries of all shards that it leads
+//!   URL/continuous/CLUSTER/snapshots/EPOCH-SESSION/shard-0003/TIME-INDEX/   a shard backup, as in the parent module
+//!                          log/HOUR/TIME-NODE-SESSION.seg                   new entries of the shards that a node leads
+//!                          sessions/…                                       see `lineage`
+//!                          origin.json                                      see `origin`
 //! ```
 //!
 //! Objects are never changed, and only the cluster that wrote them deletes them. Segments may overlap, for example after
@@ -11,6 +13,12 @@
 //!
 //! `window` derives the restorable moments, `reader` rebuilds a shard at one of them, and `verify` proves them.
 
+mod audit;
+mod chain;
+mod head;
+mod lineage;
+mod names;
+mod origin;
 mod reader;
 mod retention;
 mod segment;
@@ -20,129 +28,67 @@ mod tests;
 mod verify;
 mod window;
 
+pub use audit::UploadLedger;
+pub use head::LogHead;
+pub use names::{ClusterId, SnapshotName};
+pub use origin::{Origin, OriginReason};
 pub use reader::LogReader;
 pub(crate) use segment::SEGMENT_FORMAT;
 pub use survey::ClusterSurvey;
 pub use window::{Window, of_shard};
 
-use super::store::MANIFEST;
+use super::store::{MANIFEST, MAX_BACKUP_BYTES};
 use super::{BackupError, BackupStore, run_blocking};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::ObjectStoreExt as _;
+use lineage::Lineage;
+use names::{HOUR_MS, LOG, SNAPSHOTS, SegmentName};
 use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt as _};
 use placement::{NodeId, ShardId};
+use proto::log::v1 as pb;
 use raft_store::{LogBatch, VerifiedBackup};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::time::Duration;
 
 pub(crate) const CONTINUOUS: &str = "continuous";
-const SNAPSHOTS: &str = "snapshots";
-const LOG: &str = "log";
-const HOUR_MS: u64 = 3_600_000;
 /// Concurrent requests to the store.
 const CONCURRENCY: usize = 16;
 /// The entries after a snapshot are in segments later than the snapshot, give or take this much clock error.
 const CLOCK_MARGIN_MS: u64 = 5_000;
 
-/// `ClusterMap::cluster_id`, written as 16 hex digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct ClusterId(pub u64);
+type SnapshotFiles = BTreeMap<SnapshotName, Vec<ObjectMeta>>;
 
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
-impl FromStr for ClusterId {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<ClusterId, &'static str> {
-        let id = u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
-        id.map(ClusterId)
-            .ok_or("expected 16 hex digits, as `backup list` shows")
-    }
-}
-
-/// A snapshot, as its name describes it. Snapshots sort by shard and then by age.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct SnapshotName {
-    pub shard: ShardId,
-    /// No entry in the snapshot is later than this.
-    pub taken_ms: u64,
-    pub epoch: u64,
-    /// The last entry in the snapshot.
-    pub index: u64,
-}
-
-impl SnapshotName {
-    /// Parses a path below `snapshots`, and also returns its file name.
-    fn parse<'a>(parts: &[&'a str]) -> Option<(SnapshotName, &'a str)> {
-        let [epoch, shard, own, file] = parts else { return None };
-        let (taken_ms, index) = own.split_once('-')?;
-        let name = SnapshotName {
-            shard: ShardId(shard.strip_prefix("shard-")?.parse().ok()?),
-            taken_ms: taken_ms.parse().ok()?,
-            epoch: epoch.parse().ok()?,
-            index: index.parse().ok()?,
-        };
-        Some((name, file))
-    }
-
-    /// The name within the directory of its epoch.
-    fn in_epoch(&self) -> String {
-        format!("shard-{:04}/{:018}-{:020}", self.shard.0, self.taken_ms, self.index)
-    }
-}
-
-impl fmt::Display for SnapshotName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{SNAPSHOTS}/{}/{}", self.epoch, self.in_epoch())
-    }
-}
-
-/// A log segment in the store. Segments sort by age.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct SegmentName {
-    collected_ms: u64,
-    node: u64,
-    bytes: u64,
-}
-
-impl fmt::Display for SegmentName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SegmentName { collected_ms, node, .. } = self;
-        write!(f, "{LOG}/{:08}/{collected_ms:018}-{node}.seg", collected_ms / HOUR_MS)
-    }
-}
-
-/// The continuous backup of one cluster.
+/// The continuous backup of one history.
 #[derive(Clone)]
 pub struct ContinuousStore {
+    /// Its directory.
     pub cluster: ClusterId,
+    /// The id by which operators choose it. It differs from `cluster` only if two histories share the directory.
+    pub history: ClusterId,
+    lineage: Lineage,
+    /// Whether its times go backwards, which a clock step causes below cluster version 7.
+    has_unordered_times: bool,
     location: BackupStore,
 }
 
 impl BackupStore {
+    /// A whole directory. Restores and writers narrow it to one history, with `survey_continuous` or `in_session`.
     pub fn continuous(&self, cluster: ClusterId) -> ContinuousStore {
         ContinuousStore {
             cluster,
+            history: cluster,
+            lineage: Lineage::default(),
+            has_unordered_times: false,
             location: self.child(&format!("{CONTINUOUS}/{cluster}")),
         }
     }
 
-    /// The continuous backups of all the clusters that have used this location, the most recent last.
-    #[erased::boxed]
-    pub async fn survey_continuous(&self) -> Result<Vec<ClusterSurvey>, BackupError> {
-        let mut surveys = Vec::new();
-        for cluster in self.subdirectories(CONTINUOUS).await? {
-            surveys.push(self.continuous(cluster).survey().await?);
-        }
-        surveys.sort_by_key(|survey| survey.windows.last().map(|window| window.until_ms));
-        Ok(surveys)
+    /// The directories of all continuous backups in this location.
+    pub(crate) async fn continuous_clusters(&self) -> Result<Vec<ClusterId>, BackupError> {
+        self.subdirectories(CONTINUOUS).await
     }
 
     /// The directories in `name` whose names parse, in order.
@@ -158,12 +104,19 @@ impl BackupStore {
 impl ContinuousStore {
     /// Uploads one segment, and returns its size.
     #[erased::boxed]
-    pub async fn put_segment(&self, node: NodeId, shards: u32, batch: &LogBatch) -> Result<u64, BackupError> {
+    pub async fn put_segment(
+        &self,
+        node: NodeId,
+        shards: u32,
+        idle_interval: Duration,
+        batch: &LogBatch,
+    ) -> Result<u64, BackupError> {
         let (cluster, recipients, owned) = (self.cluster, self.location.recipients.clone(), batch.clone());
-        let encoded = run_blocking(move || segment::encode(cluster, shards, owned, &recipients)).await?;
+        let encoded = run_blocking(move || segment::encode(cluster, shards, idle_interval, owned, &recipients)).await?;
         let name = SegmentName {
             collected_ms: batch.collected_ms,
             node: node.0,
+            session: self.lineage.session,
             bytes: encoded.len() as u64,
         };
         self.location.store.put(&self.path(&name), encoded.into()).await?;
@@ -179,16 +132,19 @@ impl ContinuousStore {
         taken_ms: u64,
         (summary, body): &(VerifiedBackup, Bytes),
     ) -> Result<u64, BackupError> {
-        let epoch = self.epoch_directory(summary.epoch);
-        let stored = epoch.put(shard.0, shards, summary, body, taken_ms).await;
+        let name = SnapshotName {
+            shard,
+            taken_ms,
+            epoch: summary.epoch,
+            index: summary.index,
+            session: self.lineage.session,
+        };
+        let stored = self
+            .epoch_directory(&name)
+            .put(shard.0, shards, summary, body, taken_ms)
+            .await;
         if stored.is_err() {
             // The next attempt has another name. If this fails too, retention deletes the parts.
-            let name = SnapshotName {
-                shard,
-                taken_ms,
-                epoch: summary.epoch,
-                index: summary.index,
-            };
             let files = self.snapshot_files().await.ok().and_then(|mut all| all.remove(&name));
             let _ = self.delete_snapshots(files.into_iter().flatten()).await;
         }
@@ -198,53 +154,80 @@ impl ContinuousStore {
     /// The finished snapshots, in order.
     #[erased::boxed]
     pub async fn snapshots(&self) -> Result<Vec<SnapshotName>, BackupError> {
-        let files = self.snapshot_files().await?.into_iter();
-        let finished = files.filter(|(_, files)| files.iter().any(is_manifest));
-        Ok(finished.map(|(name, _)| name).collect())
+        Ok(self.select(&self.snapshot_files().await?, is_finished))
     }
 
-    /// The objects of each snapshot, including unfinished ones.
-    async fn snapshot_files(&self) -> Result<BTreeMap<SnapshotName, Vec<Path>>, BackupError> {
+    /// Like `snapshots`, without those that the listing alone shows to be unreadable.
+    #[erased::boxed]
+    pub async fn usable_snapshots(&self) -> Result<Vec<SnapshotName>, BackupError> {
+        Ok(self.select(&self.snapshot_files().await?, is_usable))
+    }
+
+    fn select(&self, all: &SnapshotFiles, is_wanted: fn(&[ObjectMeta]) -> bool) -> Vec<SnapshotName> {
+        let own = all.iter().filter(|(name, _)| self.lineage.has_snapshot(name));
+        own.filter(|(_, files)| is_wanted(files))
+            .map(|(name, _)| *name)
+            .collect()
+    }
+
+    /// The objects of each snapshot of any session, including unfinished ones.
+    async fn snapshot_files(&self) -> Result<SnapshotFiles, BackupError> {
         let root = self.location.path(SNAPSHOTS);
         let mut objects = self.location.store.list(Some(&root));
-        let mut found: BTreeMap<SnapshotName, Vec<Path>> = BTreeMap::new();
+        let mut found = SnapshotFiles::new();
         while let Some(object) = objects.try_next().await? {
             let parts: Vec<&str> = object.location.as_ref().split('/').skip(root.parts().count()).collect();
-            if let Some((name, _)) = SnapshotName::parse(&parts) {
-                found.entry(name).or_default().push(object.location.clone());
+            if let Some(name) = SnapshotName::parse(&parts) {
+                found.entry(name).or_default().push(object);
             }
         }
         Ok(found)
     }
 
-    /// The segments collected in a range of Unix times, in order.
+    /// The segments of any session that were collected in a range of Unix times, in order.
     async fn segments(&self, times_ms: RangeInclusive<u64>) -> Result<Vec<SegmentName>, BackupError> {
-        let mut hours: Vec<u64> = self.location.subdirectories(LOG).await?;
-        hours.retain(|hour| (times_ms.start() / HOUR_MS..=times_ms.end() / HOUR_MS).contains(hour));
-        let listings = hours.into_iter().map(|hour| self.segments_of_hour(hour));
+        let (from_ms, wanted) = (*times_ms.start(), times_ms.start() / HOUR_MS..=times_ms.end() / HOUR_MS);
+        let mut hours: Vec<u64> = match wanted.end().saturating_sub(*wanted.start()) {
+            0 | 1 => wanted.clone().collect(),
+            _ => self.hours().await?,
+        };
+        hours.retain(|hour| wanted.contains(hour));
+        let listings = hours.into_iter().map(|hour| self.segments_of_hour(hour, from_ms));
         let mut segments: Vec<SegmentName> = stream::iter(listings).buffered(CONCURRENCY).try_concat().await?;
         segments.retain(|segment| times_ms.contains(&segment.collected_ms));
+        Ok(segments)
+    }
+
+    async fn hours(&self) -> Result<Vec<u64>, BackupError> {
+        self.location.subdirectories(LOG).await
+    }
+
+    /// One hour's segments from a time on, in order.
+    async fn segments_of_hour(&self, hour: u64, from_ms: u64) -> Result<Vec<SegmentName>, BackupError> {
+        let directory = self.location.path(&format!("{LOG}/{hour:08}"));
+        let offset = directory.clone().join(format!("{from_ms:018}"));
+        let objects = self.location.store.list_with_offset(Some(&directory), &offset);
+        let segments = objects.try_filter_map(|object| std::future::ready(Ok(SegmentName::parse(&object))));
+        let mut segments: Vec<SegmentName> = segments.try_collect().await?;
         segments.sort();
         Ok(segments)
     }
 
-    async fn segments_of_hour(&self, hour: u64) -> Result<Vec<SegmentName>, BackupError> {
-        let parse = |object: object_store::ObjectMeta| {
-            let (collected_ms, node) = object.location.filename()?.strip_suffix(".seg")?.split_once('-')?;
-            Some(SegmentName {
-                collected_ms: collected_ms.parse().ok()?,
-                node: node.parse().ok()?,
-                bytes: object.size,
-            })
-        };
-        let directory = self.location.path(&format!("{LOG}/{hour:08}"));
-        let objects = self.location.store.list(Some(&directory));
-        let segments = objects.try_filter_map(|object| std::future::ready(Ok(parse(object))));
-        Ok(segments.try_collect().await?)
+    /// `None` if the header is corrupt, or if retention has just deleted the segment.
+    async fn read_header(&self, name: SegmentName) -> Result<Option<pb::SegmentHeader>, BackupError> {
+        if name.bytes == 0 {
+            return Ok(None);
+        }
+        let prefix = 0..name.bytes.min(segment::MAX_HEADER_BYTES);
+        match self.location.store.get_range(&self.path(&name), prefix).await {
+            Ok(mut bytes) => Ok(segment::take_header(&mut bytes, self.cluster).ok()),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
-    fn epoch_directory(&self, epoch: u64) -> BackupStore {
-        self.location.child(&format!("{SNAPSHOTS}/{epoch}"))
+    fn epoch_directory(&self, snapshot: &SnapshotName) -> BackupStore {
+        self.location.child(&snapshot.epoch_directory())
     }
 
     fn path(&self, segment: &SegmentName) -> Path {
@@ -254,4 +237,20 @@ impl ContinuousStore {
 
 fn is_manifest(path: &Path) -> bool {
     path.filename() == Some(MANIFEST)
+}
+
+fn is_finished(files: &[ObjectMeta]) -> bool {
+    files.iter().any(|file| is_manifest(&file.location))
+}
+
+/// Whether a snapshot is finished, has parts without a hole in their numbers, and is not too large to be read.
+fn is_usable(files: &[ObjectMeta]) -> bool {
+    let number = |file: &ObjectMeta| file.location.filename()?.strip_prefix("part-")?.parse::<usize>().ok();
+    let parts = || files.iter().filter(|file| number(file).is_some());
+    is_finished(files)
+        && parts()
+            .filter_map(number)
+            .max()
+            .is_some_and(|last| last == parts().count() - 1)
+        && parts().map(|part| part.size).sum::<u64>() <= MAX_BACKUP_BYTES
 }

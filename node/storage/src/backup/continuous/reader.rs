@@ -3,29 +3,37 @@
 //! A segment mixes the entries of many shards. They are downloaded once into an unlinked temporary file, so that only
 //! one shard's state is in memory at a time.
 
+use super::chain::Chain;
 use super::segment::{self, MAX_SEGMENT_BYTES};
 use super::window::{Coverage, of_shard};
 use super::{CLOCK_MARGIN_MS, CONCURRENCY, ClusterId, ContinuousStore, SegmentName, SnapshotName};
 use crate::backup::{BackupError, run_blocking};
-use crate::spool::{Spool, SpoolEntry};
-use bytes::Bytes;
+use crate::spool::Spool;
 use futures_util::{StreamExt as _, stream};
 use placement::ShardId;
-use prost::Message as _;
-use proto::log::v1 as pb;
-use raft_store::{LogBatch, ShardReplay};
+use raft_store::{LogBatch, ShardLog, ShardReplay};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Consecutive entries of one shard, from one segment.
-struct Chunk {
-    end_index: u64,
-    collected_ms: u64,
-    entries: SpoolEntry,
+/// Segments of one shard that contradict each other. Sessions keep copies of a disk apart, so it takes cluster version
+/// 6, or a copy of a running process.
+#[derive(Clone, Copy)]
+pub(super) struct Fork {
+    /// The log is of one history up to this time.
+    pub(super) sound_until_ms: u64,
+    /// The time of the last segment that contradicts it.
+    pub(super) last_seen_ms: u64,
+}
+
+pub(super) fn describe_fork(shard: ShardId) -> String {
+    format!(
+        "the log of shard {} forks: two copies of the cluster wrote to it, as after a disk rollback",
+        shard.0
+    )
 }
 
 /// Where `LogReader::replay` stops.
 #[derive(Clone, Copy)]
-pub enum Until {
+pub(super) enum Until {
     /// Before the first entry after this Unix time in milliseconds.
     Time(u64),
     /// After the entry with this index.
@@ -40,8 +48,9 @@ pub struct LogReader {
     /// Why segments could not be read. That matters only if they leave a gap.
     pub(super) damaged: Vec<String>,
     pub(super) downloaded: BTreeSet<SegmentName>,
-    /// By shard and epoch, and then by the index of the first entry.
-    chunks: BTreeMap<(ShardId, u64), BTreeMap<u64, Chunk>>,
+    pub(super) forks: BTreeMap<ShardId, Fork>,
+    /// By shard and epoch.
+    chains: BTreeMap<(ShardId, u64), Chain>,
     spool: Spool,
 }
 
@@ -54,7 +63,8 @@ impl LogReader {
             coverage: Coverage::default(),
             damaged: Vec::new(),
             downloaded: BTreeSet::new(),
-            chunks: BTreeMap::new(),
+            forks: BTreeMap::new(),
+            chains: BTreeMap::new(),
             spool: Spool::new()?,
         })
     }
@@ -74,8 +84,10 @@ impl LogReader {
             let reaches = |base: &SnapshotName| coverage.window_of(base).is_some_and(|window| window.contains(at_ms));
             bases.iter().copied().find(|base| !reaches(base))
         };
-        self.download_after(&bases, |coverage| first_short(coverage).is_none())
+        let is_ordered = !self.store.has_unordered_times;
+        self.download_after(&bases, |coverage| is_ordered && first_short(coverage).is_none())
             .await?;
+        bases.iter().try_for_each(|base| self.check_no_fork(base, at_ms))?;
         let Some(short) = first_short(&self.coverage) else {
             return Ok(());
         };
@@ -93,10 +105,11 @@ impl LogReader {
         self.download_after(&bases.collect::<Vec<_>>(), |_| false).await
     }
 
-    /// The shard's newest snapshot at or before a time.
+    /// Of the shard's snapshots at or before a time, the one that is furthest along its log.
     pub fn base(&self, shard: ShardId, at_ms: u64) -> Result<SnapshotName, BackupError> {
         let own = of_shard(&self.snapshots, shard).iter();
-        let base = own.copied().rfind(|snapshot| snapshot.taken_ms <= at_ms);
+        let old_enough = own.copied().filter(|snapshot| snapshot.taken_ms <= at_ms);
+        let base = old_enough.max_by_key(SnapshotName::log_position);
         base.ok_or_else(|| BackupError::Missing(format!("shard {} has no snapshot that is old enough", shard.0)))
     }
 
@@ -121,23 +134,36 @@ impl LogReader {
     }
 
     async fn state_from(&self, base: SnapshotName, at_ms: u64) -> Result<ShardReplay, BackupError> {
-        let directory = self.store.epoch_directory(base.epoch);
+        self.check_no_fork(&base, at_ms)?;
+        let directory = self.store.epoch_directory(&base);
         let (_, body) = directory.read_body(&base.in_epoch()).await?;
         let mut replay = ShardReplay::new(body).map_err(|error| BackupError::Corrupt(format!("{base}: {error}")))?;
-        self.replay(base.shard, &mut replay, Until::Time(at_ms))?;
+        // After a clock step, the end of the window stands for the end of the log.
+        let end_ms = self.coverage.run_after(&base).map_or(u64::MAX, |run| run.resolved_ms);
+        let is_end = self.store.has_unordered_times && at_ms >= end_ms.saturating_sub(CLOCK_MARGIN_MS);
+        self.replay(&base, &mut replay, Until::Time(if is_end { u64::MAX } else { at_ms }))?;
         Ok(replay)
     }
 
     /// Applies downloaded entries until the limit, or until the first one that is missing. Blocks.
-    pub fn replay(&self, shard: ShardId, replay: &mut ShardReplay, until: Until) -> Result<(), BackupError> {
-        let corrupt = |error: String| BackupError::Corrupt(format!("shard {}: {error}", shard.0));
-        let chunks = self.chunks.get(&(shard, replay.state.feed_epoch));
-        for (first_index, chunk) in chunks.into_iter().flatten() {
+    pub(super) fn replay(
+        &self,
+        base: &SnapshotName,
+        replay: &mut ShardReplay,
+        until: Until,
+    ) -> Result<(), BackupError> {
+        let corrupt = |error: String| BackupError::Corrupt(format!("shard {}: {error}", base.shard.0));
+        let chain = self.chains.get(&(base.shard, base.epoch));
+        for (first_index, chunk) in chain.into_iter().flat_map(|chain| &chain.chunks) {
             let Some(applied) = replay.next_index().checked_sub(*first_index) else {
                 break;
             };
             if chunk.end_index <= replay.next_index() {
                 continue;
+            }
+            // Entries cannot both follow a snapshot and be older than it.
+            if chunk.collected_ms < self.log_start_ms(base) {
+                return Err(BackupError::Corrupt(describe_fork(base.shard)));
             }
             let (until_us, last_index) = match until {
                 // An entry that claims to be later than its own upload was stamped by a faulty clock.
@@ -145,9 +171,7 @@ impl LogReader {
                 Until::Time(at_ms) => (at_ms * 1_000, u64::MAX),
                 Until::Index(index) => (u64::MAX, index),
             };
-            let entries = pb::ShardEntries::decode(self.spool.read(chunk.entries)?);
-            let payloads: Vec<Bytes> = entries.map_err(|error| corrupt(error.to_string()))?.payloads;
-            for payload in payloads.into_iter().skip(applied as usize) {
+            for payload in chunk.payloads(&self.spool)?.into_iter().skip(applied as usize) {
                 if replay.next_index() > last_index
                     || !replay
                         .apply(payload, until_us)
@@ -166,14 +190,12 @@ impl LogReader {
         bases: &[SnapshotName],
         is_enough: impl Fn(&Coverage) -> bool,
     ) -> Result<(), BackupError> {
-        let Some(oldest_ms) = bases.iter().map(|base| base.taken_ms).min() else {
+        let Some(oldest_ms) = bases.iter().map(|base| self.log_start_ms(base)).min() else {
             return Ok(());
         };
         let store = self.store.clone();
-        let mut names = store
-            .segments(oldest_ms.saturating_sub(CLOCK_MARGIN_MS)..=u64::MAX)
-            .await?;
-        names.retain(|name| !self.downloaded.contains(name));
+        let mut names = store.segments(oldest_ms..=u64::MAX).await?;
+        names.retain(|name| store.lineage.has_segment(name) && !self.downloaded.contains(name));
         let segments = stream::iter(names).map(|name| read_segment(&store, name));
         let mut segments = segments.buffered(CONCURRENCY);
         while !is_enough(&self.coverage)
@@ -192,22 +214,53 @@ impl LogReader {
     }
 
     fn keep(&mut self, batch: LogBatch) -> Result<(), BackupError> {
-        for log in batch.shards {
-            let position = log.position;
-            self.coverage.add(log.shard, position);
-            let chunks = self.chunks.entry((log.shard, position.epoch)).or_default();
-            let known = chunks.get(&position.first_index);
-            if position.end_index > known.map_or(position.first_index, |known| known.end_index) {
-                let entries = pb::ShardEntries { payloads: log.payloads };
-                let chunk = Chunk {
-                    end_index: position.end_index,
-                    collected_ms: batch.collected_ms,
-                    entries: self.spool.append(&entries.encode_to_vec())?,
-                };
-                chunks.insert(position.first_index, chunk);
+        for log in &batch.shards {
+            let has_gone_back = self.is_behind_a_snapshot(log);
+            let chain = self.chains.entry((log.shard, log.position.epoch)).or_default();
+            if !has_gone_back && chain.add(log, batch.collected_ms, &mut self.spool)? {
+                self.coverage.add(log.shard, log.position);
+                continue;
             }
+            let resolved_ms = self.coverage.last_run(log.shard).map_or(0, |run| run.resolved_ms);
+            let (sound_until_ms, last_seen_ms) = (resolved_ms.min(batch.collected_ms), batch.collected_ms);
+            let fork = self.forks.entry(log.shard).or_insert(Fork {
+                sound_until_ms,
+                last_seen_ms,
+            });
+            fork.sound_until_ms = fork.sound_until_ms.min(sound_until_ms);
+            fork.last_seen_ms = fork.last_seen_ms.max(last_seen_ms);
         }
         Ok(())
+    }
+
+    /// Whether the log claims to be complete at a time when a snapshot already had later entries.
+    fn is_behind_a_snapshot(&self, log: &ShardLog) -> bool {
+        let is_ahead = |snapshot: &SnapshotName| {
+            snapshot.epoch == log.position.epoch
+                && snapshot.index >= log.position.end_index
+                && snapshot.taken_ms < log.position.resolved_ms.saturating_sub(CLOCK_MARGIN_MS)
+        };
+        !self.store.has_unordered_times && of_shard(&self.snapshots, log.shard).iter().any(is_ahead)
+    }
+
+    fn check_no_fork(&self, base: &SnapshotName, at_ms: u64) -> Result<(), BackupError> {
+        match self.forks.get(&base.shard) {
+            Some(fork) if at_ms > fork.sound_until_ms && base.taken_ms <= fork.last_seen_ms => {
+                let fork = describe_fork(base.shard);
+                Err(BackupError::Corrupt(format!(
+                    "{fork}. `backup verify` shows which times can be restored"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The time of the earliest segment that can continue a snapshot.
+    fn log_start_ms(&self, base: &SnapshotName) -> u64 {
+        match self.store.has_unordered_times {
+            true => 0,
+            false => base.taken_ms.saturating_sub(CLOCK_MARGIN_MS),
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use prost::Message as _;
 use proto::log::v1 as pb;
 use raft_store::{BackupPosition, LogBatch, ShardLog};
 use std::io::{Read as _, Write as _};
+use std::time::Duration;
 
 pub(crate) const SEGMENT_FORMAT: &str = "rushroom-log-segment/1";
 /// A prefix of this size holds the header, even if one node leads every shard.
@@ -27,6 +28,7 @@ fn corrupt(message: impl ToString) -> BackupError {
 pub(super) fn encode(
     cluster: ClusterId,
     shards: u32,
+    idle_interval: Duration,
     batch: LogBatch,
     recipients: &Recipients,
 ) -> Result<Bytes, BackupError> {
@@ -36,6 +38,7 @@ pub(super) fn encode(
             pb::ShardEntries { payloads: log.payloads },
         )
     };
+    let previous_hashes = batch.shards.iter().map(|log| log.previous_hash).collect();
     let (positions, entries) = batch.shards.into_iter().map(split).unzip();
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
     gzip.write_all(&pb::SegmentBody { shards: entries }.encode_to_vec())?;
@@ -49,6 +52,8 @@ pub(super) fn encode(
         encrypted: !recipients.is_empty(),
         body_crc32c: crc32c::crc32c(&body),
         positions,
+        previous_hashes,
+        idle_interval_ms: idle_interval.as_millis() as u64,
     };
     let header = header.encode_to_vec();
     let mut out = Vec::with_capacity(8 + header.len() + body.len());
@@ -101,12 +106,14 @@ pub(super) fn decode(mut bytes: Bytes, cluster: ClusterId, identities: &Identiti
     if body.shards.len() != header.positions.len() {
         return Err(mismatch());
     }
+    let mut previous_hashes = header.previous_hashes.iter().copied();
     let join = |(position, entries): (&pb::BackupPosition, pb::ShardEntries)| {
         let (shard, mut position) = BackupPosition::from_proto(position);
         position.first_index = position.end_index.checked_sub(entries.payloads.len() as u64)?;
         Some(ShardLog {
             shard,
             position,
+            previous_hash: previous_hashes.next().unwrap_or(0),
             payloads: entries.payloads,
         })
     };
@@ -115,6 +122,6 @@ pub(super) fn decode(mut bytes: Bytes, cluster: ClusterId, identities: &Identiti
         collected_ms: header.collected_ms,
         shards: shards.ok_or_else(mismatch)?,
         has_data: header.has_data,
-        is_truncated: false,
+        ..LogBatch::default()
     })
 }

@@ -3,25 +3,33 @@
 //! A header states how far back its shards' logs are stored without a gap, so a few headers describe the whole log. The
 //! result is what the nodes reported. `verify` checks it against the objects.
 
-use super::segment::{self, MAX_HEADER_BYTES};
+use super::lineage::Lineage;
 use super::window::{Coverage, Window, of_shard};
-use super::{CONCURRENCY, ContinuousStore, SegmentName, SnapshotName};
-use crate::backup::BackupError;
+use super::{CLOCK_MARGIN_MS, CONCURRENCY, ClusterId, ContinuousStore, Origin, SegmentName, SnapshotName};
+use crate::backup::{BackupError, BackupStore};
 use futures_util::{StreamExt as _, stream};
-use object_store::ObjectStoreExt as _;
 use placement::ShardId;
-use proto::log::v1 as pb;
 use raft_store::{BackupPosition, state::FIRST_FEED_EPOCH};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 /// The newest segments are all read, because they decide the latest restorable moment.
 const NEWEST_SEGMENTS: usize = 256;
 /// How many of the older segments are read. A window that ends at a gap may appear shorter by the distance between two.
 const SAMPLED_SEGMENTS: usize = 1_024;
 
-/// What one cluster's continuous backup can restore.
+/// What one history can restore.
 #[derive(Clone)]
 pub struct ClusterSurvey {
     pub store: ContinuousStore,
+    pub origin: Option<Origin>,
+    /// The history that has all of this one's writes, and later ones.
+    pub continued_by: Option<ClusterId>,
+    /// The end of the chain of `continued_by`, or this history itself.
+    pub tip: ClusterId,
+    /// The start of the chain of origins.
+    pub root: ClusterId,
     /// The number of auction shards, or 0 if there is no segment.
     pub shards: u32,
     pub encrypted: bool,
@@ -51,6 +59,27 @@ impl ClusterSurvey {
         newest.all(|snapshot| snapshot.is_some_and(|snapshot| snapshot.epoch > FIRST_FEED_EPOCH))
     }
 
+    /// Whether the two began as one cluster, and neither continues the other.
+    pub fn is_fork_of(&self, other: &ClusterSurvey) -> bool {
+        self.root == other.root && self.tip != other.tip
+    }
+
+    /// The index of the shard's last stored entry.
+    pub fn last_index(&self, shard: ShardId) -> Option<u64> {
+        self.coverage.last_run(shard)?.end_index.checked_sub(1)
+    }
+
+    /// A parent that went on after the cluster had left it is being written by another copy.
+    fn continues(&self, parent: &ClusterSurvey) -> bool {
+        let (store, end_ms) = (&parent.store, parent.windows.last().map_or(0, |window| window.until_ms));
+        self.origin.is_some_and(|origin| {
+            origin.reason.continues_parent()
+                && origin.parent == store.cluster
+                && (store.history == store.cluster || origin.parent_session == store.lineage.session)
+                && end_ms.saturating_sub(CLOCK_MARGIN_MS) <= origin.parent_end_ms
+        })
+    }
+
     pub(super) fn windows_of(&self, shards: &[ShardId]) -> Vec<Window> {
         self.coverage.windows(&self.snapshots, shards)
     }
@@ -60,11 +89,53 @@ impl ClusterSurvey {
     }
 }
 
+impl BackupStore {
+    /// All histories in this location, the most recent last. A history always precedes the one that continues it.
+    #[erased::boxed]
+    pub async fn survey_continuous(&self) -> Result<Vec<ClusterSurvey>, BackupError> {
+        let mut surveys = Vec::new();
+        for cluster in self.continuous_clusters().await? {
+            let directory = self.continuous(cluster);
+            // A link is stored before its session's segments, so it must be listed after them.
+            let segments = directory.segments(0..=u64::MAX).await?;
+            let lineages = Lineage::all(&segments, &directory.links().await?);
+            if lineages.is_empty() && !directory.snapshots().await?.is_empty() {
+                surveys.push(directory.survey(Vec::new()).await?);
+            }
+            let is_shared = lineages.len() > 1;
+            for lineage in lineages {
+                let history = if is_shared {
+                    ClusterId(!cluster.0 ^ lineage.session)
+                } else {
+                    cluster
+                };
+                let own = segments
+                    .iter()
+                    .filter(|segment| lineage.has_segment(segment))
+                    .cloned()
+                    .collect();
+                let store = ContinuousStore {
+                    history,
+                    lineage,
+                    ..directory.clone()
+                };
+                surveys.push(store.survey(own).await?);
+            }
+        }
+        relate(&mut surveys);
+        Ok(surveys)
+    }
+}
+
 impl ContinuousStore {
-    pub(crate) async fn survey(&self) -> Result<ClusterSurvey, BackupError> {
-        let (snapshots, segments) = (self.snapshots().await?, self.segments(0..=u64::MAX).await?);
+    async fn survey(&self, segments: Vec<SegmentName>) -> Result<ClusterSurvey, BackupError> {
+        let (snapshots, origin) = (self.usable_snapshots().await?, self.origin().await?);
         let mut survey = ClusterSurvey {
             store: self.clone(),
+            origin,
+            continued_by: None,
+            root: self.cluster,
+            tip: self.history,
             shards: 0,
             encrypted: false,
             windows: Vec::new(),
@@ -82,32 +153,51 @@ impl ContinuousStore {
                 survey.has_data_since_ms.get_or_insert(header.collected_ms);
             }
             for (shard, position) in header.positions.iter().map(BackupPosition::from_proto) {
+                survey.store.has_unordered_times |=
+                    position.resolved_ms.saturating_sub(CLOCK_MARGIN_MS) > header.collected_ms;
                 survey.coverage.add(shard, position);
             }
         }
         survey.windows = survey.windows_of(&survey.all_shards());
         Ok(survey)
     }
+}
 
-    /// `None` if the header is corrupt, or if retention has just deleted the segment.
-    async fn read_header(&self, name: SegmentName) -> Result<Option<pb::SegmentHeader>, BackupError> {
-        if name.bytes == 0 {
-            return Ok(None);
-        }
-        let prefix = 0..name.bytes.min(MAX_HEADER_BYTES);
-        match self.location.store.get_range(&self.path(&name), prefix).await {
-            Ok(mut bytes) => Ok(segment::take_header(&mut bytes, self.cluster).ok()),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+/// Links each history to its predecessors and successors, and sorts them.
+fn relate(surveys: &mut [ClusterSurvey]) {
+    for at in 0..surveys.len() {
+        let successor = surveys.iter().find(|other| other.continues(&surveys[at]));
+        surveys[at].continued_by = successor.map(|successor| successor.store.history);
     }
+    let mut order = BTreeMap::new();
+    for at in 0..surveys.len() {
+        let parent = |id: &ClusterId| Some(surveys.iter().find(|other| other.store.cluster == *id)?.origin?.parent);
+        let next = |at: &usize| {
+            surveys
+                .iter()
+                .position(|other| Some(other.store.history) == surveys[*at].continued_by)
+        };
+        // The limits end a cycle of origins.
+        let root = successors(Some(surveys[at].store.cluster), parent)
+            .take(surveys.len() + 1)
+            .last();
+        let chain: Vec<usize> = successors(Some(at), next).take(surveys.len()).collect();
+        let tip = surveys[chain[chain.len() - 1]].store.history;
+        let end_ms = surveys[chain[chain.len() - 1]]
+            .windows
+            .last()
+            .map(|window| window.until_ms);
+        order.insert(surveys[at].store.history, (end_ms, tip, Reverse(chain.len())));
+        (surveys[at].root, surveys[at].tip) = (root.unwrap_or(tip), tip);
+    }
+    surveys.sort_by_key(|survey| order[&survey.store.history]);
 }
 
 /// Samples each node separately, because the nodes take turns and one stride through all could always miss one.
 fn sample(segments: &[SegmentName]) -> Vec<SegmentName> {
     let (older, newest) = segments.split_at(segments.len().saturating_sub(NEWEST_SEGMENTS));
     let mut sampled = Vec::new();
-    let nodes: std::collections::BTreeSet<u64> = older.iter().map(|segment| segment.node).collect();
+    let nodes: BTreeSet<u64> = older.iter().map(|segment| segment.node).collect();
     for node in nodes {
         let own: Vec<&SegmentName> = older.iter().filter(|segment| segment.node == node).collect();
         // Counting from the end includes the last segment of a node that has stopped.
@@ -128,6 +218,7 @@ mod tests {
         let segment = |n: u64| SegmentName {
             collected_ms: n * 667,
             node: if n < 400_000 { n % 3 } else { n % 2 },
+            session: 0,
             bytes: 1,
         };
         let segments: Vec<SegmentName> = (0..900_000).map(segment).collect();

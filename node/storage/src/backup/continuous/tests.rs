@@ -1,6 +1,6 @@
 //! A real shard's continuous backup in a temporary directory: restores, damage, encryption and retention.
 
-use super::{ClusterId, ContinuousStore, LogReader};
+use super::{ClusterId, ClusterSurvey, ContinuousStore, LogReader, OriginReason, UploadLedger};
 use crate::backup::encryption::test_keys;
 use crate::backup::tests::{bid, host_with_auction};
 use crate::backup::{BackupError, BackupStore};
@@ -15,6 +15,7 @@ const CLUSTER: ClusterId = ClusterId(7);
 /// An encrypted backup of six bids, each in a segment of its own, with snapshots before the first and the fourth.
 struct Fixture {
     dir: tempfile::TempDir,
+    location: BackupStore,
     store: ContinuousStore,
     /// A time just after each bid.
     moments_ms: Vec<u64>,
@@ -27,7 +28,7 @@ async fn ship(host: &Host, store: &ContinuousStore, at_ms: u64) -> String {
     loop {
         let batch = host.collect_log(1 << 20).await;
         if batch.shards[0].position.resolved_ms >= at_ms {
-            store.put_segment(host.node(), 1, &batch).await.unwrap();
+            store.put_segment(host.node(), 1, Duration::ZERO, &batch).await.unwrap();
             host.log_stored(&batch);
             return store.segments(0..=u64::MAX).await.unwrap().pop().unwrap().to_string();
         }
@@ -39,10 +40,8 @@ impl Fixture {
     async fn new() -> Fixture {
         let (dir, (recipients, identities)) = (tempfile::tempdir().unwrap(), test_keys());
         let host = host_with_auction(dir.path()).await;
-        let store = open(&dir)
-            .encrypt_to(recipients)
-            .decrypt_with(identities)
-            .continuous(CLUSTER);
+        let location = open(&dir).encrypt_to(recipients).decrypt_with(identities);
+        let store = location.continuous(CLUSTER);
         let (mut moments_ms, mut segments) = (Vec::new(), Vec::new());
         for n in 0..6 {
             if n % 3 == 0 {
@@ -58,6 +57,7 @@ impl Fixture {
         host.shutdown().await;
         Fixture {
             dir,
+            location,
             store,
             moments_ms,
             segments,
@@ -85,9 +85,26 @@ impl Fixture {
         restorable
     }
 
+    async fn survey(&self) -> ClusterSurvey {
+        self.location.survey_continuous().await.unwrap().remove(0)
+    }
+
+    /// The segment that holds bid `n`.
+    fn batch(&self, n: usize) -> raft_store::LogBatch {
+        let bytes = std::fs::read(&self.segments[n]).unwrap();
+        super::segment::decode(bytes.into(), CLUSTER, &self.location.identities).unwrap()
+    }
+
+    async fn put(&self, batch: &raft_store::LogBatch) {
+        self.store
+            .put_segment(placement::NodeId(1), 1, Duration::ZERO, batch)
+            .await
+            .unwrap();
+    }
+
     /// The problems that `verify` finds, and the bids whose moments it proves.
     async fn verify(&self) -> (Vec<String>, Vec<usize>) {
-        let verified = self.store.survey().await.unwrap().verify(None).await.unwrap();
+        let verified = self.survey().await.verify(None).await.unwrap();
         let is_proven = |n: &usize| {
             verified
                 .windows
@@ -180,9 +197,74 @@ async fn retention_keeps_every_moment_after_its_horizon_and_the_last_snapshot_fo
         collected_ms: fixture.moments_ms[0] - 3_600_000,
         ..raft_store::LogBatch::default()
     };
-    fixture.store.put_segment(placement::NodeId(1), 1, &old).await.unwrap();
+    fixture
+        .store
+        .put_segment(placement::NodeId(1), 1, Duration::ZERO, &old)
+        .await
+        .unwrap();
     let old_segments = async || fixture.store.segments(0..=old.collected_ms).await.unwrap().len();
     assert_eq!(old_segments().await, 1);
     fixture.store.expire(u64::MAX).await.unwrap();
     assert_eq!(old_segments().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_segment_that_follows_another_entry_is_a_fork_and_is_never_replayed() {
+    let fixture = Fixture::new().await;
+    let mut last = fixture.batch(5);
+    assert_eq!(
+        last.shards[0].previous_hash,
+        fixture.batch(4).shards[0].position.last_hash
+    );
+    last.shards[0].previous_hash ^= 1;
+    fixture.put(&last).await;
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4]);
+    let error = fixture.restore(&fixture.store, 5).await.unwrap_err();
+    assert!(error.to_string().contains("forks"), "{error}");
+    let (problems, proven) = fixture.verify().await;
+    assert!(problems.len() == 1 && problems[0].contains("forks"), "{problems:?}");
+    assert_eq!(proven, [0, 1, 2, 3, 4]);
+}
+
+/// Release 0.3.0 goes on in the same history after its clock has gone back, with its resolved timestamp stuck.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_latest_state_includes_segments_that_are_named_before_its_snapshot() {
+    let fixture = Fixture::new().await;
+    let mut last = fixture.batch(5);
+    std::fs::remove_file(&fixture.segments[5]).unwrap();
+    last.collected_ms -= 9 * 3_600_000;
+    last.shards[0].position.resolved_ms = fixture.batch(4).shards[0].position.resolved_ms;
+    fixture.put(&last).await;
+    let survey = fixture.survey().await;
+    let (at_ms, mut reader) = (survey.windows[0].until_ms, LogReader::open(survey.store).await.unwrap());
+    reader.prepare(&[SHARD], at_ms).await.unwrap();
+    let restored = reader.state_at(SHARD, at_ms).await.unwrap();
+    assert_eq!(restored.state.shard.views().next().unwrap().bids, 6);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_that_is_too_large_to_read_is_refused_and_never_replaces_a_readable_one() {
+    use crate::backup::store::{MAX_BACKUP_BYTES, check_readable_size};
+    assert!(check_readable_size(1, MAX_BACKUP_BYTES / 100 * 99).is_ok());
+    assert!(check_readable_size(1, MAX_BACKUP_BYTES).is_err());
+
+    let fixture = Fixture::new().await;
+    let snapshots = fixture.store.snapshots().await.unwrap();
+    let part = format!("backup/continuous/{CLUSTER}/{}/part-00000", snapshots[1]);
+    let sparse = std::fs::File::create(fixture.dir.path().join(part)).unwrap();
+    sparse.set_len(MAX_BACKUP_BYTES + 1).unwrap();
+    assert_eq!(fixture.store.usable_snapshots().await.unwrap(), snapshots[..1]);
+    fixture.store.expire(u64::MAX).await.unwrap();
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_process_whose_memory_was_rolled_back_finds_segments_that_it_never_sent() {
+    let fixture = Fixture::new().await;
+    for (remembered, expected) in [(6, None), (4, Some(OriginReason::Diverged))] {
+        let mut ledger = UploadLedger::new(placement::NodeId(1), 0);
+        (0..remembered).for_each(|n| ledger.record(fixture.batch(n).collected_ms, true));
+        let audit = fixture.store.audit(&ledger, 0, fixture.batch(5).collected_ms);
+        assert_eq!(audit.await.unwrap(), expected);
+    }
 }

@@ -3,7 +3,7 @@
 //! Every segment and snapshot is read. Each snapshot is verified as a manual backup is, and the log after it is replayed.
 //! The result must have the next snapshot's digest, or pass the same verification where the log ends.
 
-use super::reader::Until;
+use super::reader::{Until, describe_fork};
 use super::window::{Window, of_shard};
 use super::{ClusterSurvey, LogReader, SnapshotName};
 use crate::backup::BackupError;
@@ -27,10 +27,11 @@ impl ClusterSurvey {
     #[erased::boxed]
     pub async fn verify(&self, only: Option<ShardId>) -> Result<Verification, BackupError> {
         let mut reader = LogReader::open(self.store.clone()).await?;
-        let snapshots = match only {
+        let mut snapshots = match only {
             Some(shard) => of_shard(&reader.snapshots, shard).to_vec(),
             None => reader.snapshots.clone(),
         };
+        snapshots.sort_by_key(|snapshot| (snapshot.shard, snapshot.log_position()));
         reader.download_after(&snapshots, |_| false).await?;
         let mut result = Verification {
             segments: reader.downloaded.len(),
@@ -53,6 +54,23 @@ impl ClusterSurvey {
         }
         let shards = only.map_or_else(|| self.all_shards(), |shard| vec![shard]);
         result.windows = reader.coverage.windows(&valid, &shards);
+        let forks: Vec<_> = reader
+            .forks
+            .iter()
+            .filter(|(shard, _)| shards.contains(shard))
+            .collect();
+        if let Some(sound_until_ms) = forks.iter().map(|(_, fork)| fork.sound_until_ms).min() {
+            result
+                .problems
+                .extend(forks.iter().map(|(shard, _)| describe_fork(**shard)));
+            result.windows.retain_mut(|window| {
+                window.until_ms = window.until_ms.min(sound_until_ms);
+                window.from_ms <= window.until_ms
+            });
+            valid.retain(|snapshot| forks.iter().all(|(_, fork)| snapshot.taken_ms > fork.last_seen_ms));
+            result.windows.extend(reader.coverage.windows(&valid, &shards));
+            return Ok(result);
+        }
         // The start of a window moves when retention runs, but the end of the last one never goes back.
         let claimed = self.windows_of(&shards);
         let is_proven = |claimed: &Window| result.windows.iter().any(|window| window.contains(claimed.until_ms));
@@ -70,15 +88,15 @@ async fn verify_snapshot(
     snapshot: &SnapshotName,
     next: Option<&SnapshotName>,
 ) -> Result<u64, BackupError> {
-    let directory = reader.store.epoch_directory(snapshot.epoch);
+    let directory = reader.store.epoch_directory(snapshot);
     let (_, _, mut replay) = directory.read(&snapshot.in_epoch()).await?;
     let next = next.filter(|next| (next.shard, next.epoch) == (snapshot.shard, snapshot.epoch));
     let until = Until::Index(next.map_or(u64::MAX, |next| next.index));
-    reader.replay(snapshot.shard, &mut replay, until)?;
+    reader.replay(snapshot, &mut replay, until)?;
     let entries = replay.state.applied - snapshot.index;
     if let Some(next) = next.filter(|next| next.index == replay.state.applied)
         // If the manifest is corrupt, that is reported with its own snapshot.
-        && let Ok(manifest) = directory.manifest(&next.in_epoch()).await
+        && let Ok(manifest) = reader.store.epoch_directory(next).manifest(&next.in_epoch()).await
     {
         if manifest.digest != hex::encode(replay.state.digest()) {
             return Err(BackupError::Corrupt(format!("replaying its log does not give {next}")));

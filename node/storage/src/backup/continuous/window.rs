@@ -43,6 +43,11 @@ impl Coverage {
         runs.push(added);
     }
 
+    /// The run that is furthest along the shard's log.
+    pub(super) fn last_run(&self, shard: ShardId) -> Option<BackupPosition> {
+        self.0.get(&shard)?.iter().copied().max_by_key(|run| run.rank())
+    }
+
     /// The run that continues a snapshot.
     pub(super) fn run_after(&self, snapshot: &SnapshotName) -> Option<BackupPosition> {
         let continues = |run: &BackupPosition| {
@@ -109,6 +114,7 @@ mod tests {
             taken_ms,
             epoch,
             index,
+            session: 0,
         };
         let mut coverage = Coverage::default();
         for &(shard, epoch, first_index, end_index, resolved_ms) in ranges {
@@ -117,6 +123,7 @@ mod tests {
                 first_index,
                 end_index,
                 resolved_ms,
+                last_hash: 0,
             };
             coverage.add(ShardId(shard), position);
         }

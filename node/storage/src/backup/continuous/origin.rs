@@ -1,0 +1,88 @@
+//! `origin.json`: which history a cluster left for this one, and why. It orders histories without comparing clocks.
+
+use super::{ClusterId, ContinuousStore};
+use crate::backup::BackupError;
+use object_store::ObjectStoreExt as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
+
+const ORIGIN: &str = "origin.json";
+const MAX_ORIGIN_BYTES: u64 = 4_096;
+
+/// Why a cluster could not go on writing to a history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OriginReason {
+    Diverged,
+    SecondWriter,
+    Clock,
+    Damaged,
+}
+
+impl OriginReason {
+    /// Whether the cluster still had everything that it had written to the parent.
+    pub fn continues_parent(self) -> bool {
+        self != OriginReason::Diverged
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Origin {
+    pub parent: ClusterId,
+    pub parent_session: u64,
+    /// The cluster wrote nothing later than this to the parent, on the parent's clock.
+    pub parent_end_ms: u64,
+    pub reason: OriginReason,
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let reason = match self.reason {
+            OriginReason::Diverged => "it has writes that the cluster lacks, as after a disk rollback or on a clone",
+            OriginReason::SecondWriter => "a copy of the cluster also wrote to it",
+            OriginReason::Clock => "the wall clock went back",
+            OriginReason::Damaged => "one of its log segments was deleted",
+        };
+        write!(f, "the cluster left history {} because {reason}", self.parent)
+    }
+}
+
+impl Serialize for ClusterId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for ClusterId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ClusterId, D::Error> {
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(serde::de::Error::custom)
+    }
+}
+
+impl ContinuousStore {
+    /// `None` for a cluster's first history. A corrupt file counts as none, so that it cannot prevent a restore.
+    #[erased::boxed]
+    pub async fn origin(&self) -> Result<Option<Origin>, BackupError> {
+        match self
+            .location
+            .read_object(&self.location.path(ORIGIN), MAX_ORIGIN_BYTES)
+            .await
+        {
+            Ok(bytes) => Ok(serde_json::from_slice(&bytes).ok()),
+            Err(BackupError::Missing(_) | BackupError::Corrupt(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    #[erased::boxed]
+    pub async fn put_origin(&self, origin: Origin) -> Result<(), BackupError> {
+        let bytes = serde_json::to_vec_pretty(&origin).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        self.location
+            .store
+            .put(&self.location.path(ORIGIN), bytes.into())
+            .await?;
+        Ok(())
+    }
+}

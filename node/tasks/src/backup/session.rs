@@ -1,0 +1,115 @@
+//! Decides which history the cluster writes to (`docs/design/backup.md`).
+//!
+//! Each step first stores an object under a new random name, and then changes the cluster map. A crash in between leaves
+//! an object that nothing refers to. Raft decides races within a cluster, so the store needs no conditional write.
+
+use super::context::{BackupContext, Work};
+use super::schedule::has_clock_gone_back;
+use super::shipper::LogShipper;
+use super::snapshots::SnapshotKeeper;
+use anyhow::{Result, ensure};
+use raft_store::{BackupSession, SessionState};
+use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason};
+use rushroom_storage::backup::{BackupStore, ClusterId};
+use std::collections::BTreeMap;
+use tokio::time::sleep;
+
+pub(super) async fn run_forever(backup: &BackupContext, location: &BackupStore) {
+    backup.reset();
+    loop {
+        let result = match backup.host.join_backup_session().await {
+            SessionState::Joined(session) => write(backup, location, session).await,
+            SessionState::Ended(session) => resume(backup, location, session).await,
+            SessionState::Pending => check_cluster_version(backup),
+        };
+        backup.report(Work::Log, result);
+        sleep(backup.settings.schedule.interval / 4).await;
+    }
+}
+
+fn check_cluster_version(backup: &BackupContext) -> Result<()> {
+    let map = backup.host.map().borrow().clone();
+    ensure!(
+        map.epoch == 0 || map.cluster_version() >= marketplace::outbox::OUTBOX_VERSION,
+        "continuous backup needs cluster version 6: run `rushroom admin cluster upgrade --to 6`"
+    );
+    Ok(())
+}
+
+async fn open(location: &BackupStore, session: BackupSession) -> Result<ContinuousStore> {
+    Ok(location
+        .continuous(ClusterId(session.cluster))
+        .in_session(session.id)
+        .await?)
+}
+
+/// Backs up until the session ends.
+async fn write(backup: &BackupContext, location: &BackupStore, session: BackupSession) -> Result<()> {
+    let store = open(location, session).await?;
+    let origin = store.origin().await?;
+    backup
+        .status
+        .send_modify(|status| (status.cluster_id, status.origin) = (session.cluster, origin));
+    tracing::info!(cluster = %store.cluster, "continuous backup has started");
+    let departure = tokio::select! {
+        departure = LogShipper::new(backup, &store, session).run() => departure,
+        () = SnapshotKeeper::new(backup, store.clone(), session).run() => None,
+    };
+    backup.reset();
+    if let Some(origin) = departure {
+        begin_history(backup, location, origin).await;
+    }
+    Ok(())
+}
+
+/// Continues the history of a session that has ended, unless the store contradicts the cluster's log or its clock.
+async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSession) -> Result<()> {
+    let (host, store) = (&backup.host, open(location, ended).await?);
+    let head = store.head(backup.shard_count()).await?;
+    let reason = if head.has_foreign_segments || host.has_diverged_from(&head.positions).await {
+        OriginReason::Diverged
+    } else if has_clock_gone_back(head.end_ms, backup.now_ms()) {
+        OriginReason::Clock
+    } else {
+        let id = host.new_backup_id();
+        host.hybrid_clock().observe(head.end_ms * 1_000);
+        store.link_session(id, &head).await?;
+        host.begin_backup_session(ended, BackupSession { id, ..ended }, head.positions)
+            .await;
+        return Ok(());
+    };
+    let origin = Origin {
+        parent: store.cluster,
+        parent_session: ended.id,
+        parent_end_ms: head.end_ms,
+        reason,
+    };
+    begin_history(backup, location, origin).await;
+    Ok(())
+}
+
+/// Returns once this node or another has moved the cluster to a new history.
+async fn begin_history(backup: &BackupContext, location: &BackupStore, origin: Origin) {
+    let host = &backup.host;
+    let next = BackupSession {
+        cluster: host.new_backup_id(),
+        id: host.new_backup_id(),
+    };
+    let (store, mut is_stored) = (location.continuous(ClusterId(next.cluster)), false);
+    tracing::warn!("continuous backup starts a new history: {origin}. See `admin backup list`");
+    loop {
+        let current = host.backup_session();
+        if current.cluster != origin.parent.0 {
+            return;
+        }
+        if !is_stored {
+            let stored = store.put_origin(origin).await;
+            is_stored = stored.is_ok();
+            backup.report(Work::Log, stored.map_err(Into::into));
+        }
+        if is_stored {
+            host.begin_backup_session(current, next, BTreeMap::new()).await;
+        }
+        sleep(backup.settings.schedule.interval / 4).await;
+    }
+}

@@ -1,0 +1,198 @@
+//! Uploads the snapshots that are due during one session, and applies retention.
+
+use super::context::{BackupContext, Work};
+use super::schedule::{self, has_clock_gone_back};
+use anyhow::{Result, anyhow, bail};
+use placement::ShardId;
+use raft_store::BackupSession;
+use rushroom_storage::backup::BackupError;
+use rushroom_storage::backup::continuous::ContinuousStore;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The longest wait after a failure.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// How long retention waits after the store has denied a delete.
+const DENIED_BACKOFF: Duration = Duration::from_secs(86_400);
+/// How long a shard that was too large waits for its next attempt, which encodes all of it again.
+const OVERSIZED_BACKOFF: Duration = Duration::from_secs(3_600);
+
+pub(super) struct SnapshotKeeper<'a> {
+    backup: &'a BackupContext,
+    store: ContinuousStore,
+    session: BackupSession,
+    listed_at: Option<Instant>,
+    /// When a listing last showed a new snapshot.
+    grown_at: Instant,
+    next_retention: Instant,
+    /// When and why a shard's snapshot was refused for its size.
+    oversized: BTreeMap<ShardId, (Instant, String)>,
+}
+
+impl<'a> SnapshotKeeper<'a> {
+    pub(super) fn new(backup: &'a BackupContext, store: ContinuousStore, session: BackupSession) -> SnapshotKeeper<'a> {
+        SnapshotKeeper {
+            backup,
+            store,
+            session,
+            listed_at: None,
+            grown_at: Instant::now(),
+            // A clone must find out that it is one before it deletes anything.
+            next_retention: Instant::now() + backup.settings.schedule.audit_period() * 2,
+            oversized: BTreeMap::new(),
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        let (backup, schedule) = (self.backup, self.backup.settings.schedule);
+        let (mut pause, mut has_failed) = (schedule.interval / 2, false);
+        loop {
+            sleep(pause).await;
+            // Retention goes first, because a full store may have no space for a snapshot without it.
+            if Instant::now() >= self.next_retention {
+                let result = self.apply_retention().await;
+                if result.is_err() {
+                    self.next_retention = Instant::now() + schedule.audit_period();
+                }
+                backup.report(Work::Retention, result);
+            }
+            let period = match backup.is_restorable() {
+                true => schedule.listing_period(backup.view.lock().snapshots.len()),
+                // Another node's snapshot is missing, and the status should show it soon.
+                false => (self.grown_at.elapsed() / 4).min(schedule.idle_interval()),
+            };
+            if !has_failed && self.listed_at.is_some_and(|at| at.elapsed() < period) && self.due().is_empty() {
+                continue;
+            }
+            let result = self.upload_due().await;
+            has_failed = result.is_err();
+            // Each attempt encodes a whole shard.
+            pause = if has_failed {
+                MAX_BACKOFF.min(pause * 2)
+            } else {
+                schedule.interval / 2
+            };
+            backup.report(Work::Snapshots, result);
+        }
+    }
+
+    async fn apply_retention(&mut self) -> Result<()> {
+        let (backup, schedule) = (self.backup, self.backup.settings.schedule);
+        self.next_retention = Instant::now() + schedule.retention_period();
+        // A lifecycle rule may have deleted a link, and readers would then not find the earlier sessions' snapshots.
+        self.store = self.store.in_session(self.session.id).await?;
+        let (leaders, me) = (backup.host.leaders(), Some(backup.host.node()));
+        let leads_meta = leaders
+            .into_iter()
+            .any(|(shard, _, leader)| shard == ShardId::META && leader == me);
+        let horizon_ms = {
+            let view = backup.view.lock();
+            let horizon =
+                |until_ms| schedule.horizon_ms(&view.snapshots, self.grown_at.elapsed(), backup.now_ms(), until_ms);
+            view.last_until_ms.and_then(horizon)
+        };
+        let Some(horizon_ms) = horizon_ms.filter(|_| leads_meta) else {
+            return Ok(());
+        };
+        match self.store.expire(horizon_ms).await {
+            Err(error) if error.is_denied() => {
+                tracing::warn!(
+                    %error,
+                    "the backup store denies deletes, so expired data stays unless the bucket has a lifecycle rule"
+                );
+                self.next_retention = Instant::now() + DENIED_BACKOFF;
+                Ok(())
+            }
+            result => Ok(result?),
+        }
+    }
+
+    async fn upload_due(&mut self) -> Result<()> {
+        self.list().await?;
+        let (due, mut result) = (self.due(), Ok(()));
+        for shard in &due {
+            match self.upload(*shard).await {
+                Err(error) if error.is::<BackupError>() => return Err(error),
+                // A shard that cannot be read must not keep the others from their snapshots.
+                uploaded => result = result.and(uploaded),
+            }
+        }
+        if !due.is_empty() {
+            self.list().await?;
+        }
+        result
+    }
+
+    async fn list(&mut self) -> Result<(), BackupError> {
+        let listed = self.store.usable_snapshots().await?;
+        let mut view = self.backup.view.lock();
+        if listed.iter().any(|name| view.snapshots.binary_search(name).is_err()) {
+            self.grown_at = Instant::now();
+        }
+        (view.snapshots, self.listed_at) = (listed, Some(Instant::now()));
+        Ok(())
+    }
+
+    async fn upload(&mut self, shard: ShardId) -> Result<()> {
+        let backup = self.backup;
+        if let Some((_, problem)) = self
+            .oversized
+            .get(&shard)
+            .filter(|(at, _)| at.elapsed() < OVERSIZED_BACKOFF)
+        {
+            bail!("{problem}");
+        }
+        backup.check_free_space(0).await?;
+        let stored_ms = backup
+            .host
+            .backup_positions()
+            .get(&shard)
+            .map_or(0, |stored| stored.resolved_ms);
+        let (taken_ms, snapshot) = match backup.host.timestamped_backup(shard).await {
+            Ok(taken) => taken,
+            // The next leader takes it.
+            Err(raft_store::BackupError::Read(_)) => return Ok(()),
+            Err(error) => bail!("cannot take a snapshot of shard {}: {error}", shard.0),
+        };
+        // Under that name it would pass for an earlier state.
+        if has_clock_gone_back(stored_ms, taken_ms) {
+            bail!(
+                "cannot take a snapshot of shard {}: the wall clock has gone back",
+                shard.0
+            );
+        }
+        {
+            let mut view = backup.view.lock();
+            view.latest_taken_ms = view.latest_taken_ms.max(taken_ms);
+        }
+        backup.check_free_space(snapshot.1.len() as u64).await?;
+        match self
+            .store
+            .put_snapshot(shard, backup.shard_count(), taken_ms, &snapshot)
+            .await
+        {
+            Err(BackupError::Corrupt(problem)) => {
+                self.oversized.insert(shard, (Instant::now(), problem.clone()));
+                Err(anyhow!(problem))
+            }
+            stored => {
+                backup.count_uploaded(stored?);
+                Ok(())
+            }
+        }
+    }
+
+    fn due(&self) -> Vec<ShardId> {
+        let (positions, now_ms) = (self.backup.host.backup_positions(), self.backup.now_ms());
+        let (view, interval_ms) = (
+            self.backup.view.lock(),
+            self.backup.settings.schedule.snapshot_interval_ms,
+        );
+        let is_due = |shard: &ShardId| {
+            let position = positions.get(shard);
+            position.is_some_and(|position| schedule::is_due(&view.snapshots, *shard, position, now_ms, interval_ms))
+        };
+        view.shipped_shards.iter().copied().filter(is_due).collect()
+    }
+}

@@ -1,0 +1,171 @@
+//! Backup sessions, which keep two copies of one cluster from writing under the same name.
+//!
+//! A disk can be copied or rolled back, so a node never writes in a session just because its cluster map names it. It
+//! joins only if a running node is still in that session. Otherwise the leader of shard 0 begins a new one.
+
+use super::continuity::{Continuity, compare, confirm_last_index};
+use crate::{group::BackupPosition, host::Host, rebalance::rpc::NodeReport};
+use futures_util::future::join_all;
+use marketplace::outbox::OUTBOX_VERSION;
+use placement::{ClusterMap, ShardId};
+use std::{collections::BTreeMap, time::Duration};
+
+/// The first cluster version with sessions.
+const SESSIONS_VERSION: u32 = 7;
+/// How long a node waits to apply a map that it has stored.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often, and at what interval, replicas that are still catching up are compared with the store.
+const COMPARE_ATTEMPTS: u32 = 8;
+const COMPARE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Where a cluster writes its continuous backup, and under which name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BackupSession {
+    /// `ClusterMap::cluster_id`.
+    pub cluster: u64,
+    /// `ClusterMap::backup_session`.
+    pub id: u64,
+}
+
+impl BackupSession {
+    fn of(map: &ClusterMap) -> BackupSession {
+        BackupSession {
+            cluster: map.cluster_id,
+            id: map.backup_session,
+        }
+    }
+}
+
+/// The outcome of [`Host::join_backup_session`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SessionState {
+    /// This node may write in the session.
+    Joined(BackupSession),
+    /// No running node is in this session, and this node must begin the next.
+    Ended(BackupSession),
+    /// The caller must try again later.
+    Pending,
+}
+
+impl Host {
+    /// The session in the cluster map.
+    #[must_use]
+    pub fn backup_session(&self) -> BackupSession {
+        BackupSession::of(&self.map().borrow())
+    }
+
+    /// Whether the cluster map still allows writing in `session`.
+    #[must_use]
+    pub fn is_backup_session_current(&self, session: BackupSession) -> bool {
+        session == self.backup_session() && (session.id != 0 || !self.has_backup_sessions())
+    }
+
+    fn has_backup_sessions(&self) -> bool {
+        self.map().borrow().cluster_version() >= SESSIONS_VERSION
+    }
+
+    /// A new id for a session or a history. It includes the time, because a VM snapshot can copy the RNG's state.
+    #[must_use]
+    pub fn new_backup_id(&self) -> u64 {
+        (rand::random::<u64>() ^ self.timestamp_us()).max(1)
+    }
+
+    /// Joins the cluster's session, and leaves any other. No upload may be in flight.
+    ///
+    /// The leader of shard 0 first assigns the cluster's id. That needs cluster version 6, from which all leaders
+    /// timestamp their entries.
+    #[erased::boxed]
+    pub async fn join_backup_session(&self) -> SessionState {
+        let meta = self.group(ShardId::META);
+        let meta = meta.filter(|group| group.current_leadership().leading);
+        let (map, progress) = (self.map().borrow().clone(), &self.inner.context.backup_progress);
+        if map.cluster_id == 0 && meta.is_some() && map.cluster_version() >= OUTBOX_VERSION {
+            let id = if self.has_backup_sessions() {
+                self.new_backup_id()
+            } else {
+                0
+            };
+            let cluster = self.new_backup_id();
+            self.begin_backup_session(BackupSession::of(&map), BackupSession { cluster, id }, BTreeMap::new())
+                .await;
+        }
+        let session = self.backup_session();
+        if session.cluster == 0 {
+            return SessionState::Pending;
+        }
+        let is_current = self.is_backup_session_current(session);
+        if is_current && progress.all().session == Some(session.id) {
+            return SessionState::Joined(session);
+        }
+        progress.reset(None, BTreeMap::new());
+        let polled = self.poll_live_nodes().await;
+        let have_all_responded = polled.iter().all(Option::is_some);
+        let reports: Vec<NodeReport> = polled.into_iter().flatten().collect();
+        let is_running = reports.iter().any(|report| report.backup.session == Some(session.id));
+        if is_current && (is_running || session.id == 0) {
+            progress.reset(Some(session.id), BTreeMap::new());
+            reports.iter().for_each(|report| progress.merge(&report.backup));
+            return SessionState::Joined(session);
+        }
+        // A node that went on writing in the old session would look like a copy of the cluster.
+        if let Some(meta) = meta.filter(|_| have_all_responded && !is_running)
+            && confirm_last_index(&meta, &reports).await.is_some()
+            && session == self.backup_session()
+        {
+            return SessionState::Ended(session);
+        }
+        SessionState::Pending
+    }
+
+    /// Tries to replace the `previous` session in the cluster map. `stored` is what the store has for the `next` one.
+    /// [`Host::backup_session`] shows the outcome.
+    #[erased::boxed]
+    pub async fn begin_backup_session(
+        &self,
+        previous: BackupSession,
+        next: BackupSession,
+        stored: BTreeMap<ShardId, BackupPosition>,
+    ) {
+        let mut map = ClusterMap::clone(&self.map().borrow());
+        let leader = self
+            .group(ShardId::META)
+            .and_then(|meta| meta.current_leadership().leader);
+        let Some(leader) = leader.filter(|_| BackupSession::of(&map) == previous) else {
+            return;
+        };
+        // A peer that sees the new map must find this node in the session already.
+        self.inner.context.backup_progress.reset(Some(next.id), stored);
+        let expected = map.rebalance.version;
+        (map.cluster_id, map.backup_session, map.rebalance.version) = (next.cluster, next.id, expected + 1);
+        if self.move_client().store_map(leader, expected, map).await.is_ok() {
+            let mut maps = self.map();
+            let applied = maps.wait_for(|map| map.rebalance.version > expected);
+            let _ = tokio::time::timeout(APPLY_TIMEOUT, applied).await;
+        }
+    }
+
+    /// Whether a local replica shows that the cluster's log is behind the `stored` one, or differs from it.
+    /// [`Host::collect_log`] checks the remaining shards on their leaders.
+    #[erased::boxed]
+    pub async fn has_diverged_from(&self, stored: &BTreeMap<ShardId, BackupPosition>) -> bool {
+        for _ in 0..COMPARE_ATTEMPTS {
+            let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();
+            let mut locals = self.inner.replicas();
+            locals.retain(|local| stored.contains_key(&local.group.shard));
+            let confirmed = join_all(locals.iter().map(|local| confirm_last_index(&local.group, &reports))).await;
+            let mut is_decided = true;
+            for (local, confirmed) in locals.iter().zip(confirmed) {
+                match compare(&local.group, stored[&local.group.shard], confirmed.is_some()) {
+                    Continuity::Diverged => return true,
+                    Continuity::Unknown => is_decided = false,
+                    Continuity::Continues => {}
+                }
+            }
+            if is_decided {
+                break;
+            }
+            tokio::time::sleep(COMPARE_INTERVAL).await;
+        }
+        false
+    }
+}
