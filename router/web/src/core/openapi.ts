@@ -364,6 +364,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/orders/{id}/mark-refunded": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Record a full or partial refund of a lot that was marked as paid. It moves no money. For operators. Idempotent, and
+         *     recorded in the audit log.
+         */
+        post: operations["postAdminOrderMarkRefunded"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/orders/{id}/rating": {
         parameters: {
             query?: never;
@@ -658,7 +678,10 @@ export interface paths {
         };
         /** Get the site's settings. For operators and auditors. */
         get: operations["getAdminSite"];
-        /** Replace the site's settings. Lots that have opened keep their commission. For operators. Recorded in the audit log. */
+        /**
+         * Replace the site's settings. Lots that have opened keep their commission and fees. For operators. Recorded in the
+         *     audit log.
+         */
         put: operations["putAdminSite"];
         post?: never;
         delete?: never;
@@ -698,6 +721,63 @@ export interface paths {
         post?: never;
         /** Remove the site's logo. For operators. Recorded in the audit log. */
         delete: operations["deleteAdminSiteLogo"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/statement": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get the site's statement for a month: each seller's totals, the provider's fees, and the card processor's balance
+         *     with its bank payouts. For operators and auditors. It fails if a shard or the processor is unavailable.
+         */
+        get: operations["getAdminStatement"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/statement.csv": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Export the site's statement for a month as CSV, with all of the card processor's balance transactions. For operators
+         *     and auditors. Recorded in the audit log. If a read fails, the response is aborted instead of truncated.
+         */
+        get: operations["getAdminStatementCsv"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/statement.xlsx": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Export the site's statement for a month as an Excel workbook, with the same columns and rules as the CSV. */
+        get: operations["getAdminStatementXlsx"];
+        put?: never;
+        post?: never;
+        delete?: never;
         options?: never;
         head?: never;
         patch?: never;
@@ -773,6 +853,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/users/{id}/balance/actions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Hold or release a seller's payouts, end their delay as a new seller, adjust their balance, or record what they have
+         *     paid. For operators, except on their own balance. An action with an amount needs an `Idempotency-Key`. Recorded in
+         *     the audit log.
+         */
+        post: operations["postAdminUserBalanceActions"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/users/{id}/consents": {
         parameters: {
             query?: never;
@@ -802,6 +903,43 @@ export interface paths {
         post?: never;
         /** Remove a user's photo and banner. For moderators and operators. Idempotent, and recorded in the audit log. */
         delete: operations["deleteAdminUserImages"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/users/{id}/payout-account": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a seller's payout account, and read its status from the payment provider. For operators and auditors. */
+        get: operations["getAdminUserPayoutAccount"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/users/{id}/payout-account/reset": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Make the site forget a seller's payout account, so that they can create another, as in another country. Their
+         *     payouts wait for the new one. For operators. Idempotent, and recorded in the audit log.
+         */
+        post: operations["postAdminUserPayoutAccountReset"];
+        delete?: never;
         options?: never;
         head?: never;
         patch?: never;
@@ -1408,7 +1546,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a lot's shipping fees and commission. */
+        /** Get a lot's shipping fees, and the seller's commission and processing fee. */
         get: operations["getAuctionSaleTerms"];
         put?: never;
         post?: never;
@@ -1588,6 +1726,23 @@ export interface paths {
          *     expire within minutes.
          */
         post: operations["postAuthSignOut"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/balance": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a seller's balance: what is pending, held, available and owed, and why payouts wait. It needs cluster version 7. */
+        get: operations["getBalance"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -2065,6 +2220,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/payout-account/dashboard": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Create a link that signs the caller in to the payment provider's dashboard, where they see their balance and change
+         *     their bank account. The link works once. It needs a payout account that is ready.
+         */
+        post: operations["postMePayoutAccountDashboard"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/payout-account/onboarding": {
         parameters: {
             query?: never;
@@ -2255,7 +2430,10 @@ export interface paths {
         };
         /** Get the caller's seller settings. */
         get: operations["getMeSellerSettings"];
-        /** Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. */
+        /**
+         * Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. A
+         *     rate above the site's cap is stored, and `capped_shipping` has what buyers pay.
+         */
         put: operations["putMeSellerSettings"];
         post?: never;
         delete?: never;
@@ -2575,7 +2753,10 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Rate a delivered order, or change the rating within 30 days. For the buyer. The lots of one order share a rating. */
+        /**
+         * Rate an order that is delivered, refunded, or undelivered 14 days after its payment, or change the rating within 30
+         *     days. For the buyer. The lots of one order share a rating.
+         */
         put: operations["putOrderRating"];
         post?: never;
         delete?: never;
@@ -3125,6 +3306,60 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/statement": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a seller's statement for a month: the opening and closing balances, the totals, and every ledger entry. */
+        get: operations["getStatement"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/statement.csv": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Export a seller's statement for a month as CSV. An export of another seller's is recorded in the audit log. If a
+         *     read fails, the response is aborted instead of truncated.
+         */
+        get: operations["getStatementCsv"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/statement.xlsx": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Export a seller's statement for a month as an Excel workbook, with the same columns and rules as the CSV. */
+        get: operations["getStatementXlsx"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/uploads/{upload}": {
         parameters: {
             query?: never;
@@ -3209,7 +3444,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a seller's shipping rates. */
+        /** Get a seller's shipping rates, within the site's caps. */
         get: operations["getUserShipping"];
         put?: never;
         post?: never;
@@ -4343,7 +4578,7 @@ export interface components {
          * @description An action that the caller may take. `offer` is `POST /orders/{id}/offers`, and `checkout` has its own route too.
          * @enum {string}
          */
-        AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "refund" | "refund_part" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer";
+        AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "refund" | "refund_part" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer" | "advance_refund" | "confirm_payout" | "retry_transfers";
         /** @description The state of continuous backup. The cluster can be restored to any time in the restore window. */
         BackupHealth: {
             /**
@@ -4359,6 +4594,8 @@ export interface components {
             encrypted: boolean;
             /** @description A current failure on any node. */
             error: string | null;
+            /** @description Why the cluster left its previous backup history. Absent if it had none. */
+            origin?: string | null;
             /**
              * Format: int64
              * @description The start of the window, in Unix milliseconds. `null` until every shard has been backed up.
@@ -4369,7 +4606,7 @@ export interface components {
              * @description The end of the window.
              */
             restorable_until_ms: number | null;
-            /** @description Whether the age is higher than `backup.interval_ms` explains. */
+            /** @description Whether there is no restore window, or the age is higher than `backup.interval_ms` explains. */
             stale: boolean;
         };
         /** @description Describes a backup of one shard. */
@@ -4430,6 +4667,45 @@ export interface components {
              */
             index: number;
         };
+        /** @description A decision about a seller's balance. */
+        BalanceAction: {
+            action: components["schemas"]["BalanceActionName"];
+            /**
+             * Format: int64
+             * @description In minor units, with `currency`. Only `adjust` takes a negative amount, which charges the seller.
+             */
+            amount?: number | null;
+            /**
+             * @description Required with `adjust`, `commission_paid` and `debt_paid`, and refused otherwise.
+             * @example USD
+             */
+            currency?: string | null;
+            /** @description Why. It goes to the audit log. The seller can read the reason of a hold, and of an action with an amount. */
+            reason: string;
+        };
+        /**
+         * @description `hold` stops all payouts, and `release` resumes them, even during a ban. `end_delay` ends the delay for new sellers,
+         *     for the lots that open afterwards. `adjust` credits or charges the seller. `commission_paid` and `debt_paid` record
+         *     what the seller has paid the operator outside the payment provider.
+         * @enum {string}
+         */
+        BalanceActionName: "hold" | "release" | "end_delay" | "adjust" | "commission_paid" | "debt_paid";
+        /**
+         * @description Why a seller's due payouts are not made. `held`: by the staff. `no_account`: no payout account is ready.
+         * @enum {string}
+         */
+        BalanceBlock: "banned" | "held" | "no_account";
+        /** @description The staff's hold on a seller's payouts. */
+        BalanceHold: {
+            /** @description The operator's id. Only operators and auditors get it. */
+            by?: string | null;
+            reason: string;
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            since_ms: number;
+        };
         /** @description A draft in a batch. */
         BatchLot: {
             /** @description The id of one of the seller's drafts. */
@@ -4488,9 +4764,11 @@ export interface components {
             banned?: boolean | null;
             /** @description Whether the bidder is exempt from the limit for new bidders. */
             established: boolean;
+            /** @description The won lots whose charge has failed. The bidder cannot bid until each is paid or has ended. Absent if empty. */
+            failed_charges?: string[] | null;
             /**
              * Format: int64
-             * @description Counted up to 50.
+             * @description Counted up to 50, without very small, refunded and charged-back orders.
              */
             paid_orders: number;
             /**
@@ -4498,6 +4776,7 @@ export interface components {
              * @description The paid orders that an account needs to be established.
              */
             paid_orders_needed: number;
+            shared_card?: components["schemas"]["SharedCard"] | null;
             /** @description The strikes that count, oldest first. */
             strikes: components["schemas"]["Strike"][];
             /**
@@ -4962,6 +5241,7 @@ export interface components {
             region_policy?: components["schemas"]["RegionPolicy"] | null;
             /** @description All nodes, including the stateless ones. */
             roster?: components["schemas"]["RosterEntry"][];
+            run_state?: components["schemas"]["RunState"] | null;
             /** @description Shards that are offline for a restore or unsafe recovery. */
             sealed: components["schemas"]["RecoveryFence"][];
             /** @description All shards, starting with the meta shard (0). */
@@ -5060,6 +5340,35 @@ export interface components {
             info: components["schemas"]["ApiTokenInfo"];
             /** @description The bearer token. It cannot be retrieved again. */
             token: string;
+        };
+        /** @description A seller's money in one currency, in minor units, after commission and fees. */
+        CurrencyBalance: {
+            /**
+             * Format: int64
+             * @description It is being paid out. `owed` is deducted first.
+             */
+            available: number;
+            /**
+             * Format: int64
+             * @description The commission on payments outside the provider, which the seller has yet to pay.
+             */
+            commission_owed: number;
+            currency: string;
+            /**
+             * Format: int64
+             * @description It waits for a dispute, a confirmation, the staff or a payout account.
+             */
+            held: number;
+            /**
+             * Format: int64
+             * @description The seller's debt, which later payouts repay.
+             */
+            owed: number;
+            /**
+             * Format: int64
+             * @description It waits for a delivery, or for the delay after one.
+             */
+            pending: number;
         };
         /**
          * @deprecated
@@ -5258,6 +5567,21 @@ export interface components {
             /** @description The payment's id in that system. A second payment with another id is refused. */
             reference?: string;
         };
+        /** @description A refund that the operator's own payment system has made. */
+        ExternalRefund: {
+            /**
+             * Format: int64
+             * @description The amount returned for this lot. If it is all that is left of the lot's `total`, the order becomes `refunded`.
+             */
+            amount: number;
+            /**
+             * Format: int32
+             * @description The offer that was refunded. Required once the item has been offered to another bidder.
+             */
+            offer?: number | null;
+            /** @description The refund's id in that system. A repeat with the same id changes nothing. */
+            reference: string;
+        };
         /** @description A replica move that has completed or was rolled back. */
         FinishedMove: components["schemas"]["ReplicaMove"] & {
             /**
@@ -5358,6 +5682,15 @@ export interface components {
         } | {
             /** @enum {string} */
             action: "confirm_refund";
+        } | {
+            /** @enum {string} */
+            action: "advance_refund";
+        } | {
+            /** @enum {string} */
+            action: "confirm_payout";
+        } | {
+            /** @enum {string} */
+            action: "retry_transfers";
         } | {
             /** @enum {string} */
             action: "open_dispute";
@@ -5677,15 +6010,21 @@ export interface components {
             currency: string;
             /** @description The event of the order's history that caused it. */
             event?: string | null;
+            /** @description For an entry without an order: `adjustment`, `commission_paid`, `debt_paid` or `credit_payout`. */
+            kind?: string | null;
             /** @description The auctions that the event concerned. */
             lots: string[];
             /** @description They sum to zero. */
             postings: components["schemas"]["LedgerPosting"][];
+            /** @description The reason that the staff gave. */
+            reason?: string | null;
+            /** @description The provider's ids of the charge, and of its refunds, payouts, reversals and disputes that changed. */
+            references?: string[];
         };
         /** @description The current balances and a page of entries, as of one moment. */
         LedgerPage: {
             balances: components["schemas"]["LedgerBalance"][];
-            /** @description Newest first. */
+            /** @description Newest first. A page may have fewer than `limit` although more follow. */
             items: components["schemas"]["LedgerEntry"][];
             /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
@@ -5693,8 +6032,9 @@ export interface components {
         /** @description An amount in one account, in minor units. Debits are positive and credits negative. */
         LedgerPosting: {
             /**
-             * @description `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds` or
-             *     `refunds_owed`. Later releases may add values.
+             * @description `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds`,
+             *     `refunds_owed`, `debt`, `chargebacks`, `fees` or `adjustments`. Operators and auditors also see
+             *     `provider_balance`, `provider_fees` and `provider_funds`. Later releases may add values.
              */
             account: string;
             /** Format: int64 */
@@ -6269,8 +6609,8 @@ export interface components {
             /** @description A unique name. The audit log shows the token as `token-NAME`. */
             name: string;
             scopes: [
-                "cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid" | "site:write",
-                ...("cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid" | "site:write")[]
+                "cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid" | "site:write" | "orders:mark-refunded",
+                ...("cluster:read" | "cluster:write" | "backups:create" | "backups:restore" | "audit:read" | "users:read" | "users:write" | "orders:read" | "orders:mark-paid" | "site:write" | "orders:mark-refunded")[]
             ];
         };
         /** @description An auction's definition. */
@@ -6538,6 +6878,11 @@ export interface components {
              */
             country: string;
             /**
+             * @description The seller's email address, which some providers need for a new account. It is passed on, and not stored.
+             * @example sam@example.com
+             */
+            email?: string | null;
+            /**
              * @description The path on this site to which the page returns.
              * @example /studio
              */
@@ -6623,7 +6968,7 @@ export interface components {
          * @description Who or what ended a sale. `superseded`: the auction closed differently after a restore.
          * @enum {string}
          */
-        OrderCancelReason: "buyer" | "seller" | "operator" | "expired" | "seller_unavailable" | "superseded" | "chargeback";
+        OrderCancelReason: "buyer" | "seller" | "operator" | "expired" | "seller_unavailable" | "superseded" | "chargeback" | "not_shipped";
         /** @description The current or last card payment for an unpaid order. */
         OrderCharge: {
             reason?: components["schemas"]["ChargeFailure"] | null;
@@ -6632,7 +6977,7 @@ export interface components {
             url?: string | null;
         };
         /** @description An order. Amounts are in minor units, and times in Unix milliseconds. */
-        OrderDetails: {
+        OrderDetails: components["schemas"]["OrderProgress"] & {
             address?: components["schemas"]["ShippingAddress"] | null;
             /** Format: int64 */
             amount: number;
@@ -6751,6 +7096,11 @@ export interface components {
             combined: string[];
             /** @description The ISO 4217 currency code. */
             currency: string;
+            /**
+             * @description Who received the payment, and so owes its payout or refund: `seller` (paid directly), `provider` (Rushroom pays
+             *     out and refunds) or `operator` (recorded with `mark-paid`). Absent until it is paid.
+             */
+            held_by?: string | null;
             /** @description The order number that people quote. */
             number: string;
             /**
@@ -6787,6 +7137,15 @@ export interface components {
         OrderHistory: {
             /** @description Oldest first. */
             items: components["schemas"]["OrderEvent"][];
+        };
+        /** @description Names one order. */
+        OrderLabel: {
+            auction: string;
+            /** @description The order number. */
+            number: string;
+            /** Format: int32 */
+            offer: number;
+            title: string;
         };
         /** @description Names a lot's order. */
         OrderLink: {
@@ -6866,14 +7225,20 @@ export interface components {
         OrderPayout: {
             /**
              * Format: int64
-             * @description The total, less partial refunds and the commission.
+             * @description The total, less partial refunds, the commission and the processing fee.
              */
             amount: number;
+            /**
+             * Format: int64
+             * @description The part of `amount` that has repaid the seller's debt instead.
+             */
+            debt_repaid?: number | null;
             /**
              * Format: int64
              * @description When a scheduled payout is made.
              */
             due_ms?: number | null;
+            hold?: components["schemas"]["PayoutHold"] | null;
             status: components["schemas"]["PayoutStatus"];
         };
         /**
@@ -6881,6 +7246,39 @@ export interface components {
          * @enum {string}
          */
         OrderProblemReason: "not_received" | "damaged" | "not_as_described" | "counterfeit" | "payment" | "other";
+        /** @description An order's deadlines, and where its money is. */
+        OrderProgress: {
+            /**
+             * Format: int64
+             * @description For a shipped lot: when it counts as delivered.
+             */
+            completes_ms?: number | null;
+            /** @description Who received the payment: `seller`, `provider` or `operator`. */
+            held_by?: string | null;
+            /** @description `true` if the open `chargeback` is only an inquiry, which a refund settles. */
+            is_inquiry?: boolean | null;
+            payment_hold?: components["schemas"]["PaymentHold"] | null;
+            /** @description The provider's id of the charge, or the `reference` of `mark-paid`. Only for staff. */
+            payment_reference?: string | null;
+            /**
+             * Format: int64
+             * @description The seller's fee for the payment. For the seller and operators.
+             */
+            processing_fee?: number | null;
+            /**
+             * Format: int64
+             * @description For a paid lot: when the buyer may cancel it, unless it has shipped.
+             */
+            ship_by_ms?: number | null;
+            /** @description Oldest first. A buyer sees only the refunds. */
+            transfers?: components["schemas"]["OrderTransfer"][] | null;
+            /**
+             * Format: int64
+             * @description The part of the parcel's base fee that nobody has paid, because the lot that carried it was cancelled unpaid.
+             *     For the seller and operators.
+             */
+            unpaid_shipping?: number | null;
+        };
         /** @description A buyer's rating of an order. */
         OrderRating: {
             /** @description Empty if the buyer gave none, or has erased their account. */
@@ -6917,6 +7315,30 @@ export interface components {
          * @description Use `OrderAction`.
          */
         OrderStep: components["schemas"]["OrderAction"];
+        /** @description One movement of the money that the payment provider holds for a lot. */
+        OrderTransfer: {
+            /**
+             * Format: int64
+             * @description What the seller or the buyer gains or loses.
+             */
+            amount: number;
+            /** @description `payout`, `refund`, `reversal` (of a payout), `repayment` (of the seller's debt) or `void`. */
+            kind: string;
+            /** @description The provider's reason for its last refusal. Only for operators. */
+            reason?: string | null;
+            /** @description The provider's id of it. */
+            reference?: string | null;
+            /**
+             * Format: int64
+             * @description When it was requested or last retried.
+             */
+            requested_ms?: number | null;
+            /**
+             * @description `pending`, `needs_funds` (a refund that waits for the seller's money), `refused` (it is retried), `failed` (only
+             *     an operator retries it), `done`, `by_hand`, `skipped` or `replaced`. Later releases may add values.
+             */
+            status: string;
+        };
         /** @description The body of a webhook request. */
         OrderWebhook: {
             data: components["schemas"]["OrderEventData"];
@@ -7029,6 +7451,12 @@ export interface components {
             for_ms?: number | null;
         };
         /**
+         * @description Why an unpaid order should not be paid now. `seller_account`: the seller cannot receive payouts yet, and the buyer
+         *     is not charged until they can. `earlier_charge`: the buyer paid for this lot before a restore.
+         * @enum {string}
+         */
+        PaymentHold: "seller_account" | "earlier_charge";
+        /**
          * @description `direct`: the buyer pays the seller, who confirms it. `provider`: a payment provider holds the money.
          * @enum {string}
          */
@@ -7045,6 +7473,10 @@ export interface components {
              * @description The operator's share of each price, in hundredths of a percent.
              */
             commission_bps: number;
+            /** @description The currencies that lots may use, if the card processor limits them. */
+            currencies?: string[] | null;
+            /** @description The countries in which sellers can have a payout account, as ISO 3166-1 alpha-2 codes, if they are known. */
+            payout_countries?: string[] | null;
             provider: components["schemas"]["PaymentProviderName"];
             /** @description Whether no real money moves, which a page must say. */
             simulated: boolean;
@@ -7055,13 +7487,26 @@ export interface components {
         PayoutAccount: {
             status: components["schemas"]["PayoutReadiness"];
         };
+        /** @description An operator's reset of a payout account. */
+        PayoutAccountReset: {
+            /** @description The provider's id of the account, so that a repeated request cannot remove its successor. */
+            account: string;
+            /** @description Why, for the audit log. */
+            reason: string;
+        };
+        /**
+         * @description Why a payout is held. `unconfirmed`: the seller has settled a lot without shipping it, and the buyer or an operator
+         *     must confirm the delivery. `refused`: the provider has refused it. Later releases may add values.
+         * @enum {string}
+         */
+        PayoutHold: "dispute" | "banned" | "staff" | "unconfirmed" | "refused";
         /**
          * @description `incomplete`: the provider needs more from the seller, or is still verifying it. Payouts wait until it is `ready`.
          * @enum {string}
          */
         PayoutReadiness: "none" | "incomplete" | "ready";
         /**
-         * @description The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: the order is disputed.
+         * @description The progress of a payout. `needs_account`: the seller must finish their payout account. `held`: see `hold`.
          * @enum {string}
          */
         PayoutStatus: "awaiting_delivery" | "scheduled" | "needs_account" | "held" | "processing" | "paid";
@@ -7263,6 +7708,58 @@ export interface components {
             /** @description The message for users, in English. */
             title: string;
         };
+        /** @description A change of the operator's balance at the card processor that no sale has caused. */
+        ProcessorActivity: {
+            /**
+             * Format: int64
+             * @description In minor units, after the processor's fee.
+             */
+            amount: number;
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            currency: string;
+            /** @description The processor's id of the change: for Stripe, of a balance transaction. */
+            id: string;
+            /** @description Whether it is a payout to the operator's bank, or the return of one. */
+            is_bank_payout: boolean;
+            /** @description The processor's own name for its type. */
+            kind: string;
+            /** @description The processor's id of what caused it, such as a payout. It can be empty. */
+            source: string;
+        };
+        /** @description The operator's balance by the card processor's own records, in minor units, including what is not available yet. */
+        ProcessorSummary: {
+            /**
+             * Format: int64
+             * @description Payouts to the operator's bank, which are negative.
+             */
+            bank_payouts: number;
+            /**
+             * Format: int64
+             * @description The opening balance plus those three.
+             */
+            closing_balance: number;
+            /**
+             * Format: int64
+             * @description `sales`, less the change of the ledgers' `provider_balance`. It is 0 if both record the same in this month.
+             */
+            difference: number;
+            /** Format: int64 */
+            opening_balance: number;
+            /**
+             * Format: int64
+             * @description Every other change, such as a top-up or a monthly fee.
+             */
+            other: number;
+            /**
+             * Format: int64
+             * @description Charges, refunds, transfers, reversals and disputes, after their fees.
+             */
+            sales: number;
+        };
         /** @description The part of a profile that its owner writes. */
         Profile: {
             /** @description A few lines about the seller. */
@@ -7401,8 +7898,8 @@ export interface components {
             /** @description What differs, and what to do. */
             explanation: string;
             /**
-             * @description `unrecorded_charge`, `missing_charge`, `amount`, `refund`, `payout`, `chargeback` or `ledger`. Later releases may
-             *     add values.
+             * @description `unrecorded_charge`, `missing_charge`, `amount`, `refund`, `payout`, `chargeback`, `fee`, `stuck` or `ledger`.
+             *     Later releases may add values.
              */
             kind: string;
             /** @description The order number, if there is an order. */
@@ -7762,6 +8259,11 @@ export interface components {
             commission_owed: number;
             /**
              * Format: int64
+             * @description The sellers' debts, less their credits.
+             */
+            debt: number;
+            /**
+             * Format: int64
              * @description What the payment provider or the operator holds.
              */
             escrow: number;
@@ -7897,6 +8399,13 @@ export interface components {
             /** @description Its failure domain. */
             zone: string;
         };
+        /** @description Whether a cluster may act on the outside world. */
+        RunState: {
+            /** @description `live`, `drill`, or for a new cluster `checking` (its backup location), `waiting` or `restoring`. */
+            mode: string;
+            /** @description Whether jobs and scheduled starts wait for `rushroom admin cluster resume`. */
+            paused: boolean;
+        };
         /** @description The rush rule: a raise cuts the time left. */
         Rush: {
             /**
@@ -8001,6 +8510,21 @@ export interface components {
             frozen: boolean;
             /**
              * Format: int64
+             * @description The least commission, unless the price is lower.
+             */
+            min_commission?: number | null;
+            /**
+             * Format: int32
+             * @description The seller's fee for a payment through the provider, in hundredths of a percent of the price and the shipping.
+             */
+            processing_bps?: number | null;
+            /**
+             * Format: int64
+             * @description The fixed part of that fee, once for each payment.
+             */
+            processing_fixed?: number | null;
+            /**
+             * Format: int64
              * @description The shipping fee for a parcel's first lot.
              */
             shipping_fee: number;
@@ -8087,6 +8611,22 @@ export interface components {
             /** @description Whether the user is approved, or needs no approval. Selling needs the seller role too. */
             may_sell: boolean;
         };
+        /** @description A seller's balance, as of one moment. */
+        SellerBalance: {
+            block?: components["schemas"]["BalanceBlock"] | null;
+            /** @description Each currency in which the seller has a ledger, by its code. */
+            currencies: components["schemas"]["CurrencyBalance"][];
+            hold?: components["schemas"]["BalanceHold"] | null;
+            /**
+             * Format: int64
+             * @description How long the payouts for lots that open now wait after their delivery, because the seller is new. Otherwise 0.
+             */
+            new_seller_delay_ms: number;
+            /** @description The seller's id. */
+            seller: string;
+            /** @description The first 100 orders with a payout or a refund that cannot finish without an operator. */
+            stuck_orders: components["schemas"]["OrderLabel"][];
+        };
         /** @description An operator's decision on a seller. */
         SellerDecision: {
             /** @description `false` declines an application, or revokes an approval. */
@@ -8096,7 +8636,7 @@ export interface components {
         };
         /** @description A seller's latest ratings. */
         SellerRatings: {
-            /** @description At most 20, newest first. */
+            /** @description At most 20 of those that count, newest first. */
             items: components["schemas"]["OrderRating"][];
         };
         /** @description A seller's totals. */
@@ -8106,7 +8646,10 @@ export interface components {
              * @description From 1 to 5, with two decimals. Absent without ratings.
              */
             average_rating?: number | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The buyers whose rating counts: each buyer's latest, without 3 to 5 stars for a refunded sale.
+             */
             rating_count: number;
             /**
              * Format: int64
@@ -8116,10 +8659,30 @@ export interface components {
         };
         /** @description A seller's settings. */
         SellerSettings: {
+            /**
+             * @description The rates that exceed the site's cap, with the fees that buyers pay instead. Absent if none does, and ignored in
+             *     a request.
+             */
+            capped_shipping?: components["schemas"]["ShippingRate"][] | null;
             /** @description How to pay the seller directly, such as a bank account. Buyers see it after checkout. */
             payment_instructions: string;
             /** @description At most one rate per currency. Shipping is free in other currencies. */
             shipping: components["schemas"]["ShippingRate"][];
+        };
+        /** @description A page of a seller's statement. It can be empty even if more follow. */
+        SellerStatement: {
+            /** @description Oldest first. */
+            items: components["schemas"]["StatementEntry"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+            period: components["schemas"]["StatementPeriod"];
+            /** @description The seller's id. */
+            seller: string;
+            /**
+             * @description The month in each currency. Exactly one page has it, and no entry precedes that page. It is the first page,
+             *     unless the ledger is very long.
+             */
+            summary?: components["schemas"]["StatementSummary"][] | null;
         };
         /**
          * @description `open`: every user with the seller role may sell. `approval`: an operator must approve each seller too.
@@ -8499,6 +9062,18 @@ export interface components {
              */
             term: number | null;
         };
+        /** @description What counts against a bidder because other accounts have saved the same card. */
+        SharedCard: {
+            /** @description For staff: the accounts. */
+            accounts?: string[] | null;
+            /** @description The bidder cannot bid with this card: one of the accounts is banned or has a failed charge, or there are ten. */
+            blocked: boolean;
+            /**
+             * Format: int64
+             * @description The number of those accounts' strikes.
+             */
+            strikes: number;
+        };
         /** @description A shipping address. */
         ShippingAddress: {
             /** @description Required in most countries. */
@@ -8689,6 +9264,26 @@ export interface components {
             /** @description The name for readers of Korean. If it is empty, they see `name`. */
             name_ko: string;
         };
+        /** @description The amounts of the fee rules in one currency, in minor units. */
+        SiteCurrencyFees: {
+            /** @description ISO 4217 currency code. */
+            currency: string;
+            /**
+             * Format: int64
+             * @description The highest shipping fee of a lot. `null` is no cap, and 0 makes shipping free.
+             */
+            max_shipping?: number | null;
+            /**
+             * Format: int64
+             * @description The least commission on a lot, unless its price is lower.
+             */
+            min_commission?: number;
+            /**
+             * Format: int64
+             * @description The fixed part of the processing fee, once for each payment.
+             */
+            processing_fixed?: number;
+        };
         /** @description A version of a document. In its text, a line that starts with `#` is a heading, and one with `- ` a list item. */
         SiteDocument: {
             document: components["schemas"]["DocumentName"];
@@ -8703,6 +9298,16 @@ export interface components {
             published_ms: number;
             /** Format: int64 */
             version: number;
+        };
+        /** @description What sellers pay beyond the commission's rate, and what they may charge for shipping. */
+        SiteFees: {
+            /** @description Other currencies have no minimum, no fixed fee and no cap. */
+            currencies: components["schemas"]["SiteCurrencyFees"][];
+            /**
+             * Format: int32
+             * @description The seller's fee for a payment through the provider, in hundredths of a percent of the price and the shipping.
+             */
+            processing_bps: number;
         };
         /** @description The site's name, branding, rules and links. */
         SiteLinks: {
@@ -8735,6 +9340,7 @@ export interface components {
             commission_bps?: number | null;
             /** @description The ISO 4217 codes of new lots, with the studio's default first. Empty allows any. */
             currencies: string[];
+            fees?: components["schemas"]["SiteFees"] | null;
             name: string;
             /**
              * Format: int64
@@ -8742,6 +9348,37 @@ export interface components {
              */
             revision?: number | null;
             selling: components["schemas"]["SellingMode"];
+        };
+        /** @description A page of the site's statement. It can be empty even if more follow. */
+        SiteStatement: {
+            /** @description The next bank payouts and other changes at the card processor, newest first. */
+            activity: components["schemas"]["ProcessorActivity"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+            period: components["schemas"]["StatementPeriod"];
+            /** @description The next sellers with a balance or an entry in the month, in no particular order. */
+            sellers: components["schemas"]["SiteStatementSeller"][];
+            /** @description The sums of all pages in each currency. Only the last page has it. */
+            summary?: components["schemas"]["SiteStatementSummary"][] | null;
+        };
+        /** @description One seller's month in one currency. */
+        SiteStatementSeller: {
+            /** @description Empty for a guest or an erased account. */
+            name: string;
+            /** @description The seller's id. */
+            seller: string;
+            summary: components["schemas"]["StatementSummary"];
+        };
+        /** @description The site's month in one currency. */
+        SiteStatementSummary: {
+            processor?: components["schemas"]["ProcessorSummary"] | null;
+            /**
+             * Format: int64
+             * @description What the operator has earned: commission, fees and adjustments, less the provider's fees for sales.
+             */
+            revenue: number;
+            /** @description The sum of all sellers' statements. */
+            sellers: components["schemas"]["StatementSummary"];
         };
         /** @description The soft close rule: a late bid extends the auction. */
         SoftClose: {
@@ -8776,6 +9413,156 @@ export interface components {
          * @description Use `SalePage`.
          */
         SoldPage: components["schemas"]["SalePage"];
+        /** @description A seller's payout account, as staff see it. */
+        StaffPayoutAccount: {
+            /** @description The provider's id of the account. */
+            account?: string | null;
+            status: components["schemas"]["PayoutReadiness"];
+        };
+        /** @description One ledger entry. */
+        StatementEntry: {
+            amounts: components["schemas"]["StatementTotals"];
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            /**
+             * Format: int64
+             * @description The change of the balance, which is the sum of `amounts`.
+             */
+            change: number;
+            currency: string;
+            /**
+             * @description An event of the order's history, `adjustment`, `commission_paid`, `debt_paid`, `credit_payout`, or `update` for a
+             *     change without an event. Later releases may add values.
+             */
+            kind: string;
+            /** @description The orders that it concerns. */
+            orders: components["schemas"]["OrderLabel"][];
+            provider?: components["schemas"]["StatementProviderChange"] | null;
+            /** @description The operator's reason. */
+            reason?: string | null;
+            /** @description The payment provider's ids: a charge, and then its refunds, transfers, reversals and disputes that have changed. */
+            references: string[];
+        };
+        /** @description The month that a statement covers. */
+        StatementPeriod: {
+            /**
+             * Format: int64
+             * @description Its start, in Unix milliseconds.
+             */
+            from_ms: number;
+            /** @description Whether the month has ended. */
+            is_complete: boolean;
+            /** @description Such as `2026-11`. */
+            month: string;
+            /**
+             * Format: int64
+             * @description The start of the next month.
+             */
+            to_ms: number;
+            /** Format: int32 */
+            utc_offset_minutes: number;
+        };
+        /** @description The operator's balance at the payment provider, as far as the ledgers record it: without bank payouts. */
+        StatementProviderBalance: {
+            /** Format: int64 */
+            closing: number;
+            /**
+             * Format: int64
+             * @description The provider's fees in the month, which `closing` is net of.
+             */
+            fees: number;
+            /** Format: int64 */
+            opening: number;
+        };
+        /** @description What an entry did to the operator's balance at the payment provider. */
+        StatementProviderChange: {
+            /**
+             * Format: int64
+             * @description After `fees`.
+             */
+            change: number;
+            /** Format: int64 */
+            fees: number;
+        };
+        /**
+         * @description A month in one currency, in minor units. A balance is what the site holds for a seller, less what the seller owes
+         *     the site and their buyers.
+         */
+        StatementSummary: {
+            /**
+             * Format: int64
+             * @description The opening balance plus the totals.
+             */
+            closing_balance: number;
+            currency: string;
+            /** Format: int64 */
+            opening_balance: number;
+            /**
+             * Format: int64
+             * @description The debt at the end, which the closing balance is net of.
+             */
+            owed: number;
+            provider_balance?: components["schemas"]["StatementProviderBalance"] | null;
+            totals: components["schemas"]["StatementTotals"];
+        };
+        /** @description The changes of a seller's balance by their cause, in minor units. A positive amount raises the balance. */
+        StatementTotals: {
+            /**
+             * Format: int64
+             * @description What staff have credited or charged.
+             */
+            adjustments: number;
+            /**
+             * Format: int64
+             * @description What banks have taken back beyond those refunds.
+             */
+            chargebacks: number;
+            /** Format: int64 */
+            commission: number;
+            /**
+             * Format: int64
+             * @description What buyers paid the seller directly, less the seller's own refunds.
+             */
+            direct_payments: number;
+            /**
+             * Format: int64
+             * @description The seller's processing and dispute fees.
+             */
+            fees: number;
+            /**
+             * Format: int64
+             * @description What the seller was paid, less reversals.
+             */
+            payouts: number;
+            /**
+             * Format: int64
+             * @description What buyers were granted back, including the sales that a lost chargeback has ended.
+             */
+            refunds: number;
+            /**
+             * Format: int64
+             * @description The commission and debt that the seller has paid the operator outside the payment provider.
+             */
+            repayments: number;
+            /**
+             * Format: int64
+             * @description The prices of the lots that were won, less those that were cancelled unpaid.
+             */
+            sales: number;
+            /**
+             * Format: int64
+             * @description Their shipping fees.
+             */
+            shipping: number;
+            /**
+             * Format: int64
+             * @description Offsets a sale until it is paid: negative when a lot is won, and positive when its buyer pays.
+             */
+            unpaid: number;
+        };
         /** @description A video stream and its relay tree. */
         StreamActivity: {
             /** @description Auction id. */
@@ -8868,7 +9655,7 @@ export interface components {
              */
             viewers: number;
         };
-        /** @description A win that its bidder cancelled, or did not pay for in time. */
+        /** @description A win that its bidder did not pay for, or whose payment their bank took back. */
         Strike: {
             /**
              * Format: int64
@@ -8876,6 +9663,8 @@ export interface components {
              */
             at_ms: number;
             auction: string;
+            /** @description Present and true if it is for a lost chargeback. */
+            chargeback?: boolean | null;
             /**
              * Format: int64
              * @description When it stops counting.
@@ -10272,6 +11061,95 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminOrderMarkRefunded: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ExternalRefund"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OrderPage"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -11696,6 +12574,263 @@ export interface operations {
             };
         };
     };
+    getAdminStatement: {
+        parameters: {
+            query?: {
+                /**
+                 * @description The year and the month. The default is the current month.
+                 * @example 2026-11
+                 */
+                month?: string;
+                /**
+                 * @description How far the time zone of the month is ahead of UTC, such as 540 for Seoul. The default is 0. With the same offset
+                 *     for every month, each statement starts where the previous one ends.
+                 */
+                utc_offset_minutes?: number;
+                /** @description The previous page's `next`. Send the same other parameters with every page. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SiteStatement"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminStatementCsv: {
+        parameters: {
+            query?: {
+                /**
+                 * @description The year and the month. The default is the current month.
+                 * @example 2026-11
+                 */
+                month?: string;
+                /**
+                 * @description How far the time zone of the month is ahead of UTC, such as 540 for Seoul. The default is 0. With the same offset
+                 *     for every month, each statement starts where the previous one ends.
+                 */
+                utc_offset_minutes?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "text/csv": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminStatementXlsx: {
+        parameters: {
+            query?: {
+                /**
+                 * @description The year and the month. The default is the current month.
+                 * @example 2026-11
+                 */
+                month?: string;
+                /**
+                 * @description How far the time zone of the month is ahead of UTC, such as 540 for Seoul. The default is 0. With the same offset
+                 *     for every month, each statement starts where the previous one ends.
+                 */
+                utc_offset_minutes?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAdminTokens: {
         parameters: {
             query?: never;
@@ -12066,6 +13201,88 @@ export interface operations {
             };
         };
     };
+    postAdminUserBalanceActions: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BalanceAction"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerBalance"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAdminUserConsents: {
         parameters: {
             query?: never;
@@ -12162,6 +13379,160 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminUserPayoutAccount: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StaffPayoutAccount"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminUserPayoutAccountReset: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PayoutAccountReset"];
+            };
+        };
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -15810,6 +17181,83 @@ export interface operations {
             };
         };
     };
+    getBalance: {
+        parameters: {
+            query?: {
+                /** @description A seller's id, for operators and auditors. The default is the caller. */
+                seller?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerBalance"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getBidding: {
         parameters: {
             query?: never;
@@ -17700,6 +19148,80 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMePayoutAccountDashboard: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProviderPage"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -22363,6 +23885,296 @@ export interface operations {
             };
             /** @description Too Many Requests */
             429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getStatement: {
+        parameters: {
+            query?: {
+                /** @description A seller's id, for operators and auditors. The default is the caller. */
+                seller?: string;
+                /**
+                 * @description The year and the month. The default is the current month.
+                 * @example 2026-11
+                 */
+                month?: string;
+                /**
+                 * @description How far the time zone of the month is ahead of UTC, such as 540 for Seoul. The default is 0. With the same offset
+                 *     for every month, each statement starts where the previous one ends.
+                 */
+                utc_offset_minutes?: number;
+                /** @description The previous page's `next`. Send the same other parameters with every page. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SellerStatement"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getStatementCsv: {
+        parameters: {
+            query?: {
+                /** @description A seller's id, for operators and auditors. The default is the caller. */
+                seller?: string;
+                /**
+                 * @description The year and the month. The default is the current month.
+                 * @example 2026-11
+                 */
+                month?: string;
+                /**
+                 * @description How far the time zone of the month is ahead of UTC, such as 540 for Seoul. The default is 0. With the same offset
+                 *     for every month, each statement starts where the previous one ends.
+                 */
+                utc_offset_minutes?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "text/csv": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getStatementXlsx: {
+        parameters: {
+            query?: {
+                /** @description A seller's id, for operators and auditors. The default is the caller. */
+                seller?: string;
+                /**
+                 * @description The year and the month. The default is the current month.
+                 * @example 2026-11
+                 */
+                month?: string;
+                /**
+                 * @description How far the time zone of the month is ahead of UTC, such as 540 for Seoul. The default is 0. With the same offset
+                 *     for every month, each statement starts where the previous one ends.
+                 */
+                utc_offset_minutes?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
