@@ -46,6 +46,8 @@ unit_packages() {
   need ip iproute2
   # The clock's reference model runs beside the code.
   need python3 python3
+  # A backup test steps the wall clock.
+  need faketime faketime
   # Item videos are transcoded in a sandbox.
   need ffmpeg ffmpeg
   need bwrap bubblewrap
@@ -123,4 +125,13 @@ deploy_ready() {
   { command -v helm && command -v docker-compose; } >/dev/null || [ -x "$OUT/tools/deploy/bin/helm" ] ||
     micromamba create -q -y -p "$OUT/tools/deploy" -c conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 ||
     { echo "cannot install helm and docker-compose from conda-forge: install them, or micromamba"; return 1; }
+}
+
+containers_ready() {
+  local program
+  for program in podman buildah crun mmdebstrap openssl age; do need "$program" "$program" || return; done
+  need ip iproute2 && need strip binutils || return
+  [ -x "$OUT/tools/kubernetes/bin/kube-apiserver" ] ||
+    micromamba create -q -y -p "$OUT/tools/kubernetes" -c conda-forge kubernetes-{server,client}=1.34 kubernetes-helm=4.2.0 \
+      etcd docker-compose=5.5.1 || { echo "cannot install Kubernetes from conda-forge: install micromamba"; return 1; }
 }

@@ -116,6 +116,7 @@ test('the chart passes lint and refuses values that cannot work', () => {
     ['--set=backup.url=file:///backup', /backup.url/],
     ['--set=backup.recipients={AGE-SECRET-KEY-1}', /backup.recipients/],
     ['--set=settings.backup\\.url=s3://bucket', /set the chart's value backup.url/],
+    ['--set=backup.endpoint=https://s3.example', /needs backup.keySecret/],
     ['--kube-version=1.32.0', /sandbox needs Kubernetes 1.33/],
   ]) {
     const { status, output } = helm('template', 'shop', flag);
@@ -127,18 +128,28 @@ test('the chart passes lint and refuses values that cannot work', () => {
     assert.equal(find('PodDisruptionBudget', `shop-rushroom-${role}`).spec.maxUnavailable, 1);
 });
 
-test('only shard pods get the backup settings and credentials, and a new node id restarts no pod', () => {
-  const find = render('backup.url=s3://bucket/shop', 'backup.recipients={age1a,age1b}', 'backup.existingSecret=bucket');
-  const [node] = find('StatefulSet', 'shop-rushroom-shard').spec.template.spec.containers;
-  assert.deepEqual(
-    node.env.filter(({ name }) => name.includes('BACKUP')).map(({ value }) => value),
-    ['s3://bucket/shop', 'age1a,age1b'],
-  );
-  assert.deepEqual(node.envFrom, [{ secretRef: { name: 'bucket' } }]);
-  for (const role of ['edge', 'sfu'])
-    assert.doesNotMatch(JSON.stringify(find('Deployment', `shop-rushroom-${role}`)), /bucket/);
+test('the pods that write to the backup get its settings and credentials, and no others', () => {
+  const values = ['backup.url=s3://bucket/shop', 'backup.recipients={age1a,age1b}', 'backup.existingSecret=bucket'];
+  const find = render(...values);
+  for (const workload of [
+    find('StatefulSet', 'shop-rushroom-shard'),
+    find('Deployment', 'shop-rushroom-edge'),
+    render(...values, 'settings.backup\\.recordings=true')('Deployment', 'shop-rushroom-sfu'),
+  ]) {
+    const [node] = workload.spec.template.spec.containers;
+    assert.deepEqual(
+      node.env.filter(({ name }) => name.includes('BACKUP')).map(({ value }) => value),
+      ['s3://bucket/shop', 'age1a,age1b'],
+    );
+    assert.deepEqual(node.envFrom, [{ secretRef: { name: 'bucket' } }]);
+  }
+  const sfu = render(...values, 'backup.keySecret=bucket-key')('Deployment', 'shop-rushroom-sfu');
+  assert.doesNotMatch(JSON.stringify(sfu), /bucket/);
+});
 
-  const template = (...values) => render(...values)('StatefulSet', 'shop-rushroom-shard').spec.template;
+const template = (...values) => render(...values)('StatefulSet', 'shop-rushroom-shard').spec.template;
+
+test('a new node id restarts no pod', () => {
   assert.deepEqual(template('shard.replicas=4', 'shard.nodeIds.3=1004'), template());
 });
 

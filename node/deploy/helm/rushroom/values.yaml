@@ -27,14 +27,20 @@ settings:
 envFrom: []
 clusterDomain: cluster.local
 
-# Continuous backup (docs/operations/backup-restore.md). Only shard pods get these values.
+# Continuous backup (docs/operations/backup-restore.md). Shard and edge pods get these values, and SFU pods do if
+# settings has backup.recordings.
 backup:
   # s3://BUCKET/PREFIX. Empty: no backup.
   url: ""
   # Public keys from `age-keygen`, to which the backup is encrypted. Keep the private keys out of the cluster.
   recipients: []
-  # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, outside AWS, AWS_ENDPOINT. It overrides
-  # envFrom, and a pod has one set of credentials, so they must also give access to items.store.
+  # Outside AWS: the provider's S3 endpoint. It needs keySecret.
+  endpoint: ""
+  region: ""
+  # A Secret with access_key_id and secret_access_key, which only the backup uses. Pods reload it without a restart.
+  keySecret: ""
+  # Instead of the last three: a Secret with AWS_* variables. It overrides envFrom, so it must give access to
+  # items.store and media.record_to too.
   existingSecret: ""
 
 serviceAccount:
@@ -58,6 +64,7 @@ shard:
   # topology.kubernetes.io/zone, with one replica for each zone.
   topologyKey: kubernetes.io/hostname
   storage:
+    # To raise this later, follow "Grow a disk" in docs/operations/containers.md.
     size: 50Gi
     # Every bid waits for an fsync, so choose an SSD class.
     className: ""

@@ -21,6 +21,12 @@ labels:
   app.kubernetes.io/managed-by: {{ .root.Release.Service }}
 {{- end -}}
 
+{{/* Not empty if the role writes to the backup. Edges copy the uploads that they take, and SFUs their recordings. */}}
+{{- define "rushroom.backsUp" -}}
+{{- $recordings := eq (get .root.Values.settings "backup.recordings" | toString) "true" }}
+{{- if and .root.Values.backup.url (or (ne .role "sfu") $recordings) }}true{{ end }}
+{{- end -}}
+
 {{/* The node's configuration file. A JSON scalar or array of strings is also valid TOML. */}}
 {{- define "rushroom.config" -}}
 {{- $settings := dict "auth.url" .Values.url "http.url" .Values.url "node.dir" "/var/lib/rushroom" "tls.ca" "/run/rushroom/tls/ca.crt" }}
@@ -30,7 +36,7 @@ labels:
 {{- end }}
 {{- range $key, $value := .Values.settings }}
 {{- if hasKey $settings $key }}{{ fail (printf "settings: the chart sets %s itself" $key) }}{{ end }}
-{{- if has $key (list "backup.url" "backup.recipients") }}{{ fail (printf "settings: set the chart's value %s instead" $key) }}{{ end }}
+{{- if has $key (list "backup.url" "backup.recipients" "backup.endpoint" "backup.region") }}{{ fail (printf "settings: set the chart's value %s instead" $key) }}{{ end }}
 {{- $_ := set $settings $key $value }}
 {{- end }}
 {{- range $key, $value := $settings }}

@@ -3,6 +3,8 @@
 {{- $values := .root.Values }}
 {{- $own := get $values .role }}
 {{- $name := include "rushroom.name" .root }}
+{{- $backsUp := include "rushroom.backsUp" . }}
+{{- $backupKey := and $backsUp $values.backup.keySecret }}
 {{- $sandbox := and $values.sandbox (ne .role "sfu") -}}
 metadata:
   labels:
@@ -76,7 +78,7 @@ spec:
       args: [node]
       {{- include "rushroom.container" . | nindent 6 }}
       {{- $envFrom := $values.envFrom }}
-      {{- if and (eq .role "shard") $values.backup.existingSecret }}
+      {{- if and (or (eq .role "shard") $backsUp) $values.backup.existingSecret }}
       {{- $envFrom = append $envFrom (dict "secretRef" (dict "name" $values.backup.existingSecret)) }}
       {{- end }}
       envFrom: {{ toJson $envFrom }}
@@ -123,6 +125,9 @@ spec:
         - {name: tls, mountPath: /run/rushroom/tls, readOnly: true}
         - {name: data, mountPath: /var/lib/rushroom}
         - {name: tmp, mountPath: /tmp}
+        {{- if $backupKey }}
+        - {name: backup-key, mountPath: /run/rushroom/backup, readOnly: true}
+        {{- end }}
   volumes:
     - name: config
       configMap: {name: {{ $name }}-config}
@@ -139,6 +144,13 @@ spec:
           {{- range prepend $values.secretSettings "cluster.secret" | uniq }}
           - {key: {{ . }}, path: {{ . }}}
           {{- end }}
+    {{- with $backupKey }}
+    - name: backup-key
+      secret:
+        secretName: {{ . }}
+        defaultMode: 288
+        items: [{key: access_key_id, path: access_key_id}, {key: secret_access_key, path: secret_access_key}]
+    {{- end }}
     - {name: tls, emptyDir: {medium: Memory}}
     - {name: issued, emptyDir: {medium: Memory}}
     - {name: tmp, emptyDir: {}}
@@ -173,9 +185,19 @@ env:
   - {name: SHARD_DOMAIN, value: {{ $domain | quote }}}
   - {name: INITIAL_MEMBER_COUNT, value: {{ len $members | quote }}}
   - {name: INITIAL_MEMBERS, value: {{ join ";" $members | quote }}}
-  {{- if $values.backup.url }}
+  {{- end }}
+  {{- if include "rushroom.backsUp" . }}
   - {name: RUSHROOM_BACKUP_URL, value: {{ $values.backup.url | replace "$" "$$" | quote }}}
   - {name: RUSHROOM_BACKUP_RECIPIENTS, value: {{ join "," $values.backup.recipients | quote }}}
+  {{- with $values.backup.endpoint }}
+  - {name: RUSHROOM_BACKUP_ENDPOINT, value: {{ quote . }}}
+  {{- end }}
+  {{- with $values.backup.region }}
+  - {name: RUSHROOM_BACKUP_REGION, value: {{ quote . }}}
+  {{- end }}
+  {{- if $values.backup.keySecret }}
+  - {name: RUSHROOM_BACKUP_ACCESS_KEY_ID_FILE, value: /run/rushroom/backup/access_key_id}
+  - {name: RUSHROOM_BACKUP_SECRET_ACCESS_KEY_FILE, value: /run/rushroom/backup/secret_access_key}
   {{- end }}
   {{- end }}
   {{- if eq .role "sfu" }}

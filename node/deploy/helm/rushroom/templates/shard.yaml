@@ -9,6 +9,9 @@
 {{- if and .Values.sandbox (semverCompare "<1.33.0-0" .Capabilities.KubeVersion.Version) }}
 {{- fail "sandbox needs Kubernetes 1.33 or later; set sandbox=false to do without item videos and HEIC photos" }}
 {{- end }}
+{{- if and .Values.backup.endpoint (not .Values.backup.keySecret) }}
+{{- fail "backup.endpoint needs backup.keySecret" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
