@@ -4,5 +4,6 @@
 
 mod crates;
 mod docs;
+mod egress;
 mod layers;
 mod tidy;

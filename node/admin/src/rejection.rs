@@ -37,6 +37,7 @@ pub enum RejectionCode {
     OtherCluster,
     SourceRunning,
     WrongMode,
+    DrillDiverged,
 }
 
 impl RejectionCode {
@@ -66,6 +67,7 @@ impl RejectionCode {
             RejectionCode::OtherCluster => "other_cluster",
             RejectionCode::SourceRunning => "source_running",
             RejectionCode::WrongMode => "wrong_mode",
+            RejectionCode::DrillDiverged => "drill_diverged",
         }
     }
 

@@ -70,7 +70,11 @@ impl OptionalServices {
     }
 }
 
-fn open_item_media(config: &Config, backup: Option<Arc<Mirror>>, egress: &Egress) -> Result<Option<media_store::MediaStore>> {
+fn open_item_media(
+    config: &Config,
+    backup: Option<Arc<Mirror>>,
+    egress: &Egress,
+) -> Result<Option<media_store::MediaStore>> {
     let Some(items) = config.item_media_location().context("node.dir")? else {
         return Ok(None);
     };

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, RunState};
 use raft_store::{ChangeRequest, Host};
-use rushroom_storage::backup::BackupStore;
+use rushroom_storage::backup::BackupLocation;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -13,13 +13,13 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Ends the mode `Checking`. Every shard node with `backup.url` tries, and the first one decides. While the store cannot
 /// be read the cluster stays closed, because the store may hold a site.
 #[erased::boxed]
-pub async fn check_backup_location(host: Host, url: String) {
+pub async fn check_backup_location(host: Host, location: BackupLocation) {
     let (mut maps, mut logged) = (host.map(), None);
     if maps.wait_for(|map| map.epoch > 0).await.is_err() {
         return;
     }
     while maps.borrow().run_state.mode == ClusterMode::Checking {
-        let error = match decide(&host, &url).await {
+        let error = match decide(&host, &location).await {
             Ok(()) => None,
             Err(_) if maps.borrow().run_state.mode != ClusterMode::Checking => return,
             Err(error) => Some(format!("{error:#}")),
@@ -32,10 +32,9 @@ pub async fn check_backup_location(host: Host, url: String) {
     }
 }
 
-async fn decide(host: &Host, url: &str) -> Result<()> {
-    let owned = url.to_owned();
-    let store = tokio::task::spawn_blocking(move || BackupStore::open(&owned)).await??;
-    let site = store.holds_a_site().await?.then(|| url.to_owned());
+async fn decide(host: &Host, location: &BackupLocation) -> Result<()> {
+    let store = location.open().await?;
+    let site = store.holds_a_site().await?.then(|| location.url().to_owned());
     let request = ChangeRequest {
         change: MapChange::Mode(ModeChange::Checked(site)),
         requester: format!("node {}", host.node().0),
@@ -65,13 +64,15 @@ pub fn notices(state: &RunState, url: &str) -> Vec<String> {
             "this cluster takes no users until its restore has finished; if that was interrupted, run it again".to_owned(),
         ),
         ClusterMode::Drill => Some(
-            "this cluster is a restore drill: it makes no payment, sends no message and takes no backup. To make it the \
-             live site, stop its source and run `rushroom admin cluster promote`"
+            "this cluster is a restore drill: it makes no payment, sends no message and takes no backup until \
+             `rushroom admin cluster promote`"
                 .to_owned(),
         ),
     };
     let paused = "jobs, payments, messages and scheduled starts are paused until `rushroom admin cluster resume`";
-    mode.into_iter().chain(state.is_paused.then(|| paused.to_owned())).collect()
+    mode.into_iter()
+        .chain(state.is_paused.then(|| paused.to_owned()))
+        .collect()
 }
 
 /// Logs the notices whenever the state changes, and exports the state.

@@ -1,5 +1,6 @@
 //! A second cluster with a running site's settings: it waits, refuses a restore, runs as a drill, and is promoted.
 
+use crate::common::browser::call_api;
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
 use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, poll_json, run_admin};
 use client::wire::NewAuction;
@@ -27,9 +28,9 @@ impl Tripwire {
     }
 }
 
-async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
+    while !condition().await {
         assert!(Instant::now() < deadline, "timed out waiting for {what}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -82,12 +83,69 @@ async fn assert_waits(node: &Node, url: &str) {
 
 async fn assert_is_drill(node: &Node) {
     assert!(run_admin(node, &["status"]).1.starts_with("mode: drill"));
+    assert_eq!(admin_json(node, &["status"])["backup"]["enabled"], false);
     for page in ["/", "/studio", "/a/lamp"] {
         assert!(get(node, page).await.contains("Restore drill"), "{page}");
     }
     let metrics = get(node, "/metrics").await;
     let is_drill = |line: &str| line.starts_with("rushroom_cluster_mode") && line.ends_with(r#"mode="drill"} 1"#);
     assert!(metrics.lines().any(is_drill), "{metrics}");
+}
+
+/// The source is running, but idle.
+async fn assert_only_a_drill_may_begin(source: &Node, copy: &Node, url: &str) {
+    let manual = &format!("{url}-manual");
+    admin_json(source, &["backup", "--all", "--to", manual]);
+    for from in [url, manual] {
+        assert_refused(copy, &["restore", "--all", "--from", from], "[source_running]");
+    }
+    assert_refused(copy, &["backup", "--all", "--to", manual], "[wrong_mode]");
+    assert_waits(copy, url).await;
+    let over_production = [
+        "restore",
+        "--all",
+        "--from",
+        manual,
+        "--drill",
+        "--force",
+        "a wrong --node",
+    ];
+    assert_refused(source, &over_production[..5], "[gives_up]");
+    assert_refused(source, &over_production, "[wrong_mode]");
+    assert_eq!(admin_json(source, &["status"])["run_state"]["mode"], "live");
+}
+
+fn assert_stays_a_drill(node: &Node, url: &str) {
+    let elsewhere = &format!("{url}-mistyped");
+    for (args, code) in [
+        (&["cluster", "start-fresh"][..], "[wrong_mode]"),
+        (&["backup", "--all", "--to", url], "[wrong_mode]"),
+        (&["cluster", "promote", "--force", "why not"], "[source_running]"),
+        (&["cluster", "promote", "--from", elsewhere], "[backup_missing]"),
+        (
+            &["cluster", "promote", "--allow-running-source", "why not"],
+            "[drill_diverged]",
+        ),
+    ] {
+        assert_refused(node, args, code);
+    }
+}
+
+async fn upload_and_delete(copy: &Cluster, token: &str, photo: &str) {
+    assert!(serves_photo(&copy.nodes[0], photo).await);
+    let (http, media) = (
+        reqwest::Client::new(),
+        format!("{}/api/v1/auctions/lamp/media", copy.nodes[0].http),
+    );
+    let upload = http.post(&media).header("upload-length", 100);
+    assert_eq!(upload.bearer_auth(token).send().await.unwrap().status(), 503);
+    let delete = http.delete(format!("{media}/{}", photo.split('/').nth(3).unwrap()));
+    assert!(delete.bearer_auth(token).send().await.unwrap().status().is_success());
+    wait_for_photos(copy, 0, "lamp", 0).await;
+}
+
+async fn has_run_a_shows_job(node: &Node) -> bool {
+    get(node, "/metrics").await.contains(r#"type="show.step""#)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,7 +165,7 @@ async fn a_drill_reaches_nothing_outside_until_it_is_promoted() {
     let photo = add_photo(&source, 0, &seller.token, "lamp").await;
     let wanted_ms = Some(now_ms());
     let until_ms = || admin_json(&source.nodes[0], &["status"])["backup"]["restorable_until_ms"].as_u64();
-    wait_until("the backup", || until_ms() >= wanted_ms).await;
+    wait_until("the backup", async || until_ms() >= wanted_ms).await;
 
     let world = ["Stripe", "the webhook receiver", "Redis", "the archive"].map(|name| (name, Tripwire::new()));
     let [stripe, hook, redis, archive] = world.each_ref().map(|(_, tripwire)| &tripwire.1);
@@ -118,37 +176,19 @@ async fn a_drill_reaches_nothing_outside_until_it_is_promoted() {
          [archive]\nurl = 'cql://{archive}/rushroom'"
     ))
     .await;
-    assert_waits(&copy.nodes[0], url).await;
-    // The source is idle by now.
-    let restore = ["restore", "--all", "--from", url];
-    assert_refused(&copy.nodes[0], &restore, "[source_running]");
-    assert_waits(&copy.nodes[0], url).await;
-    let over_production = [&restore[..], &["--drill", "--force", "a wrong --node"]].concat();
-    assert_refused(&source.nodes[0], &over_production, "[wrong_mode]");
+    assert_only_a_drill_may_begin(&source.nodes[0], &copy.nodes[0], url).await;
 
     let stored = files(&items);
-    admin_json(&copy.nodes[0], &[&restore[..], &["--drill"]].concat());
+    admin_json(&copy.nodes[0], &["restore", "--all", "--from", url, "--drill"]);
     assert_is_drill(&copy.nodes[0]).await;
-    assert!(serves_photo(&copy.nodes[0], &photo).await);
-    let (http, media) = (
-        reqwest::Client::new(),
-        format!("{}/api/v1/auctions/lamp/media", copy.nodes[0].http),
-    );
-    let upload = http.post(&media).header("upload-length", 100);
-    assert_eq!(upload.bearer_auth(&seller.token).send().await.unwrap().status(), 503);
-    let delete = http.delete(format!("{media}/{}", photo.split('/').nth(3).unwrap()));
-    assert!(delete.bearer_auth(&seller.token).send().await.unwrap().status().is_success());
-    wait_for_photos(&copy, 0, "lamp", 0).await;
+    upload_and_delete(&copy, &seller.token, &photo).await;
     let bidding = copy.api(0).with_token(&bidders[0].token);
     assert!(bidding.bid("lamp", 2_000, "win").await.unwrap().ok);
 
     copy.kill(&[0]);
     copy.start_all().await;
     assert_is_drill(&copy.nodes[0]).await;
-    assert_refused(&copy.nodes[0], &["cluster", "start-fresh"], "[wrong_mode]");
-    assert_refused(&copy.nodes[0], &["cluster", "promote"], "[source_running]");
-    let elsewhere = format!("file://{}/elsewhere", dir.path().display());
-    assert_refused(&copy.nodes[0], &["cluster", "promote", "--from", &elsewhere], "[backup_missing]");
+    assert_stays_a_drill(&copy.nodes[0], url);
     assert!(serves_photo(&source.nodes[0], &photo).await);
     source.kill(&[0]);
     for (name, tripwire) in &world {
@@ -159,11 +199,11 @@ async fn a_drill_reaches_nothing_outside_until_it_is_promoted() {
     let is_tombstone = |file: &PathBuf| file.to_string_lossy().contains("/deleted.");
     assert!(clusters() == 1 && !files(&backup).iter().any(is_tombstone));
 
-    admin_json(&copy.nodes[0], &["cluster", "promote"]);
+    admin_json(&copy.nodes[0], &["cluster", "promote", "--force", "the source is lost"]);
     for (name, tripwire) in &world {
-        wait_until(name, || tripwire.was_contacted()).await;
+        wait_until(name, async || tripwire.was_contacted()).await;
     }
-    wait_until("the promoted cluster's backup", || clusters() == 2).await;
+    wait_until("the promoted cluster's backup", async || clusters() == 2).await;
     assert!(!get(&copy.nodes[0], "/").await.contains("Restore drill"));
     let audit = run_admin(&copy.nodes[0], &["ops", "list"]).1;
     assert!(audit.contains("is promoted") && audit.contains("olga"), "{audit}");
@@ -171,7 +211,7 @@ async fn a_drill_reaches_nothing_outside_until_it_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pause_holds_webhooks_and_scheduled_starts_until_the_operator_resumes() {
+async fn a_pause_holds_jobs_and_scheduled_starts_until_the_operator_resumes() {
     let (dir, hook) = (tempfile::tempdir().unwrap(), Tripwire::new());
     let url = &format!("file://{}", dir.path().display());
     let source = Cluster::single_node("").await;
@@ -180,7 +220,14 @@ async fn a_pause_holds_webhooks_and_scheduled_starts_until_the_operator_resumes(
     for id in ["live", "scheduled"] {
         selling.create(&buy_now(id)).await.unwrap();
     }
-    selling.start("live").await.unwrap();
+    let (http, token) = (&source.nodes[0].http, &json!(seller.token));
+    let show = call_api(http, "POST", "/api/v1/shows", token, json!({"title": "Lamps"}))
+        .await
+        .1;
+    for (action, body) in [("lots", json!({"auction": "live"})), ("next", json!({"after": null}))] {
+        let path = format!("/api/v1/shows/{}/{action}", show["id"].as_str().unwrap());
+        assert_eq!(call_api(http, "POST", &path, token, body).await.0, 200);
+    }
     let start_ms = now_ms() + testkit::timing::window_ms(5_000);
     selling.schedule("scheduled", start_ms).await.unwrap();
     admin_json(&source.nodes[0], &["backup", "--all", "--to", url]);
@@ -200,11 +247,12 @@ async fn a_pause_holds_webhooks_and_scheduled_starts_until_the_operator_resumes(
     assert!(verdict.unwrap().ok);
     tokio::time::sleep(Duration::from_millis(start_ms.saturating_sub(now_ms()) + 1_500)).await;
     poll_json(&restored, 0, "scheduled", |lot| lot["phase"] == "scheduled").await;
-    assert!(!hook.was_contacted());
+    assert!(!hook.was_contacted() && !has_run_a_shows_job(node).await);
 
     admin_json(node, &["cluster", "resume"]);
     poll_json(&restored, 0, "scheduled", |lot| lot["phase"] == "live").await;
-    wait_until("a webhook", || hook.was_contacted()).await;
+    wait_until("a webhook", async || hook.was_contacted()).await;
+    wait_until("the show's job", async || has_run_a_shows_job(node).await).await;
     restored.assert_no_panic();
 
     let mut fresh = Cluster::single_node(&settings).await;

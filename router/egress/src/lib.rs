@@ -135,7 +135,7 @@ impl Egress {
         {
             return;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 

@@ -205,7 +205,10 @@ mod tests {
             (ModeChange::FinishRestore, [None, None, None, live, None]),
             (drill(), [Some(Drill); 5]),
             (ModeChange::Promote, [None, None, live, live, live]),
-            (ModeChange::Resume, [Live, Checking, Waiting, Restoring, Drill].map(Some)),
+            (
+                ModeChange::Resume,
+                [Live, Checking, Waiting, Restoring, Drill].map(Some),
+            ),
         ] {
             let after = ClusterMode::ALL.map(|mode| change.apply(&map_in(mode)).ok().map(|state| state.mode));
             assert_eq!(after, expected, "{change}");

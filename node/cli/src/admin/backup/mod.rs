@@ -20,7 +20,7 @@ use bytes::Bytes;
 use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
-use rushroom_admin::responses;
+use rushroom_admin::{rejection::RejectionCode, responses};
 use rushroom_storage::backup::{BackupManifest, BackupStore, Recipients};
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
@@ -55,6 +55,9 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
     );
     let store = open_store(args)?.map(|store| store.encrypt_to(recipients.clone()));
     let map = client.overview().await?.map;
+    if let Some(store) = &store {
+        check_backup_target(&map, store).await?;
+    }
     let (shards, at_ms) = match (args.all, args.dry_run) {
         (true, false) => (map.placement.keys().copied().collect(), begin(client, &map).await),
         (true, true) => (map.placement.keys().copied().collect(), None),
@@ -117,6 +120,19 @@ fn open_store(args: &BackupArgs) -> Result<Option<BackupStore>> {
         ));
     }
     Ok(Some(BackupStore::open(url)?))
+}
+
+/// Refuses a manual backup of an empty cluster or a drill beside a site's backups, where it would be the latest one.
+async fn check_backup_target(map: &ClusterMap, store: &BackupStore) -> Result<()> {
+    let mode = map.run_state.mode;
+    anyhow::ensure!(
+        mode == placement::ClusterMode::Live || !store.holds_a_site().await?,
+        RejectionCode::WrongMode.because(format!(
+            "this cluster is not the live site (mode: {}), so it can be backed up only to an empty location",
+            mode.as_str()
+        ))
+    );
+    Ok(())
 }
 
 /// Has the nodes capture all shards as of one time. If they cannot, it warns: any backup is better than none.

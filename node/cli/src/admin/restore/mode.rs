@@ -6,8 +6,8 @@ use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::client::{NodeClient, RequestError};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, ensure};
-use clap::{Args, Subcommand};
-use futures_util::future::join_all;
+use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
+use futures_util::future::{join_all, try_join_all};
 use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, RUN_STATE_VERSION, ShardId};
 use proto::cluster::v1 as pb;
 use rushroom_admin::convert::encode_change;
@@ -34,11 +34,15 @@ pub(crate) enum ModeCommand {
 
 #[derive(Args, Debug)]
 pub(crate) struct PromoteArgs {
+    /// Accept that the drill's sales become real, and that the source's later ones are lost. The reason is recorded in
+    /// the audit log.
+    #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
+    force: Option<String>,
     /// The source's backup location, if it has another URL here than where the drill was restored.
     #[arg(long, value_name = "URL")]
     from: Option<String>,
     /// Do not check that the source has stopped. The reason is recorded in the audit log.
-    #[arg(long, value_name = "REASON")]
+    #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
     allow_running_source: Option<String>,
 }
 
@@ -80,23 +84,43 @@ pub(super) async fn prepare_guarded(
 ) -> Result<PreparedRestore> {
     const ADVICE: &str = "Stop all of its nodes, or rehearse with --all --drill";
     check_request(request, target)?;
-    let prepare = PreparedRestore::new(request, shards, target);
+    let prepare = || Box::pin(PreparedRestore::new(request, shards, target));
     let is_drill = request.drill || target.run_state.mode == ClusterMode::Drill;
     if is_drill || request.dry_run || request.allow_running_source.is_some() {
-        return prepare.await;
+        return prepare().await;
     }
     let own = ClusterId(target.cluster_id);
-    let watch = SourceWatch::start(BackupStore::open(&request.from)?, own).await?;
-    let prepared = match own {
-        // A cluster without a backup cannot be its own source, so it need not know the source to refuse.
-        ClusterId(0) => tokio::try_join!(prepare, watch.until_quiet(ADVICE))?.0,
-        _ => prepare.await?,
-    };
-    // Rewinding a cluster to its own backup makes no copy.
-    if prepared.source != Some(own) {
-        watch.until_quiet(ADVICE).await?;
+    let mut watches = vec![SourceWatch::start(&request.from, own).await?];
+    // A manual backup or a copy of the bucket shows no writes, but the site that the cluster waits for may.
+    let awaited = &target.run_state.source_url;
+    if !awaited.is_empty() && *awaited != request.from {
+        match SourceWatch::start(awaited, own).await {
+            Ok(watch) => watches.push(watch),
+            // Its loss may be the reason to restore from elsewhere.
+            Err(error) => print_stderr(&format!(
+                "warning: cannot tell whether a cluster still writes to {awaited}: {error:#}"
+            )),
+        }
     }
-    Ok(prepared)
+    let quiet = try_join_all(watches.iter_mut().map(|watch| watch.until_quiet(ADVICE)));
+    let prepared = if own == ClusterId(0) {
+        // A cluster without a backup cannot be its own source, so it need not know the source to refuse.
+        tokio::try_join!(prepare(), quiet)?.0
+    } else {
+        let prepared = prepare().await?;
+        // Rewinding a cluster to its own backup makes no copy.
+        if prepared.source == Some(own) {
+            return Ok(prepared);
+        }
+        quiet.await?;
+        prepared
+    };
+    if !watches[0].has_late_writes() {
+        return Ok(prepared);
+    }
+    drop(prepared);
+    print_stderr("the source's last upload has arrived meanwhile; reading the backup again");
+    prepare().await
 }
 
 fn check_request(request: &RestoreArgs, target: &ClusterMap) -> Result<()> {
@@ -110,7 +134,8 @@ fn check_request(request: &RestoreArgs, target: &ClusterMap) -> Result<()> {
     // One wrong --node would otherwise replace production.
     ensure!(
         !(request.drill && request.force.is_some() && target.run_state.mode == ClusterMode::Live),
-        RejectionCode::WrongMode.because("this cluster is live, and a drill never replaces a live site; start a new one")
+        RejectionCode::WrongMode
+            .because("this cluster is live, and a drill never replaces a live site; start a new one")
     );
     if request.pause && version < RUN_STATE_VERSION {
         print_stderr(&format!(
@@ -129,7 +154,13 @@ pub(super) fn is_involved(request: &RestoreArgs, target: &ClusterMap) -> bool {
 
 /// The first step that changes the cluster. It precedes the copying of media.
 pub(super) async fn begin(client: &NodeClient, request: &RestoreArgs, who: &str) -> Result<()> {
-    let source_url = request.from.clone();
+    // `promote` watches this location. The source writes to `backup.url`, even if the backup comes from elsewhere.
+    let awaited = client.overview().await?.map.run_state.source_url;
+    let source_url = if awaited.is_empty() {
+        request.from.clone()
+    } else {
+        awaited
+    };
     let first = match request.drill {
         true => ModeChange::BeginDrill {
             source_url,
@@ -174,10 +205,14 @@ pub(crate) async fn run(client: &NodeClient, command: &ModeCommand, args: &Admin
         ModeCommand::Resume => (ModeChange::Resume, None),
         ModeCommand::Promote(request) => {
             check_promotion(request, &before).await?;
-            (ModeChange::Promote, request.allow_running_source.as_deref())
+            let reasons = request.force.iter().chain(&request.allow_running_source).cloned();
+            (
+                ModeChange::Promote,
+                reasons.reduce(|first, second| format!("{first}; {second}")),
+            )
         }
     };
-    change(client, wanted.clone(), &args.who, reason).await?;
+    change(client, wanted.clone(), &args.who, reason.as_deref()).await?;
     if before.run_state.mode == ClusterMode::Drill && wanted == ModeChange::Promote && !before.run_state.owns_stores {
         print_stderr("next: if items.store or media.record_to is set, copy what it lacks with `admin restore --media`");
     }
@@ -198,10 +233,22 @@ async fn check_promotion(request: &PromoteArgs, map: &ClusterMap) -> Result<()> 
         !matches!(state.mode, ClusterMode::Live | ClusterMode::Checking),
         RejectionCode::WrongMode.because(format!("this cluster is {}, and not a drill", state.mode.as_str()))
     );
-    if request.allow_running_source.is_some() {
-        return Ok(());
+    if request.allow_running_source.is_none() {
+        let url = request.from.as_ref().unwrap_or(&state.source_url);
+        check_source_stopped(url, ClusterId(map.cluster_id)).await?;
     }
-    let url = request.from.as_ref().unwrap_or(&state.source_url);
+    ensure!(
+        state.mode != ClusterMode::Drill || request.force.is_some(),
+        RejectionCode::DrillDiverged.because(
+            "a promotion charges the winners of every lot that closed in this drill, even if they lost at the source, and \
+             loses all that the source did after the restored moment. Restore the latest moment into a new cluster \
+             instead, or accept that with --force REASON"
+        )
+    );
+    Ok(())
+}
+
+async fn check_source_stopped(url: &str, own: ClusterId) -> Result<()> {
     let store = BackupStore::open(url)?;
     // Nobody writes to a mistyped location, or to a directory that is not mounted here.
     ensure!(
@@ -210,6 +257,6 @@ async fn check_promotion(request: &PromoteArgs, map: &ClusterMap) -> Result<()> 
             "{url} holds no backup, so it cannot show that the source has stopped; name the location with --from"
         ))
     );
-    let watch = SourceWatch::start(store, ClusterId(map.cluster_id)).await?;
+    let mut watch = SourceWatch::start(url, own).await?;
     watch.until_quiet("Stop all of its nodes first").await
 }
