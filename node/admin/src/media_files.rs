@@ -73,7 +73,7 @@ impl MediaFiles for MediaFilesService {
             .write(&request.key, content.data)
             .await
             .map_err(unavailable)?;
-        // A sweep uploads only what the backup lacks, and removes the tombstones of restored files.
+        // A sweep uploads only what the backup lacks, and cancels the tombstones of restored files.
         if let Some(mirror) = &store.mirror {
             mirror.request_sweep();
         }

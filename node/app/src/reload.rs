@@ -7,6 +7,7 @@ use super::options::{providers, stripe_settings, webhooks};
 use anyhow::{Context as _, Result};
 use router::{Edge, ServiceSecrets};
 use rushroom_config::{Config, Update, secrets};
+use rushroom_storage::backup::BackupLocation;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tls::Certificates;
 use std::path::PathBuf;
@@ -25,6 +26,7 @@ pub struct ConfigSource {
 
 /// The components that hold certificates and secrets.
 pub(super) struct ReloadTargets {
+    pub(super) backup: Option<BackupLocation>,
     pub(super) certificates: Certificates,
     pub(super) edge: Edge,
     pub(super) stripe: Option<Arc<stripe_client::Stripe>>,
@@ -119,7 +121,8 @@ impl Reloader {
         let (config, ReloadTargets { edge, settings, .. }) = (update.config, &self.targets);
         let (cluster, services): (Vec<&str>, Vec<&str>) =
             update.reloaded.iter().partition(|key| key.starts_with("cluster."));
-        // First, because only this step can fail.
+        let (backup, services): (Vec<&str>, Vec<&str>) = services.iter().partition(|key| key.starts_with("backup."));
+        // First, because only this step can fail after validation.
         if !services.is_empty() {
             let replaced = edge.replace_service_secrets(&ServiceSecrets {
                 providers: &providers(&config),
@@ -135,6 +138,10 @@ impl Reloader {
                 settings = services.join(", "),
                 "reloaded the secrets of external services"
             );
+        }
+        if let Some(location) = self.targets.backup.as_ref().filter(|_| !backup.is_empty()) {
+            location.reconfigure(&config.backup_s3())?;
+            tracing::info!(settings = backup.join(", "), "reloaded the access to the backup store");
         }
         if !cluster.is_empty() {
             let secrets = secrets::load(&config)?;

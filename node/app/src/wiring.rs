@@ -31,6 +31,7 @@ use rushroom_rpc::grpc::{
 };
 use rushroom_rpc::roster::{Attachment, LocalMember, Membership, RosterHub};
 use rushroom_rpc::server::{self, ServerOptions};
+use rushroom_storage::backup::BackupLocation;
 use rushroom_storage::media_backup::Collection;
 use rushroom_tasks::archiver::Archiver;
 use rushroom_tasks::media_backup::MediaBackup;
@@ -67,6 +68,7 @@ struct Parts<'a> {
     chats: ChatAdapter,
     settings: Arc<SettingsMonitor>,
     activity: Arc<ActivityMonitor>,
+    backup_location: Option<BackupLocation>,
 }
 
 /// Builds and wires all components, and starts all of them except the HTTP listeners.
@@ -75,12 +77,14 @@ pub(super) async fn build(
     grpc: TcpListener,
     certificates: Certificates,
     web_app: WebApp,
+    backup_location: Option<BackupLocation>,
 ) -> Result<RunningNode> {
     let (tls, own) = (certificates.cluster.clone(), LocalMember::new(config.roster_entry()));
     let consensus = consensus_runtime::start(config.node_roles)?;
     let (membership, dial) = open_membership(config, &own, tls.as_ref(), &consensus).await?;
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
-    let media_backup = MediaBackup::start(config, membership.map(), shards.peers.clone(), &mut tasks)?;
+    let (map, peers) = (membership.map(), shards.peers.clone());
+    let media_backup = MediaBackup::start(config, backup_location.as_ref(), map, peers, &mut tasks)?;
     let mirror = media_backup.mirror(Collection::Recordings);
     let egress = Egress::following(membership.map());
     let recordings = RecordingAdapter::open(config, shards.peers.clone(), mirror, &egress)?;
@@ -103,6 +107,7 @@ pub(super) async fn build(
     let parts = Parts {
         activity,
         admission,
+        backup_location,
         chats: chat_adapter(config, &shards, &services, &membership),
         settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
         config,
@@ -168,11 +173,11 @@ impl Parts<'_> {
         if let Some(own) = config.own_member() {
             tasks.spawn_boxed(join::update_address(own, self.tls.clone(), host.map()));
         }
-        if !config.backup_url.is_empty() {
-            tasks.spawn_boxed(run_state::check_backup_location(host.clone(), config.backup_url.clone()));
+        if let Some(location) = self.backup_location.clone() {
+            tasks.spawn_boxed(run_state::check_backup_location(host.clone(), location));
         }
         let backup = BackupMonitor {
-            status: rushroom_tasks::backup::start(config, host, tasks),
+            status: rushroom_tasks::backup::start(config, self.backup_location.clone(), host, tasks),
             host: host.clone(),
             interval_ms: config.backup_interval_ms,
         };

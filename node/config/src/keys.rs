@@ -194,7 +194,11 @@ keys! {
     media_record_to: String = "media.record_to", "", "", "Storage for recordings, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `recordings` in each node's node.dir.";
     media_record_free_bytes: u64 = "media.record_free_bytes", "4294967296", "bytes", "Minimum free space on a local recordings disk. Nothing is recorded below it.";
     media_record_days: u32 = "media.record_days", "0", "days", "Retention of recordings after they end, including the clips in receipts. 0 keeps them forever.";
-    backup_url: String = "backup.url", "", "", "Turns on continuous backup to this location, which all nodes must share: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Needs cluster version 6.";
+    backup_url: String = "backup.url", "", "", "Turns on continuous backup to this location, which all nodes must share: s3://BUCKET/PREFIX or file:///DIRECTORY. Needs cluster version 6.";
+    backup_endpoint: String = "backup.endpoint", "", "", "The S3 endpoint of backup.url, such as https://s3.example.com. With it, the backup needs its own key and ignores all AWS_* variables. Empty: from AWS_* variables.";
+    backup_region: String = "backup.region", "", "", "The S3 region of backup.url. Empty: us-east-1 with backup.endpoint, and otherwise from AWS_* variables.";
+    backup_access_key_id: String = "backup.access_key_id" [Sensitive], "", "", "The id of an S3 key that only the backup uses. Empty: credentials from AWS_* variables.";
+    backup_secret_access_key: String = "backup.secret_access_key" [Sensitive], "", "", "The secret of backup.access_key_id.";
     backup_recipients: String = "backup.recipients", "", "", "The age public keys (age1…) to encrypt the continuous backup to, separated by commas. Any one of their secret keys can restore it. Empty: not encrypted.";
     backup_recordings: bool = "backup.recordings", "false", "", "Include recordings in continuous and manual backups. Item images and videos are always included.";
     backup_interval_ms: u64 = "backup.interval_ms", "2000", "ms", "How often each shard node uploads its new log entries. A restore loses about this much, plus the upload time.";

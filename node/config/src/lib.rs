@@ -33,6 +33,8 @@ pub use validate::{parse_operators, split_list};
 pub use value::{LogFormat, PaymentsProvider, parse_member};
 
 use placement::{Node, NodeId, roster::Member};
+use rushroom_storage::backup::{BackupError, BackupLocation};
+use rushroom_storage::s3::S3Settings;
 use rushroom_tls::{PairFiles, Tls, TlsError};
 
 /// A configuration error or warning.
@@ -144,6 +146,21 @@ impl Config {
             "" => None,
             url => Some(StoreLocation::shared(url)),
         })
+    }
+
+    /// `None` if continuous backup is off. A node calls this once, so that a reload reaches all users of the location.
+    pub fn backup_location(&self) -> Result<Option<BackupLocation>, BackupError> {
+        let open = || BackupLocation::new(&self.backup_url, &self.backup_s3());
+        (!self.backup_url.is_empty()).then(open).transpose()
+    }
+
+    pub fn backup_s3(&self) -> S3Settings {
+        S3Settings {
+            endpoint: self.backup_endpoint.clone(),
+            region: self.backup_region.clone(),
+            access_key_id: self.backup_access_key_id.clone(),
+            secret_access_key: self.backup_secret_access_key.clone(),
+        }
     }
 
     fn own_location(&self, name: &str) -> std::io::Result<StoreLocation> {

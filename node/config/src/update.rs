@@ -1,7 +1,7 @@
 //! Decides which changes of the configuration a running node applies, and which need a restart.
 //!
 //! Only secrets are reloaded, and only while their counterpart is unchanged. Otherwise a node would, for example, send
-//! the client secret of a new identity provider to the old one.
+//! the client secret of a new identity provider to the old one. The backup's endpoint and region go with its key.
 
 use super::{Config, split_list};
 use anyhow::{Result, ensure};
@@ -12,7 +12,7 @@ struct ReloadableSecret {
     counterpart: fn(&Config) -> Vec<String>,
 }
 
-const RELOADABLE: [ReloadableSecret; 11] = [
+const RELOADABLE: [ReloadableSecret; 15] = [
     ReloadableSecret {
         field: |config| &mut config.cluster_secret,
         counterpart: cluster_secret_origin,
@@ -57,7 +57,27 @@ const RELOADABLE: [ReloadableSecret; 11] = [
         field: |config| &mut config.payments_stripe_webhook_secret,
         counterpart: stripe_environment,
     },
+    ReloadableSecret {
+        field: |config| &mut config.backup_endpoint,
+        counterpart: backup_url,
+    },
+    ReloadableSecret {
+        field: |config| &mut config.backup_region,
+        counterpart: backup_url,
+    },
+    ReloadableSecret {
+        field: |config| &mut config.backup_access_key_id,
+        counterpart: backup_url,
+    },
+    ReloadableSecret {
+        field: |config| &mut config.backup_secret_access_key,
+        counterpart: backup_url,
+    },
 ];
+
+fn backup_url(config: &Config) -> Vec<String> {
+    vec![config.backup_url.clone()]
+}
 
 fn stripe_environment(config: &Config) -> Vec<String> {
     let (provider, mode) = (config.payments_provider, config.stripe_mode());
@@ -181,12 +201,25 @@ mod tests {
     }
 
     #[test]
+    fn access_to_the_backup_is_reloaded_unless_its_url_changes() {
+        let running = "backup.url=file:///a;backup.access_key_id=a;backup.secret_access_key=a;";
+        let changes = "backup.endpoint=https://b.example;backup.region=b;backup.secret_access_key=b;";
+        let keys = "backup.endpoint backup.region backup.secret_access_key";
+        assert_eq!(outcome(running, changes), [keys, ""]);
+        assert_eq!(outcome(running, &format!("{changes}backup.url=file:///b"))[0], "");
+    }
+
+    #[test]
     fn every_sensitive_setting_but_the_archive_url_is_reloadable() {
         let mut changed = config("");
         for secret in &RELOADABLE {
             (secret.field)(&mut changed).push('x');
         }
-        let sensitive = KEYS.iter().filter(|key| key.file_key().is_some()).map(|key| key.name);
+        let with_a_key = ["backup.endpoint", "backup.region"];
+        let sensitive = KEYS
+            .iter()
+            .filter(|key| key.file_key().is_some() || with_a_key.contains(&key.name))
+            .map(|key| key.name);
         let expected: Vec<&str> = sensitive.filter(|name| *name != "archive.url").collect();
         assert_eq!(config("").differing_keys(&changed), expected);
     }

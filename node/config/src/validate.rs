@@ -352,8 +352,37 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["backup.url"],
-        is_valid: |c| c.backup_url.is_empty() || location::validate_url(&c.backup_url).is_ok(),
+        is_valid: |c| c.backup_location().is_ok(),
         message: "must be s3://BUCKET/PREFIX or file:///DIRECTORY",
+    },
+    Rule {
+        keys: &["backup.endpoint"],
+        is_valid: |c| c.backup_endpoint.is_empty() || server_url(&c.backup_endpoint, &["https", "http"]).is_some(),
+        message: "must be https://HOST[:PORT] or http://HOST[:PORT], without the bucket",
+    },
+    Rule {
+        keys: &["backup.endpoint", "backup.access_key_id"],
+        is_valid: |c| c.backup_endpoint.is_empty() || !c.backup_access_key_id.is_empty(),
+        message: "needs backup.access_key_id, because the credentials in AWS_* variables are not sent there",
+    },
+    Rule {
+        keys: &["backup.region"],
+        is_valid: |c| {
+            c.backup_region
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
+        },
+        message: "must be the name of a region, such as eu-central-1",
+    },
+    Rule {
+        keys: &["backup.access_key_id"],
+        is_valid: |c| c.backup_access_key_id.bytes().all(|b| b.is_ascii_graphic()),
+        message: "must be printable ASCII without spaces",
+    },
+    Rule {
+        keys: &["backup.access_key_id", "backup.secret_access_key"],
+        is_valid: |c| c.backup_access_key_id.is_empty() == c.backup_secret_access_key.is_empty(),
+        message: "must be set together with backup.secret_access_key",
     },
     Rule {
         keys: &["backup.recipients"],

@@ -8,6 +8,6 @@ mod guarded;
 pub mod location;
 pub mod media_backup;
 pub mod recordings;
-mod s3_connector;
+pub mod s3;
 pub mod spool;
 pub mod wall_clock;

@@ -1,9 +1,9 @@
 //! Opens object stores for backups, recordings and item media from a URL: an S3 bucket or a local directory.
 
 use super::guarded::Guarded;
-use super::s3_connector::S3Connector;
+use super::s3::{Bucket, S3Settings};
 use egress::Egress;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{ObjectStore, RetryConfig};
@@ -41,28 +41,22 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
         let local = LocalFileSystem::new_with_prefix(dir)?.with_automatic_cleanup(true);
         return Ok(Location::Directory(local));
     }
+    let (bucket, prefix) = parse_bucket(url)?;
+    Ok(Location::Bucket(
+        Box::new(S3Settings::default().builder(bucket)),
+        prefix,
+    ))
+}
+
+/// Splits `s3://BUCKET/PREFIX`.
+pub(crate) fn parse_bucket(url: &str) -> Result<(&str, Path), OpenError> {
+    let bad = |message: String| OpenError::Url(format!("{url}: {message}"));
     let Some(rest) = url.strip_prefix("s3://") else {
         return Err(bad("expected s3://BUCKET/PREFIX or file:///DIRECTORY".into()));
     };
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     let prefix = Path::parse(prefix.trim_end_matches('/')).map_err(|error| bad(error.to_string()))?;
-    let s3 = AmazonS3Builder::from_env()
-        .with_bucket_name(bucket)
-        .with_http_connector(S3Connector);
-    // An explicit `AWS_ALLOW_HTTP` wins.
-    let s3 = if has_http_endpoint(&s3) && std::env::var_os("AWS_ALLOW_HTTP").is_none() {
-        s3.with_allow_http(true)
-    } else {
-        s3
-    };
-    Ok(Location::Bucket(Box::new(s3), prefix))
-}
-
-/// Whether the endpoint in effect is an `http://` URL.
-fn has_http_endpoint(s3: &AmazonS3Builder) -> bool {
-    let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
-    let endpoint = keys.iter().find_map(|key| s3.get_config_value(key));
-    endpoint.is_some_and(|url| url.to_ascii_lowercase().starts_with("http://"))
+    Ok((bucket, prefix))
 }
 
 /// Opens `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, and returns the store and its path prefix. S3 credentials, region
@@ -74,11 +68,11 @@ pub fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError> {
     })
 }
 
-/// Like `open`, but a write to a directory returns only once it would survive a power loss.
+/// Like `open`, for backup and restore. A write to a directory returns only once it would survive a power loss.
 pub(crate) fn open_durable(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError> {
     Ok(match parse_location(url)? {
         Location::Directory(dir) => (Arc::new(dir.with_fsync(true)), Path::default()),
-        Location::Bucket(s3, prefix) => (Arc::new(s3.build()?), prefix),
+        Location::Bucket(s3, prefix) => (Arc::new(Bucket::new(*s3)?), prefix),
     })
 }
 
@@ -128,19 +122,4 @@ pub fn validate_url(url: &str) -> Result<(), OpenError> {
         return Ok(());
     }
     open(url).map(|_| ())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_http_endpoint_allows_plain_http() {
-        let with = |url: &str| AmazonS3Builder::new().with_endpoint(url);
-        assert!(has_http_endpoint(&with("http://127.0.0.1:9000")));
-        assert!(!has_http_endpoint(&with("https://s3.example")));
-        assert!(!has_http_endpoint(&AmazonS3Builder::new()));
-        let overridden = with("http://127.0.0.1:9000").with_config(AmazonS3ConfigKey::S3Endpoint, "https://s3.example");
-        assert!(!has_http_endpoint(&overridden));
-    }
 }

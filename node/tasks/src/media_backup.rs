@@ -8,13 +8,13 @@ use placement::{ClusterMap, NodeId, NodeState};
 use rushroom_config::Config;
 use rushroom_metrics as metrics;
 use rushroom_rpc::grpc::PeerPool;
-use rushroom_storage::backup::Recipients;
+use rushroom_storage::backup::{BackupLocation, Recipients};
 use rushroom_storage::media_backup::{ClusterView, Collection, CopyStore, LiveStore, Mirror, MirrorStatus};
 use rushroom_storage::wall_clock::wall_ms;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 /// A store that hangs reports no failure, so a backlog of this age causes a warning too.
 const BACKLOG_WARNING_MS: u64 = 60_000;
@@ -37,6 +37,21 @@ struct Cluster {
     peers: Arc<PeerPool>,
 }
 
+impl Cluster {
+    /// Runs a task, and starts it again in each new history, whose first sweep records which files it has.
+    async fn rerun_in_each_history<F: Future<Output = ()>>(&self, start: impl Fn() -> F) {
+        let mut maps = self.map.clone();
+        loop {
+            let id = self.cluster_id();
+            let has_changed = async { maps.wait_for(|map| map.cluster_id != id).await.is_ok() };
+            tokio::select! {
+                true = has_changed => {}
+                () = start() => return,
+            }
+        }
+    }
+}
+
 impl ClusterView for Cluster {
     fn cluster_id(&self) -> u64 {
         self.map.borrow().cluster_id
@@ -54,27 +69,26 @@ impl MediaBackup {
     /// Opens the node's stores, and spawns their mirrors if `backup.url` is set.
     pub fn start(
         config: &Config,
+        location: Option<&BackupLocation>,
         map: watch::Receiver<Arc<ClusterMap>>,
         peers: Arc<PeerPool>,
         tasks: &mut JoinSet<()>,
     ) -> Result<MediaBackup> {
         let recipients = Recipients::parse(&config.backup_recipients).map_err(anyhow::Error::msg)?;
-        let (me, retention) = (NodeId(config.node_id), Duration::from_secs(config.backup_retention_s));
-        let egress = Egress::following(map.clone());
+        let retention = Duration::from_secs(config.backup_retention_s);
+        let (me, egress) = (NodeId(config.node_id), Egress::following(map.clone()));
         let (cluster, mut stores) = (Arc::new(Cluster { me, map, peers }), Vec::new());
         for collection in Collection::ALL {
             let Some(store) = open_store(config, collection, &egress)? else {
                 continue;
             };
-            if let Some(mirror) = store.mirror.clone() {
-                let (url, recipients, cluster) = (config.backup_url.clone(), recipients.clone(), cluster.clone());
-                let open = move || {
-                    let (url, recipients) = (url.clone(), recipients.clone());
-                    async move { spawn_blocking(move || CopyStore::open(&url, collection, recipients)).await? }.boxed()
-                };
-                let egress = egress.clone();
+            if let Some((mirror, location)) = store.mirror.clone().zip(location.cloned()) {
+                let (recipients, cluster, egress) = (recipients.clone(), cluster.clone(), egress.clone());
                 tasks.spawn_boxed(async move {
-                    let run = || mirror.run(&open, retention, &*cluster);
+                    let open = || CopyStore::at(location.clone(), collection, recipients.clone()).boxed();
+                    let run = || mirror.run(open, retention, &*cluster).boxed();
+                    let run = || cluster.rerun_in_each_history(run);
+                    let run = || location.rerun_when_moved(run);
                     egress.while_allowed(Effect::Backup, run).await;
                 });
             }

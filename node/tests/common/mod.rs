@@ -9,6 +9,7 @@ pub(crate) mod certificates;
 pub(crate) mod oidc;
 pub(crate) mod photos;
 pub(crate) mod s3;
+pub(crate) mod s3_proxy;
 #[path = "../../../.ci/services/service.rs"]
 pub(crate) mod service;
 pub(crate) mod tampering_proxy;

@@ -1,6 +1,7 @@
 //! Configuration, readiness, monitoring and optional services.
 
 pub(crate) mod backup_health;
+pub(crate) mod backup_stores;
 pub(crate) mod config;
 pub(crate) mod monitoring;
 pub(crate) mod quiet_logs;

@@ -4,12 +4,12 @@
 use super::Finding;
 use super::machine::nearest_existing;
 use anyhow::{Context as _, Result, bail, ensure};
-use futures_util::future::{FutureExt as _, LocalBoxFuture, join_all};
+use futures_util::future::{FutureExt as _, LocalBoxFuture, join, join_all};
 use object_store::{ObjectStoreExt as _, PutPayload};
 use router::LoginProtocol;
 use rushroom_app::providers;
 use rushroom_config::Config;
-use rushroom_storage::location;
+use rushroom_storage::{location, media_backup::Collection};
 use std::path::Path;
 use std::time::Duration;
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
@@ -44,11 +44,6 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             store(&config.media_record_to).boxed_local(),
         ),
         (
-            "backup.url",
-            &config.backup_url,
-            store(&config.backup_url).boxed_local(),
-        ),
-        (
             "telemetry.otlp",
             &config.telemetry_otlp,
             collector(&config.telemetry_otlp).boxed_local(),
@@ -73,7 +68,9 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             identity_provider(provider.protocol).boxed_local(),
         ));
     }
-    let mut findings = join_all(probes.into_iter().map(|(name, probe)| judge(name, probe))).await;
+    let others = join_all(probes.into_iter().map(|(name, probe)| judge(name, probe)));
+    let (mut findings, backup) = join(others, backup(config)).await;
+    findings.extend(backup);
     if cannot_sell {
         let fix = "configure auth.google, auth.kakao, auth.naver or auth.oidc, or set auth.guest_sellers";
         findings.push(Finding::warning(
@@ -103,6 +100,35 @@ async fn redis(url: &str) -> Result<()> {
 async fn cql(url: &str) -> Result<()> {
     archive::Archive::cql(url)?.checkpoint(0).await?;
     Ok(())
+}
+
+/// Tests a bucket with the backup's own client and key.
+async fn backup(config: &Config) -> Vec<Finding> {
+    if config.backup_url.is_empty() {
+        return Vec::new();
+    }
+    let (mut collections, mut undeletable) = (vec![Collection::Items], Vec::new());
+    collections.extend(config.backup_recordings.then_some(Collection::Recordings));
+    let probe = async {
+        match config.backup_location()? {
+            Some(location) if location.url().starts_with("s3://") => {
+                undeletable = location.open().await?.probe(&collections, rand::random()).await?;
+                Ok(())
+            }
+            // Opening a directory would create it, perhaps with another owner than the node.
+            _ => store(&config.backup_url).await,
+        }
+    };
+    let mut findings = vec![judge("backup.url".into(), probe.boxed_local()).await];
+    if !undeletable.is_empty() {
+        let directories = undeletable.join("/, ");
+        findings.push(Finding::warning(
+            "backup",
+            format!("the key may not delete in {directories}/, so backup.retention_s has no effect there"),
+            "expire continuous/ with a lifecycle rule, or allow deletes in a bucket with versioning",
+        ));
+    }
+    findings
 }
 
 /// Writes, reads and deletes an object.

@@ -20,7 +20,9 @@
 mod cluster;
 pub mod continuous;
 mod encryption;
+mod location;
 mod manifest;
+mod probe;
 mod status;
 mod store;
 #[cfg(test)]
@@ -33,6 +35,7 @@ pub(crate) use encryption::is_encrypted;
 #[cfg(test)]
 pub(crate) use encryption::test_keys;
 pub use encryption::{Identities, Recipients};
+pub use location::BackupLocation;
 pub use manifest::BackupManifest;
 pub(crate) use manifest::BackupPart;
 pub use status::BackupStatus;
@@ -77,6 +80,12 @@ impl BackupError {
             BackupError::Key(_) => "backup_key",
             BackupError::Disk(_) => "backup_disk",
         }
+    }
+
+    /// Whether the store refused the request for lack of a permission.
+    pub fn is_denied(&self) -> bool {
+        use object_store::Error::{PermissionDenied, Unauthenticated};
+        matches!(self, BackupError::Store(PermissionDenied { .. } | Unauthenticated { .. }))
     }
 
     /// The message without its code.

@@ -15,10 +15,20 @@ use std::sync::Arc;
 /// Maximum size of a part, in bytes.
 const MAX_PART_BYTES: usize = 8 << 20;
 /// Maximum size of a backup that is read back, in bytes.
-const MAX_BACKUP_BYTES: u64 = 4 << 30;
+pub(super) const MAX_BACKUP_BYTES: u64 = 4 << 30;
 pub(super) const MANIFEST: &str = "manifest.json";
 /// The directory of the cluster manifests.
 const CLUSTER: &str = "cluster";
+
+/// Refuses to write a backup that `read_body` would refuse to read. Encryption adds less than 0.1%.
+pub(super) fn check_readable_size(shard: u32, bytes: u64) -> Result<(), BackupError> {
+    if bytes + bytes / 1_000 > MAX_BACKUP_BYTES {
+        return Err(BackupError::Corrupt(format!(
+            "shard {shard} has {bytes} bytes, and a backup over 4 GiB could not be restored"
+        )));
+    }
+    Ok(())
+}
 
 /// One backup directory found by `list`.
 #[derive(Clone, Debug)]
@@ -33,7 +43,7 @@ pub struct BackupEntry {
 #[derive(Clone)]
 pub struct BackupStore {
     pub store: Arc<dyn ObjectStore>,
-    pub(super) prefix: Path,
+    pub(crate) prefix: Path,
     pub recipients: Recipients,
     pub identities: Identities,
     /// Maximum size of a part that is written. Tests lower it.
@@ -41,7 +51,7 @@ pub struct BackupStore {
 }
 
 impl BackupStore {
-    /// Opens the location at `url`. See `location::open` for the syntax.
+    /// Opens the location at `url`. See `location::open` for the syntax. Nodes use `BackupLocation` instead.
     pub fn open(url: &str) -> Result<BackupStore, BackupError> {
         let (store, prefix) = location::open_durable(url)?;
         Ok(BackupStore::new(store, prefix))
@@ -94,6 +104,7 @@ impl BackupStore {
         body: &Bytes,
         taken_ms: u64,
     ) -> Result<(String, BackupManifest), BackupError> {
+        check_readable_size(shard, body.len() as u64)?;
         let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", summary.index);
         let dir = self.path(&name);
         let mut parts = Vec::new();
@@ -135,6 +146,19 @@ impl BackupStore {
         let path = dir.join(MANIFEST);
         self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
         Ok((name, manifest))
+    }
+
+    /// Deletes objects in any order, in bulk where the store can. Those that are already gone are no error.
+    #[erased::boxed]
+    pub async fn delete_all(&self, paths: Vec<Path>) -> Result<(), BackupError> {
+        let mut results = self.store.delete_stream(stream::iter(paths).map(Ok).boxed());
+        while let Some(result) = results.next().await {
+            match result {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 
     /// Declares a backup of all shards, before the first of them is stored.

@@ -3,15 +3,15 @@
 //! A copy is the file followed by the big-endian CRC-32C of its key and content. With recipients, it is an age file of that.
 
 use super::Collection;
-use super::plan::{copy_name, tombstone_name};
+use super::plan::{Retention, copy_name, tombstone_name};
 use super::tree::Tree;
-use crate::backup::continuous::CONTINUOUS;
-use crate::backup::{BackupError, ClusterId, Identities, Recipients, is_encrypted};
+use crate::backup::continuous::{CONTINUOUS, OriginReason};
+use crate::backup::{BackupError, BackupLocation, BackupStore, ClusterId, Identities, Recipients, is_encrypted};
 use anyhow::Result;
 use bytes::Bytes;
 use object_store::memory::InMemory;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use tokio::task::spawn_blocking;
 
 fn checksum(key: &str, content: &[u8]) -> [u8; 4] {
@@ -24,11 +24,24 @@ pub struct CopyStore {
     recipients: Recipients,
     /// Names the recipients in the copies' keys.
     pub keys: String,
+    denial_warning: Once,
 }
 
 impl CopyStore {
     pub fn open(url: &str, collection: Collection, recipients: Recipients) -> Result<CopyStore> {
         Ok(CopyStore::new(Tree::open(url)?, collection, recipients))
+    }
+
+    /// Like `open`, with a node's settings for the location.
+    #[erased::boxed]
+    pub async fn at(location: BackupLocation, collection: Collection, recipients: Recipients) -> Result<CopyStore> {
+        let opened = location.open().await?;
+        let tree = Tree {
+            store: opened.store,
+            root: opened.prefix,
+            is_bucket: location.url().starts_with("s3://"),
+        };
+        Ok(CopyStore::new(tree, collection, recipients))
     }
 
     /// For a dry run, which must not create a missing directory.
@@ -54,6 +67,7 @@ impl CopyStore {
                 true => "plain".to_owned(),
                 false => format!("age-{}", recipients.fingerprint()),
             },
+            denial_warning: Once::new(),
             location,
             recipients,
         }
@@ -103,10 +117,57 @@ impl CopyStore {
         self.tree.write(&key, Bytes::new()).await
     }
 
-    /// The clusters that have a continuous backup in the location.
-    pub async fn clusters(&self) -> Result<BTreeSet<u64>> {
-        let names = self.location.child(CONTINUOUS).subdirectories().await?;
-        let ids = names.iter().filter_map(|name| name.parse::<ClusterId>().ok());
-        Ok(ids.map(|id| id.0).collect())
+    pub(super) async fn delete(&self, key: &str) -> Result<(), BackupError> {
+        let deleted = self.backup_store().delete_all(vec![self.tree.path(key)]).await;
+        if deleted.as_ref().is_err_and(BackupError::is_denied) {
+            let warn = || tracing::warn!("the backup's key may not delete, so deleted media stay in the backup");
+            self.denial_warning.call_once(warn);
+        }
+        deleted
+    }
+
+    /// What `cluster` may delete. The snapshots in the store bound it, so that neither a wrong clock nor a stuck backup
+    /// costs a restorable state its files.
+    pub(super) async fn retention(&self, cluster: u64, now_ms: u64, period_ms: u64) -> Result<Retention> {
+        let mut retention = Retention {
+            cluster,
+            horizon_ms: now_ms.saturating_sub(period_ms),
+            other_clusters: BTreeSet::new(),
+            shared_until_ms: 0,
+        };
+        for name in self.location.child(CONTINUOUS).subdirectories().await? {
+            let Ok(id) = name.parse::<ClusterId>() else { continue };
+            let snapshots = self.backup_store().continuous(id).snapshots().await?;
+            let times_ms = snapshots.iter().map(|snapshot| snapshot.taken_ms);
+            if id.0 == cluster {
+                retention.horizon_ms = times_ms.fold(retention.horizon_ms, u64::min);
+            } else {
+                // The log goes on for one snapshot interval, which is at most the retention period.
+                let ends_ms = times_ms.map(|ms| ms.saturating_add(period_ms));
+                retention.shared_until_ms = ends_ms.fold(retention.shared_until_ms, u64::max);
+                retention.other_clusters.insert(id.0);
+            }
+        }
+        Ok(retention)
+    }
+
+    /// The histories whose tombstones apply to `history` at `at_ms`, as `RestorePoint::lineage`.
+    #[erased::boxed]
+    pub async fn lineage(&self, history: ClusterId, at_ms: u64) -> Result<Vec<(ClusterId, u64)>> {
+        let (mut lineage, mut child) = (vec![(history, at_ms)], history);
+        while let Some(origin) = self.backup_store().continuous(child).origin().await? {
+            // Otherwise the parent also has tombstones of another branch, which cannot be told from this one's.
+            let is_only_branch = matches!(origin.reason, OriginReason::Clock | OriginReason::Damaged);
+            if !is_only_branch || lineage.iter().any(|(id, _)| *id == origin.parent) {
+                break;
+            }
+            lineage.push((origin.parent, origin.parent_end_ms));
+            child = origin.parent;
+        }
+        Ok(lineage)
+    }
+
+    fn backup_store(&self) -> BackupStore {
+        BackupStore::new(self.location.store.clone(), self.location.root.clone())
     }
 }

@@ -1,6 +1,7 @@
 //! The store from which a cluster serves item media or recordings, as backup and restore see it.
 
 use super::Collection;
+use super::plan::TOMBSTONE;
 use super::tree::{Listing, Tree, modified_ms};
 use crate::location::has_free_space;
 use anyhow::{Result, ensure};
@@ -18,6 +19,7 @@ pub trait FileStore: Send + Sync {
     async fn list(&self) -> Result<Listing>;
     /// `None` if there is no such file.
     async fn read(&self, key: &str) -> Result<Option<Bytes>>;
+    /// Writing `DIRECTORY/deleted` stores no file, but records the directory as deleted.
     async fn write(&self, key: &str, content: Bytes) -> Result<()>;
 }
 
@@ -80,6 +82,9 @@ impl FileStore for LiveStore {
     }
 
     async fn write(&self, key: &str, content: Bytes) -> Result<()> {
+        if let Some((directory, TOMBSTONE)) = key.rsplit_once('/') {
+            return self.record_deletion(directory).await;
+        }
         if let Some((dir, free)) = &self.disk {
             let has_space = has_free_space(dir, *free, content.len() as u64)?;
             ensure!(has_space, "{} would have less than {free} bytes free", dir.display());

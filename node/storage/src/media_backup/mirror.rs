@@ -5,13 +5,13 @@
 
 use super::copies::CopyStore;
 use super::live::LiveStore;
-use super::plan::Retention;
 use super::queue::{Change, Queue};
 use super::transfer::{CONCURRENCY, Transfer, upload};
 use crate::wall_clock::wall_ms;
 use anyhow::Result;
 use futures_util::future::{BoxFuture, FutureExt as _, join, join_all};
 use futures_util::stream::TryStreamExt as _;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -19,8 +19,12 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 /// The longest that an upload stays in processing for the sake of its backup.
 pub(super) const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// The time between sweeps for each page of a listing, so that their cost does not grow with the store.
 pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
-/// After a failed sweep, and after the last of a series of requests for one.
+const FILES_PER_PAGE: u64 = 1_000;
+/// A larger store is still swept once a day.
+const PAGES_MAX: u64 = 144;
+/// After a failed sweep, for each page that it listed, and after the last of a series of requests for one.
 pub(super) const SWEEP_DELAY: Duration = Duration::from_secs(5);
 
 /// What a mirror needs to know of its cluster.
@@ -118,11 +122,18 @@ impl Mirror {
         }
     }
 
-    /// Runs until it is dropped. `open` is retried, so that a node starts without its backup store.
+    /// Runs until it is dropped, and can then be run again.
+    ///
+    /// `open` is retried, so that a node starts without its backup store.
     pub async fn run<F>(&self, open: F, retention: Duration, cluster: &dyn ClusterView)
     where
         F: Fn() -> BoxFuture<'static, Result<CopyStore>> + Send,
     {
+        self.state.send_modify(|state| {
+            state.queue.requeue_running();
+            keep_oldest(&mut state.unswept_ms, state.sweeping_ms.take().unwrap_or_else(wall_ms));
+            state.sweep_at = Some(Instant::now());
+        });
         let copies = loop {
             match open().await {
                 Ok(copies) => break copies,
@@ -186,6 +197,7 @@ impl Mirror {
 
     async fn run_sweeps(&self, copies: &CopyStore, retention: Duration, cluster: &dyn ClusterView) {
         let (mut changes, mut periodic_at) = (self.state.subscribe(), Instant::now() + SWEEP_INTERVAL);
+        let mut pages = 1;
         loop {
             let requested_at = self.state.borrow().sweep_at;
             let due = requested_at.map_or(periodic_at, |at| at.min(periodic_at));
@@ -196,29 +208,37 @@ impl Mirror {
             if requested_at.is_some() || !self.live.is_shared || cluster.sweeps_shared_stores() {
                 self.state
                     .send_modify(|state| (state.sweeping_ms, state.sweep_at) = (state.unswept_ms.take(), None));
-                let result = self.sweep(copies, retention, cluster).await;
-                self.state.send_modify(|state| finish_sweep(state, result));
+                let files = AtomicU64::new(0);
+                let result = self.sweep(copies, retention, cluster, &files).await;
+                pages = files.into_inner().div_ceil(FILES_PER_PAGE).clamp(1, PAGES_MAX) as u32;
+                self.state.send_modify(|state| finish_sweep(state, result, pages));
             }
-            periodic_at = Instant::now() + SWEEP_INTERVAL;
+            periodic_at = Instant::now() + SWEEP_INTERVAL * pages;
         }
     }
 
-    async fn sweep(&self, copies: &CopyStore, period: Duration, cluster: &dyn ClusterView) -> Result<()> {
+    /// Counts the files that it has compared in `files`, also if it fails.
+    async fn sweep(
+        &self,
+        copies: &CopyStore,
+        period: Duration,
+        cluster: &dyn ClusterView,
+        files: &AtomicU64,
+    ) -> Result<()> {
         let mut deletions = self.live.deletions();
         while let Some((directory, deleted_ms)) = deletions.try_next().await? {
             self.put_tombstone(copies, &directory, deleted_ms, cluster).await?;
         }
-        let (id, mut other_clusters) = (cluster.cluster_id(), copies.clusters().await?);
-        other_clusters.remove(&id);
-        let retention = Retention {
-            horizon_ms: wall_ms().saturating_sub(u64::try_from(period.as_millis()).unwrap_or(u64::MAX)),
-            other_clusters,
-        };
+        let (id, period_ms) = (
+            cluster.cluster_id(),
+            u64::try_from(period.as_millis()).unwrap_or(u64::MAX),
+        );
+        let retention = copies.retention(id, wall_ms(), period_ms).await?;
         let transfer = Transfer {
             live: &self.live,
             copies,
             dry_run: false,
-            on_progress: &|_| {},
+            on_progress: &|stats| files.store(stats.copied + stats.unchanged, Relaxed),
         };
         let on_missing = |ms: u64| self.state.send_modify(|state| keep_oldest(&mut state.sweeping_ms, ms));
         let stats = transfer.sweep((id != 0).then_some(&retention), &on_missing).await?;
@@ -233,7 +253,7 @@ impl Mirror {
     }
 }
 
-fn finish_sweep(state: &mut State, result: Result<()>) {
+fn finish_sweep(state: &mut State, result: Result<()>, pages: u32) {
     let swept_ms = state.sweeping_ms.take();
     match &result {
         // A failed copy is still in the queue, and its retry decides.
@@ -241,7 +261,7 @@ fn finish_sweep(state: &mut State, result: Result<()>) {
         Err(error) => {
             state.count_failure(error);
             state.unswept_ms = state.unswept_ms.into_iter().chain(swept_ms).min();
-            state.sweep_at = Some(Instant::now() + SWEEP_DELAY);
+            state.sweep_at = Some(Instant::now() + SWEEP_DELAY * pages);
         }
     }
     state.has_sweep_failed = result.is_err();

@@ -5,13 +5,14 @@
 //!   AUCTION/ID/w320.webp    ---->   URL/media/AUCTION/ID/w320.webp.SIZE.KEYS        (or URL/recordings/…)
 //!   AUCTION/ID/list.json    ---->   URL/media/AUCTION/ID/list.json.latest.KEYS
 //!   .deleted/AUCTION/ID     ---->   URL/media/AUCTION/ID/deleted.UNIX_MS.CLUSTER    a tombstone
+//!                                   URL/media/AUCTION/ID/kept-UNIX_MS-CLUSTER-BY    cancels it for the cluster BY
 //! ```
 //!
 //! A copy's name holds what `plan` needs, so two listings are enough to compare a store with its backup. `KEYS` is
 //! `plain`, or identifies the age recipients, so that new recipients get new copies.
 //!
 //! Only a tombstone removes copies. A file that is merely absent proves nothing: its disk may be lost, it may be on
-//! another node, or the cluster may be waiting for a restore.
+//! another node, or the cluster may be waiting for a restore. A tombstone speaks only for the history that wrote it.
 //!
 //! `transfer` copies a whole store in either direction, on a node or in the CLI. `mirror` follows a running node's writes.
 
@@ -28,6 +29,7 @@ mod tree;
 pub use copies::CopyStore;
 pub use live::{FileStore, LiveStore};
 pub use mirror::{ClusterView, Mirror, MirrorStatus};
+pub use plan::RestorePoint;
 pub use transfer::{Transfer, TransferStats};
 pub use tree::{Listing, is_valid_key};
 

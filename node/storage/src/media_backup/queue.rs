@@ -75,6 +75,13 @@ impl Queue {
         }
     }
 
+    /// Makes the running changes wait again, after their workers were cancelled.
+    pub(super) fn requeue_running(&mut self) {
+        for entry in self.entries.values_mut() {
+            (entry.is_running, entry.must_repeat) = (false, false);
+        }
+    }
+
     pub(super) fn has_directory(&self, directory: &str) -> bool {
         let first = Change {
             directory: directory.to_owned(),

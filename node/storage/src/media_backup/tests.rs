@@ -3,7 +3,8 @@
 use super::mirror::{FLUSH_TIMEOUT, SWEEP_DELAY, SWEEP_INTERVAL};
 use super::tree::Tree;
 use super::*;
-use crate::backup::{Identities, Recipients, is_encrypted, test_keys};
+use crate::backup::continuous::{Origin, OriginReason};
+use crate::backup::{BackupStore, ClusterId, Identities, Recipients, is_encrypted, test_keys};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::{FutureExt as _, ready};
@@ -39,6 +40,7 @@ enum Fault {
     Hang,
     /// Writes fail if their key contains this text.
     Reject(&'static str),
+    DenyDeletes,
 }
 
 /// An in-memory bucket that counts its reads and writes.
@@ -47,6 +49,7 @@ struct Bucket {
     objects: InMemory,
     fault: watch::Sender<Fault>,
     requests: AtomicU32,
+    listings: AtomicU32,
 }
 
 impl std::fmt::Display for Bucket {
@@ -82,9 +85,17 @@ impl ObjectStore for Bucket {
         &self,
         paths: BoxStream<'static, object_store::Result<Path>>,
     ) -> BoxStream<'static, object_store::Result<Path>> {
+        if *self.fault.borrow() == Fault::DenyDeletes {
+            let deny = |path: object_store::Result<Path>| {
+                let (path, source) = (path?.to_string(), "denied".into());
+                Err(object_store::Error::PermissionDenied { path, source })
+            };
+            return paths.map(deny).boxed();
+        }
         self.objects.delete_stream(paths)
     }
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
+        self.listings.fetch_add(1, Relaxed);
         self.objects.list(prefix)
     }
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> object_store::Result<ListResult> {
@@ -151,7 +162,9 @@ fn transfer<'a>(live: &'a LiveStore, copies: &'a CopyStore, dry_run: bool) -> Tr
 }
 
 async fn restore(live: &LiveStore, copies: &CopyStore, identities: &Identities) -> TransferStats {
-    let restored = transfer(live, copies, false).restore(identities, None, &|_| true).await;
+    let restored = transfer(live, copies, false)
+        .restore(identities, &RestorePoint::default(), &|_| true)
+        .await;
     restored.unwrap()
 }
 
@@ -174,7 +187,7 @@ async fn an_encrypted_backup_is_incremental_in_both_directions() {
     bucket.requests.store(0, Relaxed);
     assert_eq!(transfer(&old, &copies, false).back_up().await.unwrap().unchanged, 5);
     let preview = transfer(&new, &copies, true)
-        .restore(&identities, None, &|_| true)
+        .restore(&identities, &RestorePoint::default(), &|_| true)
         .await;
     assert_eq!((preview.unwrap().copied, bucket.requests.load(Relaxed)), (5, 0));
 
@@ -204,7 +217,7 @@ async fn one_failing_file_does_not_block_the_others_and_the_next_run_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let (full, identities) = (directory_store(&dir, u64::MAX), Identities::default());
     let error = transfer(&full, &copies, false)
-        .restore(&identities, None, &|_| true)
+        .restore(&identities, &RestorePoint::default(), &|_| true)
         .await;
     assert!(format!("{:#}", error.unwrap_err()).contains("bytes free"));
 }
@@ -342,7 +355,105 @@ async fn a_deleted_photo_leaves_the_backup_after_the_retention_period_and_nothin
         drop(Node::start(&Arc::default(), &backup, new_cluster, Duration::ZERO).await);
         assert_eq!(backed_up(&backup).await, all);
     }
+    // A snapshot from before the deletion still lists the photo, whatever the clock says.
+    let snapshot = "continuous/0000000000000001/snapshots/0/shard-0001/1-1/manifest.json";
+    tree(&backup).write(snapshot, Bytes::new()).await.unwrap();
+    drop(Node::start(&disk, &backup, 1, Duration::ZERO).await);
+    assert_eq!(backed_up(&backup).await, all);
+    tree(&backup).delete(snapshot).await.unwrap();
+
+    backup.fault.send_replace(Fault::DenyDeletes);
+    let status = Node::start(&disk, &backup, 1, Duration::ZERO).await.mirror.status();
+    assert_eq!((status, backed_up(&backup).await), (MirrorStatus::default(), all));
+    backup.fault.send_replace(Fault::None);
     // A node of the same cluster, even with an empty disk.
     drop(Node::start(&Arc::default(), &backup, 1, Duration::ZERO).await);
     assert_eq!(backed_up(&backup).await, ["lot/kept/w1.webp.5.plain"]);
+}
+
+/// Restores the latest moment of a cluster to a new disk.
+async fn restored_disk(backup: &Arc<Bucket>, cluster: u64) -> Arc<Bucket> {
+    let (disk, copies) = (Arc::default(), copy_store(backup, Recipients::default()));
+    let point = RestorePoint {
+        lineage: copies.lineage(ClusterId(cluster), u64::MAX).await.unwrap(),
+        hands_on_deletions: true,
+    };
+    let (live, identities) = (live_store(&disk), Identities::default());
+    let restored = transfer(&live, &copies, false).restore(&identities, &point, &|_| true);
+    restored.await.unwrap();
+    disk
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_inherits_the_deletions_of_its_source_but_not_the_reverse() {
+    let backup = Arc::<Bucket>::default();
+    let source = Node::start(&Arc::default(), &backup, 1, WEEK).await;
+    for id in ["a", "b", "c"] {
+        source.add_photo(id).await;
+    }
+    source.store.delete_media("lot", "a").await.unwrap();
+    sleep(SWEEP_DELAY).await;
+    let copy = Node::start(&restored_disk(&backup, 1).await, &backup, 2, WEEK).await;
+    copy.store.delete_media("lot", "b").await.unwrap();
+    sleep(SWEEP_DELAY).await;
+
+    let files = async |cluster| keys(&live_store(&restored_disk(&backup, cluster).await).tree).await;
+    for moment in ["before the next sweeps", "after them"] {
+        assert_eq!(files(1).await, ["lot/b/w1.webp", "lot/c/w1.webp"], "{moment}");
+        assert_eq!(files(2).await, ["lot/c/w1.webp"], "{moment}");
+        sleep(SWEEP_INTERVAL).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_larger_store_is_swept_less_often() {
+    let (disk, backup) = (Arc::default(), Arc::<Bucket>::default());
+    for n in 0..3_000 {
+        let key = format!("lot/video/{n}.ts");
+        live_store(&disk).write(&key, Bytes::new()).await.unwrap();
+    }
+    let _node = Node::start(&disk, &backup, 1, WEEK).await;
+    backup.listings.store(0, Relaxed);
+    sleep(6 * SWEEP_INTERVAL).await;
+    assert_eq!(backup.listings.load(Relaxed), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mirror_that_is_run_again_finishes_the_copies_that_were_cancelled() {
+    let backup = Arc::<Bucket>::default();
+    let node = Node::start(&Arc::default(), &backup, 1, WEEK).await;
+    backup.fault.send_replace(Fault::Hang);
+    node.add_photo("a").await;
+    let mirror = node.mirror.clone();
+    drop(node);
+    backup.fault.send_replace(Fault::None);
+    let open = || ready(Ok(copy_store(&backup, Recipients::default()))).boxed();
+    let _ = tokio::time::timeout(SWEEP_DELAY, mirror.run(open, WEEK, &Cluster(1))).await;
+    assert_eq!((mirror.status().oldest_ms, backed_up(&backup).await.len()), (None, 1));
+}
+
+#[tokio::test]
+async fn a_new_history_finds_its_parents_files_and_obeys_no_tombstone_of_another_branch() {
+    let (live, backup) = (live_store(&Arc::default()), Arc::<Bucket>::default());
+    let (copies, now_ms) = (copy_store(&backup, Recipients::default()), crate::wall_clock::wall_ms());
+    let files = ["lot/early/w1.webp", "lot/late/w1.webp", "lot/never/w1.webp"];
+    fill(&live, &files).await;
+    transfer(&live, &copies, false).back_up().await.unwrap();
+    copies.put_tombstone("lot/early", now_ms + 100_000, 1).await.unwrap();
+    copies.put_tombstone("lot/late", now_ms + 300_000, 1).await.unwrap();
+    let child = BackupStore::new(backup.clone(), "prefix".into()).continuous(ClusterId(2));
+    for (reason, expected) in [
+        (OriginReason::Clock, &files[1..]),
+        (OriginReason::Diverged, &files[..]),
+        (OriginReason::SecondWriter, &files[..]),
+    ] {
+        let origin = Origin {
+            parent: ClusterId(1),
+            parent_session: 1,
+            parent_end_ms: now_ms + 200_000,
+            reason,
+        };
+        child.put_origin(origin).await.unwrap();
+        assert_eq!(keys(&live_store(&restored_disk(&backup, 2).await).tree).await, expected);
+    }
 }

@@ -2,14 +2,16 @@
 
 use super::copies::CopyStore;
 use super::live::FileStore;
-use super::plan::{MissingFile, Retention, is_mutable, plan_backup, plan_restore};
+use super::plan::{MissingFile, RestorePoint, Retention, TOMBSTONE, is_mutable, plan_backup, plan_restore};
 use super::tree::join;
 use crate::backup::{BackupError, Identities};
 use anyhow::{Context as _, Result};
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt as _, ready};
 use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use proto::cluster::v1::MediaFile;
 use serde::Serialize;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Files in flight. Each is in memory, and the largest, a recording's manifest, has 32 MiB.
 pub(super) const CONCURRENCY: usize = 8;
@@ -81,36 +83,43 @@ impl<'a> Transfer<'a> {
         on_missing: &'a (dyn Fn(u64) + Sync),
     ) -> Result<TransferStats> {
         let pairs = join(self.live.list().await?, self.copies.tree.list());
+        let is_denied = &AtomicBool::new(false);
         let steps = pairs.map_ok(move |pair| {
             let plan = plan_backup(&pair, &self.copies.keys, retention);
             let unchanged = TransferStats::some_unchanged((pair.live.len() - plan.upload.len()) as u64);
-            let mut steps: Vec<Step<'a>> = vec![ready(Ok(unchanged)).boxed()];
+            let mut steps: Vec<Step<'_>> = vec![ready(Ok(unchanged)).boxed()];
             for file in plan.upload {
                 on_missing(file.modified_ms);
                 steps.push(self.upload_missing(pair.path.clone(), file).boxed());
             }
+            if !plan.keep.is_empty() && !self.dry_run {
+                steps.push(self.keep(pair.path.clone(), plan.keep).boxed());
+            }
             if !plan.delete.is_empty() && !self.dry_run {
-                steps.push(self.delete(pair.path, plan.delete).boxed());
+                steps.push(self.delete(pair.path, plan.delete, is_denied).boxed());
             }
             steps
         });
         self.run(steps.boxed()).await
     }
 
-    /// Writes the files that the live store lacks, except those that were deleted before `at_ms`.
+    /// Writes the files that the live store lacks, except those that were deleted before `point`.
     pub async fn restore(
         self,
         identities: &'a Identities,
-        at_ms: Option<u64>,
+        point: &'a RestorePoint,
         is_wanted: &'a (dyn Fn(&str) -> bool + Sync),
     ) -> Result<TransferStats> {
         let pairs = join(self.live.list().await?, self.copies.tree.list());
         let steps = pairs.map_ok(move |pair| {
             let mut steps: Vec<Step<'a>> = Vec::new();
             if is_wanted(&pair.path) {
-                let (missing, present) = plan_restore(&pair, at_ms);
-                steps.push(ready(Ok(TransferStats::some_unchanged(present))).boxed());
-                for file in missing {
+                let plan = plan_restore(&pair, point);
+                if plan.is_deleted && point.hands_on_deletions && !self.dry_run {
+                    steps.push(self.hand_on_deletion(pair.path.clone()).boxed());
+                }
+                steps.push(ready(Ok(TransferStats::some_unchanged(plan.present))).boxed());
+                for file in plan.missing {
                     steps.push(self.download(pair.path.clone(), file, identities).boxed());
                 }
             }
@@ -159,10 +168,33 @@ impl<'a> Transfer<'a> {
         Ok(bytes.map(TransferStats::one_copied).unwrap_or_default())
     }
 
-    async fn delete(self, directory: String, names: Vec<String>) -> Result<TransferStats> {
-        for name in names {
-            self.copies.tree.delete(&format!("{directory}/{name}")).await?;
+    async fn keep(self, directory: String, markers: Vec<String>) -> Result<TransferStats> {
+        for name in markers {
+            self.copies
+                .tree
+                .write(&format!("{directory}/{name}"), Bytes::new())
+                .await?;
         }
+        Ok(TransferStats::default())
+    }
+
+    /// A key that may not delete is no failure. The first refusal ends the deletions of this pass.
+    async fn delete(self, directory: String, names: Vec<String>, is_denied: &AtomicBool) -> Result<TransferStats> {
+        for name in names {
+            if is_denied.load(Relaxed) {
+                break;
+            }
+            match self.copies.delete(&format!("{directory}/{name}")).await {
+                Err(error) if error.is_denied() => is_denied.store(true, Relaxed),
+                deleted => deleted?,
+            }
+        }
+        Ok(TransferStats::default())
+    }
+
+    async fn hand_on_deletion(self, directory: String) -> Result<TransferStats> {
+        let recorded = self.live.write(&format!("{directory}/{TOMBSTONE}"), Bytes::new()).await;
+        recorded.with_context(|| format!("recording the deletion of {directory}"))?;
         Ok(TransferStats::default())
     }
 

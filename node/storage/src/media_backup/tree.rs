@@ -55,7 +55,7 @@ impl Tree {
         }
     }
 
-    fn path(&self, key: &str) -> Path {
+    pub(super) fn path(&self, key: &str) -> Path {
         key.split('/').fold(self.root.clone(), Path::join)
     }
 

@@ -10,8 +10,8 @@ use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, ensure};
 use placement::NodeId;
 use rushroom_admin::rejection::RejectionCode;
-use rushroom_storage::backup::{Identities, Recipients};
-use rushroom_storage::media_backup::{Collection, CopyStore, Transfer, TransferStats};
+use rushroom_storage::backup::{ClusterId, Identities, Recipients};
+use rushroom_storage::media_backup::{Collection, CopyStore, RestorePoint, Transfer, TransferStats};
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::process::ExitCode;
@@ -26,7 +26,8 @@ pub(crate) async fn only_media(client: &NodeClient, request: &RestoreArgs, args:
         );
     }
     let identities = Identities::load(request.identity.as_deref())?;
-    let report = run(client, request, &identities, Some(wall_ms())).await?;
+    let own = ClusterId(client.overview().await?.map.cluster_id);
+    let report = run(client, request, &identities, Some((own, wall_ms()))).await?;
     let total = |field: &str| -> u64 {
         let counts = Collection::ALL.map(|collection| report[collection.directory()][field].as_u64());
         counts.into_iter().flatten().sum()
@@ -44,13 +45,13 @@ pub(crate) async fn only_media(client: &NodeClient, request: &RestoreArgs, args:
     })
 }
 
-/// Files that were deleted before `at_ms` are not restored. One that cannot be read causes only a warning, so that it
-/// does not keep the shards from being restored.
+/// Files that the history `source` had deleted by that time are not restored. One that cannot be read causes only a
+/// warning, so that it does not keep the shards from being restored.
 pub(super) async fn run(
     client: &NodeClient,
     request: &RestoreArgs,
     identities: &Identities,
-    at_ms: Option<u64>,
+    source: Option<(ClusterId, u64)>,
 ) -> Result<Value> {
     let (mut report, mut present) = (json!({"skipped_nodes": []}), Vec::new());
     for collection in Collection::ALL {
@@ -63,6 +64,7 @@ pub(super) async fn run(
     if present.is_empty() {
         return Ok(report);
     }
+    let point = restore_point(&present[0].1, request, source).await?;
     let state = client.overview().await?.map.run_state;
     let skips_shared = state.mode == placement::ClusterMode::Drill && !state.owns_stores;
     let nodes = NodeStores::discover(client).await?;
@@ -75,7 +77,9 @@ pub(super) async fn run(
             }
             if store.info.shared && skips_shared {
                 let label = store.label(*collection);
-                print_stderr(&format!("a drill only reads the {label}, and copies none (see --own-stores)"));
+                print_stderr(&format!(
+                    "a drill only reads the {label}, and copies none (see --own-stores)"
+                ));
                 continue;
             }
             let progress = Progress::new(store.label(*collection), "restored", request.dry_run);
@@ -87,7 +91,7 @@ pub(super) async fn run(
             };
             let is_wanted =
                 |directory: &str| *collection == Collection::Items || takes_recording(store, &stores, directory);
-            let stats = transfer.restore(identities, at_ms, &is_wanted).await;
+            let stats = transfer.restore(identities, &point, &is_wanted).await;
             let stats = stats.with_context(|| format!("restoring {}; run the command again", progress.label))?;
             progress.print(&stats);
             total.add(stats);
@@ -107,6 +111,21 @@ pub(super) async fn run(
         report[collection.directory()] = json!(total);
     }
     Ok(report)
+}
+
+/// A manual backup does not name its history, so it obeys no tombstone.
+async fn restore_point(
+    copies: &CopyStore,
+    request: &RestoreArgs,
+    source: Option<(ClusterId, u64)>,
+) -> Result<RestorePoint> {
+    let Some((history, at_ms)) = source else {
+        return Ok(RestorePoint::default());
+    };
+    Ok(RestorePoint {
+        lineage: copies.lineage(history, at_ms).await?,
+        hands_on_deletions: !request.media,
+    })
 }
 
 /// Nodes read a recording (`AUCTION/NODE-…`) from their own store, or else from that of the node in its id.

@@ -1,9 +1,9 @@
-//! The HTTP client for S3. Unlike the default one, it reports why a request failed, and reaches an `http://` endpoint
-//! on a machine without CA certificates.
+//! The HTTP client for S3. Unlike the default one, it reports why a request failed, does not retry what a store
+//! has not implemented, and reaches an `http://` endpoint on a machine without CA certificates.
 
 use async_trait::async_trait;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
 use object_store::{ClientConfigKey, ClientOptions};
 
@@ -31,18 +31,25 @@ struct WithCauses(HttpClient);
 #[async_trait]
 impl HttpService for WithCauses {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        self.0.execute(request).await.map_err(|error| {
+        let response = self.0.execute(request).await.map_err(|error| {
             // The error's own message only repeats its first source.
             let causes: Vec<String> = anyhow::Chain::new(&error).skip(1).map(ToString::to_string).collect();
             HttpError::new_boxed(error.kind(), causes.join(": ").into())
-        })
+        })?;
+        // `object_store` would retry this like any other 5xx status.
+        if response.status() == 501 {
+            let body = response.into_body().bytes().await?;
+            let message = format!("501 Not Implemented: {}", String::from_utf8_lossy(&body));
+            return Err(HttpError::new_boxed(HttpErrorKind::Unknown, message.into()));
+        }
+        Ok(response)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use object_store::client::{HttpErrorKind, HttpRequestBody};
+    use object_store::client::HttpRequestBody;
 
     #[tokio::test]
     async fn a_failed_request_names_its_cause() {
