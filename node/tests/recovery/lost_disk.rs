@@ -4,6 +4,7 @@ use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit
 use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, wait_for_readyz};
 use client::{Api, Session};
 use local_cluster::Signal;
+use std::os::unix::fs::FileExt as _;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
@@ -278,6 +279,57 @@ async fn a_node_with_a_corrupt_wal_is_rebuilt_after_a_reset() {
     bidding.bid_on_all(&api).await;
     bidding.assert_no_bid_lost(&api).await;
     assert_eq!(set_aside(&cluster.nodes[2], "raft.old-"), 1, "a reset deletes nothing");
+}
+
+/// Pages finished auctions out at once, and soon refers to them from a snapshot.
+const EAGER_PAGING: [(&str, &str); 2] = [
+    ("RUSHROOM_RAFT_COLD_AFTER_MS", "100"),
+    ("RUSHROOM_RAFT_SNAPSHOT_AFTER_S", "1"),
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_auction_that_is_corrupt_on_its_leader_is_exported_through_every_node() {
+    const LOT: &str = "rotten-lot";
+    let cluster = Cluster::start_with("", &EAGER_PAGING).await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
+    let seller = cluster.api(0).with_token(&seller.token);
+    let shard = seller.create(&auction(LOT, 3_600_000)).await.unwrap().shard;
+    seller.start(LOT).await.unwrap();
+    let events = seller.cancel(LOT, "withdrawn").await.unwrap().seq as usize;
+    let export = async |index| {
+        let text = cluster.api(index).pinned(index).export(LOT, false).await.unwrap();
+        text.lines().skip(1).take(events).map(String::from).collect::<Vec<_>>()
+    };
+    let intact = export(0).await;
+
+    let status = cluster.auction_shards().into_iter().find(|one| one["id"] == shard);
+    let leader = &cluster.nodes[status.unwrap()["leader"].as_u64().unwrap() as usize - 1];
+    let find_record = || {
+        let files = std::fs::read_dir(leader.home.join("data/raft/cold")).ok()?.flatten();
+        let path = files
+            .map(|file| file.path())
+            .find(|path| path.extension() == Some("cold".as_ref()))?;
+        let at = std::fs::read(&path)
+            .ok()?
+            .windows(LOT.len())
+            .position(|some| some == LOT.as_bytes())?;
+        Some((path, at as u64))
+    };
+    wait_until("the auction is cold", || find_record().is_some()).await;
+    let (path, at) = find_record().unwrap();
+    let file = std::fs::File::options().write(true).open(&path).unwrap();
+    file.write_all_at(&[LOT.as_bytes()[0] ^ 1], at).unwrap();
+
+    let deadline = Instant::now() + TIMEOUT;
+    while path.exists() {
+        for index in 0..3 {
+            assert_eq!(export(index).await, intact);
+        }
+        assert!(Instant::now() < deadline, "the corrupt file is not replaced");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    assert!(leader.read_log().contains("[cold_damaged]"));
+    cluster.assert_no_panic();
 }
 
 /// Three nodes that began as the first one, which is stopped.

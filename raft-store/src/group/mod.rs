@@ -578,6 +578,8 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, ConfigError> {
         install_snapshot_timeout: millis(options.snapshot_timeout),
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
+        // A rolled-back disk or a corrupt last WAL batch shortens a follower's log, which the leader must then refill.
+        allow_log_reversion: Some(true),
         max_payload_entries: options.append_entries_max,
         // `compaction` triggers snapshots and purges by size in bytes.
         snapshot_policy: SnapshotPolicy::Never,

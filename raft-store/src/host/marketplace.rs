@@ -163,6 +163,13 @@ impl Host {
             let order = local.group.replica.order(auction).await?;
             return Ok(order.ok_or(Reason::NotFound));
         };
+        // An entry that needs a corrupt cold record would stop the replica, which may be the only one.
+        if let Some(group) = self.group(shard).filter(|group| group.current_leadership().leading)
+            && matches!(group.replica.order(auction).await, Err(ReadError::Corrupt))
+        {
+            self.inner.repairs.wake.notify_one();
+            return Err(ReadError::Corrupt);
+        }
         let now_ms = self.wall_ms();
         let command = order::OrderCommand { now_ms, ..command };
         match self

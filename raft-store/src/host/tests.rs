@@ -376,6 +376,32 @@ async fn assert_second_auction_lost(host: &Host, [before, lot, after]: &[Auction
     }
 }
 
+/// It serves everything but the second auction, and names the remedy.
+async fn assert_only_replica_stays_open(host: &Host, lots: &[AuctionId; 3]) {
+    wait_until("the host is ready", || host.ready()).await;
+    let decline = order::OrderCommand {
+        auction: lots[1].clone(),
+        actor: command(&lots[1], "ann", "bid", Action::Bid { amount: 500 }).actor,
+        now_ms: 0,
+        action: order::OrderAction::Decline,
+    };
+    wait_until("it leads", || {
+        local_replica(host, ONE).group.current_leadership().leading
+    })
+    .await;
+    let declined = host.execute_order_command(ONE, &lots[1], Some(decline)).await;
+    assert_eq!(
+        declined.err(),
+        Some(ReadError::Corrupt),
+        "applying it would stop the replica"
+    );
+    assert!(host.events(ONE, &lots[2], 0, 9).await.is_ok());
+    let problems = host.damaged_replicas().concat();
+    for part in ["record 1", "only replica", "--shard 1 --give-up-unreadable"] {
+        assert!(problems.contains(part), "{problems}");
+    }
+}
+
 /// A shard's last replica has one corrupt record. Everything else is recovered if the operator accepts that loss.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
@@ -385,14 +411,8 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     wait_until("the host is ready", || host.ready()).await;
     assert_eq!(host.events(ONE, &lots[1], 0, 9).await, Err(ReadError::Corrupt));
     close(host).await;
-    // The only replica stays open, serves everything else, and names the way out.
     let host = open(dir.path()).await;
-    wait_until("the host is ready", || host.ready()).await;
-    assert!(host.events(ONE, &lots[2], 0, 9).await.is_ok());
-    let problems = host.damaged_replicas().concat();
-    for part in ["record 1", "only replica", "--shard 1 --give-up-unreadable"] {
-        assert!(problems.contains(part), "{problems}");
-    }
+    assert_only_replica_stays_open(&host, &lots).await;
     let kept = cold_files(dir.path());
 
     let reason = Some("the others burnt");

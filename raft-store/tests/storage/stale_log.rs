@@ -1,7 +1,7 @@
-//! A node starts from a snapshot that reached the disk before the truncation of the log that it replaces.
+//! A node starts with an outdated log: one that its own snapshot replaces, or one that has lost acknowledged entries.
 
-use crate::common::{TestCluster, bid, open_auction};
-use auction::AuctionId;
+use crate::common::{TestCluster, bid, command, open_auction};
+use auction::{Action, AuctionId};
 use placement::ShardId;
 use raft_store::{GroupStatus, RaftOptions, ReadConsistency};
 use std::{path::Path, time::Duration};
@@ -75,5 +75,44 @@ async fn a_log_that_conflicts_with_the_snapshot_is_discarded_at_startup() {
         assert!(exists(&cluster, &committed).await);
         assert!(!exists(&cluster, &stale).await);
         cluster.crash(1).await;
+    }
+}
+
+/// A disk that is rolled back, like a corrupt last WAL batch, takes entries that the leader has counted as replicated.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_has_lost_acknowledged_entries_gets_them_again() {
+    let mut cluster = TestCluster::start_three(1).await;
+    let (_, lot) = open_auction(&cluster, "lot", 3_600_000).await;
+    let follower = cluster.leader_of(SHARD).unwrap() % 3 + 1;
+    let (data, image) = (cluster.data_dir(follower), cluster.dir.path().join("image"));
+    cluster.crash(follower).await;
+    copy_dir(&data, &image);
+    cluster.start(follower).await;
+    for n in 0..10 {
+        assert_eq!(bid(&cluster, SHARD, &lot, n).await.outcome, Ok(()));
+    }
+
+    // First while the auction is live, and then on an idle shard, where only a heartbeat can reveal the loss.
+    for is_idle in [false, true] {
+        if is_idle {
+            let cancel = command(
+                &lot,
+                "seller",
+                "cancel",
+                Action::Cancel {
+                    reason: "enough".into(),
+                },
+            );
+            assert_eq!(cluster.submit(SHARD, cancel).await.outcome, Ok(()));
+        }
+        cluster.wait_for_agreement(SHARD).await;
+        cluster.crash(follower).await;
+        std::fs::remove_dir_all(&data).unwrap();
+        copy_dir(&image, &data);
+        cluster.start(follower).await;
+        cluster.wait_for_agreement(SHARD).await;
+        let host = &cluster.running[&follower].host;
+        let view = host.read(SHARD, &lot, ReadConsistency::AtLeast(0)).await;
+        assert_eq!(view.unwrap().bids, 10);
     }
 }
